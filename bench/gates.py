@@ -12,7 +12,7 @@ from tests.unit.workflow.deps import make_deps
 
 from lockflight.api.promotion import Phase
 from lockflight.policy.gates import evaluate_all
-from lockflight.policy.snapshot import Snapshot
+from lockflight.policy.snapshot import PartialInput
 from lockflight.policy.terms.request import Request
 from lockflight.workflow.gather import gatherer
 from lockflight.workflow.runtime.deps import Deps
@@ -86,7 +86,7 @@ async def _rows(what: str, deps: Deps) -> list[Measured]:
     return [_measured(f"{what}: all gates", gates), _measured(f"{what}: gathered from the store", gathered)]
 
 
-def _completed(gathered: Snapshot) -> Snapshot:
+def _completed(gathered: PartialInput) -> PartialInput:
     """With what Helm, the registry and the API server would say."""
     return replace(gathered, observed=replace(world().observed, running_releases=(BEFORE,)))
 

@@ -9,13 +9,12 @@ from lockflight.admission.shipped import installed
 from lockflight.api.auditrecord import AuditAction, AuditRecord
 from lockflight.policy.access.guard import TargetNamespace
 from lockflight.policy.access.selftest import policy_digests, static_policies
-from lockflight.policy.snapshot import Snapshot
 from lockflight.policy.terms.request import Request
 from lockflight.ports.errors import GoneError, PortError, RefusedError, UnreachableError
 from lockflight.workflow.gather import selftest
 from lockflight.workflow.runtime.context import Options
 from tests.fakes import FakeAdmission, FakeClock
-from tests.unit.policy.builders import environment, promotion
+from tests.unit.policy.builders import asking, environment, promotion
 from tests.unit.workflow.deps import make_deps
 from tests.workflow.world import PRODUCTION, ROOT, UAT, FakeWorld
 
@@ -221,7 +220,7 @@ async def test_a_forged_approval_counts_for_ten_seconds_while_nothing_changes(
 ) -> None:
     deps, admission = fake.process.deps, fake.admission
     admission.objects = [{"kind": "ValidatingAdmissionPolicy", "metadata": {"name": "other"}, "spec": {}}]
-    snapshots = [Snapshot(Request.of(promotion(name))) for name in ("one", "two", "three")]
+    snapshots = [asking(Request.of(promotion(name))) for name in ("one", "two", "three")]
     # The versions are only read once there is a result that could be reused.
     for snapshot in snapshots[:2]:
         await selftest.check_promotion(deps, snapshot)
@@ -239,7 +238,7 @@ async def test_a_forged_approval_that_was_let_through_is_tried_again_for_everybo
     deps = fake.process.deps
     fake.admission.let_through.add(SIGN_OFFS)
     for name in ("one", "two", "three"):
-        found = await selftest.check_promotion(deps, Snapshot(Request.of(promotion(name))))
+        found = await selftest.check_promotion(deps, asking(Request.of(promotion(name))))
         assert SIGN_OFFS in found.problems[0]
     assert len(_forged(fake)) == 3
 

@@ -25,7 +25,7 @@ from lockflight.policy.environments.places import describe_left_behind
 from lockflight.policy.forecast.outlook import Outlook
 from lockflight.policy.promotion.decision import sign_offs
 from lockflight.policy.promotion.stage import entry_requirements, exit_requirements
-from lockflight.policy.snapshot import EffectiveEnvironment, Snapshot
+from lockflight.policy.snapshot import EffectiveEnvironment, PartialInput
 from lockflight.policy.terms.rights import AssumedRights
 from lockflight.policy.terms.verdicts import NamedVerdict
 from lockflight.policy.upstream import find_passage
@@ -133,7 +133,7 @@ def _of_gate(row: NamedVerdict, outlook: Outlook) -> tuple[str, str]:
     return (_PASSED if verdict.open else _MISSING), "" if verdict.open else verdict.with_command
 
 
-def _of_outputs(s: Snapshot, release: Release, name: str, latest: Promotion | None) -> dict[str, tuple[str, str]]:
+def _of_outputs(s: PartialInput, release: Release, name: str, latest: Promotion | None) -> dict[str, tuple[str, str]]:
     row = find_passage(s, name)
     if row is not None and row.withdrawn:
         return {"sign-offs": (_MISSING, row.withdrawn)}

@@ -27,8 +27,9 @@ from lockflight.policy.forecast.outlook import Outlook, Target, as_of, expected_
 from lockflight.policy.snapshot import (
     ApplicationReleases,
     EffectiveEnvironment,
-    Snapshot,
+    PartialInput,
     TargetPromotions,
+    with_objects,
     with_observed,
 )
 from lockflight.policy.terms.helm_history import revisions_from_status
@@ -73,11 +74,11 @@ def _why_unread(address: str) -> str:
     return "which is in another cluster" if cluster_of(address) else "which you may not read"
 
 
-def _lost_roles(s: Snapshot) -> dict[Question, bool]:
+def _lost_roles(s: PartialInput) -> dict[Question, bool]:
     """What the operator has found out about approvers, for a person who may not check the rights of others."""
     entries = (
         change.status.approvals[each.index]
-        for change in (*s.changes, *s.route_changes)
+        for change in (*s.objects.changes, *s.objects.route_changes)
         for each in change.status.uncounted_approvals or ()
         if each.reason in (UncountedReason.NO_RIGHT, UncountedReason.NO_DELEGATION)
     )
@@ -85,13 +86,15 @@ def _lost_roles(s: Snapshot) -> dict[Question, bool]:
     return {each: False for each in questions(s) if (each.user, each.groups, each.name) in lost} if lost else {}
 
 
-def _clusters_to_deploy(s: Snapshot, environment: Environment, release: Release) -> tuple[str, ...]:
+def _clusters_to_deploy(s: PartialInput, environment: Environment, release: Release) -> tuple[str, ...]:
     """The clusters of the environment, without those in which an earlier promotion has done everything."""
     pending = find(environment.status.conditions, reasons.CONFIGURATION_PENDING)
     if not environment.clusters or (pending is not None and pending.status == "True"):
         return environment.clusters or (environment.cluster,)
     recorded = {
-        each.cluster: recorded_deployment(each, release, promotions_in(each, s.other_promotions), s.releases_by_name)
+        each.cluster: recorded_deployment(
+            each, release, promotions_in(each, s.objects.other_promotions), s.objects.releases_by_name
+        )
         for each in environment.by_cluster()
     }
     left = [cluster for cluster, found in recorded.items() if found is None or found.row.verified_at is None]
@@ -173,7 +176,7 @@ class StackObjects:
         promotions = self.store.by_index(Promotion, Index.PROMOTIONS_OF_RELEASE, self.stack, release.metadata.name)
         return steps_in_date(stored_steps(release), promotions) or next_steps_of(self, release, is_wanted=True)
 
-    def waiting_promotions(self) -> Iterator[Snapshot]:
+    def waiting_promotions(self) -> Iterator[PartialInput]:
         """The gates' input for each promotion that has yet to start, without the state of its target."""
         for each in TargetPromotions(self.store.list(Promotion, self.stack)).open:
             if each.status.execution is None and not each.spec.abort:
@@ -189,7 +192,7 @@ class StackObjects:
             request = Request.of(promotion)
         request = request or Request(stack=self.stack, release=name, environment=environment, previewed_at=self._now)
         s = build_snapshot(self, replace(cached_objects(self, request), release=release))
-        s = replace(s, releases_by_name=ApplicationReleases({**s.releases_by_name, name: release}))
+        s = with_objects(s, releases_by_name=ApplicationReleases({**s.objects.releases_by_name, name: release}))
         rights = self._reader.rights(questions(s))
         s = with_observed(
             s, rights=replace(rights, answers={**_lost_roles(s), **rights.answers}, persons=s.observed.rights.persons)
@@ -200,7 +203,7 @@ class StackObjects:
         clusters = (current_cluster(request),) if begun else _clusters_to_deploy(s, s.environment, release)
         return join_clusters([self._outlook_of_cluster(release, in_cluster(s, cluster)) for cluster in clusters])
 
-    def _outlook_of_cluster(self, release: Release, s: Snapshot) -> Outlook:
+    def _outlook_of_cluster(self, release: Release, s: PartialInput) -> Outlook:
         if s.environment is None or s.effective is None:
             return Outlook(s)
         target = self._target(release, s.environment)

@@ -1,7 +1,6 @@
 """The releases that will wait after an upgrade, because they would undo what the installed version forgot."""
 
 from collections.abc import Iterable, Iterator, Sequence
-from dataclasses import replace
 from datetime import datetime
 
 from lockflight.api.auditrecord import AuditRecord
@@ -14,7 +13,7 @@ from lockflight.insight.stack_objects import StackObjects
 from lockflight.policy.audit.release_records import ReleaseRecords
 from lockflight.policy.changes.bulk import part_for_stack
 from lockflight.policy.changes.fixes.acceptance import undone_fixes
-from lockflight.policy.snapshot import with_observed
+from lockflight.policy.snapshot import with_objects, with_observed
 from lockflight.policy.terms.services import service_of
 
 
@@ -39,7 +38,7 @@ def waiting_releases(
             names = (*service_of(environment, release).ran_as, release.spec.application)
             recorded = tuple(each for application in names for each in records.promotions(application, name))
             s = with_observed(gates.outlook(release, name).snapshot, recorded_promotions=recorded)
-            s = replace(s, changes=(part,), bulk_change=change if change is not part else None)
+            s = with_objects(s, changes=(part,), bulk_change=change if change is not part else None)
             undone = tuple(each for each in undone_fixes(s, now) if each.blocks)
             if environment.status.fixes is not None:
                 # An operator that keeps the record already holds the release back for fixes, and perhaps for rollbacks.

@@ -28,7 +28,7 @@ from lockflight.policy.changes.pauses import forerunners, passed_on_by
 from lockflight.policy.gates import evaluate_all
 from lockflight.policy.gates.unplaced import remedies
 from lockflight.policy.plans.data_objects import BUILT_IN_KINDS
-from lockflight.policy.snapshot import Snapshot, with_observed
+from lockflight.policy.snapshot import PartialInput, with_observed
 from lockflight.workflow.audit.adverse_events import shown_events
 from lockflight.workflow.audit.rejections import rejected_tests_in_objects, with_rejections
 from lockflight.workflow.gather.rule_lookup import calendar_of, tier_calendars
@@ -98,12 +98,12 @@ def unchecked_removals(stack: StackObjects) -> Iterator[WiderStop]:
             yield WiderStop(s.request.actual_promotion, reasons.NOT_CHECKED, message, fix)
 
 
-def _events_for_change(stack: StackObjects, s: Snapshot, release: Release) -> Iterator[AdverseEvent]:
+def _events_for_change(stack: StackObjects, s: PartialInput, release: Release) -> Iterator[AdverseEvent]:
     """What the change will inherit from the changes that still exist. Only the audit trail knows of deleted ones."""
     if s.change is None:
         return
     yield from standing_events(release, {}, shown_events(stack, release, s.change))
-    for each in forerunners(release, s.change.spec.replaces, s.releases_by_name):
+    for each in forerunners(release, s.change.spec.replaces, s.objects.releases_by_name):
         yield from passed_on_by(each, standing_events(each, {}, shown_events(stack, each, s.change)))
 
 

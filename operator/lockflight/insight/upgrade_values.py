@@ -41,7 +41,7 @@ def waits_for_values(
                     read[source] = parse_source(source, text, source.title, _MAX_VALUES_FILE)
         for lost in lost_values(replace(layers, sources=read)):
             if lost.stops(is_emergency=serves_emergency(s)):
-                fix = ways_on_from(lost, s.bulk_change or s.change)
+                fix = ways_on_from(lost, s.objects.bulk_change or s.change)
                 yield WiderStop(s.request.actual_promotion, lost.reason, f"it will wait: {lost.problem}", fix)
         if unread := join_names((each.title for each in sources if each not in read), 4):
             message = (

@@ -29,7 +29,7 @@ from lockflight.policy.changes.giving_way import incidents_ahead, place_kept, te
 from lockflight.policy.gates.rejections import standing_rejection, with_ways_on
 from lockflight.policy.gates.way_ahead import environments_ahead
 from lockflight.policy.promotion.refusals import change_refusal, only_waits, release_refusal
-from lockflight.policy.snapshot import GateInput, Snapshot
+from lockflight.policy.snapshot import PartialInput, is_complete
 from lockflight.policy.terms.commands import removal_flags
 from lockflight.policy.terms.gate_steps import raise_change
 from lockflight.policy.terms.request import Request
@@ -87,7 +87,7 @@ class Foresight:
         if s is None:
             return Prospect()
         now, verdicts = self._app.now(), self._unread_bulk_changes(s, change)
-        for found in s.changes:
+        for found in s.objects.changes:
             name = change_name_in_stack(found, s.stack)
             # One that has ended only concerns the promotions that name it, or that have waited for it.
             if change is not None or not (found.status.phase and found.status.phase.ended):
@@ -115,8 +115,8 @@ class Foresight:
     def note_rejections(self) -> None:
         """Tell the person that the promotion will wait for a rejected sign-off."""
         s = self._snapshot(None)
-        if s and s.release and s.release.status.rejections and s.environment and s.effective:
-            verdict = standing_rejection(GateInput(s, s.release, s.environment, s.effective))
+        if s and is_complete(s) and s.release.status.rejections:
+            verdict = standing_rejection(s)
             if verdict is not None:
                 self._app.note(f"! it will wait, because {with_ways_on(verdict)}")
 
@@ -181,9 +181,9 @@ class Foresight:
         meta = Meta(name=name, namespace=stack, uid=_PLANNED, generation=1, annotations={CREATOR_ANNOTATION: SOMEBODY})
         exists = self._objects is not None and self._objects.store.get(ChangeRequest, stack, name) is not None
         s = self._snapshot(name, None if exists else ChangeRequest(metadata=meta, spec=spec))
-        if s is None or s.release is None or s.environment is None or s.effective is None:
+        if s is None or not is_complete(s):
             return ()
-        return environments_ahead(GateInput(s, s.release, s.environment, s.effective), self._app.now())
+        return environments_ahead(s, self._app.now())
 
     def misfit(self, spec: ChangeRequestSpec, name: str | None = None) -> NamedVerdict | None:
         """Why nothing would start under a change that is about to be raised. ``name`` is for the message."""
@@ -196,7 +196,7 @@ class Foresight:
         s = self._snapshot(meta.name, ChangeRequest(metadata=meta, spec=spec))
         return change_refusal(s, self._app.now()) if s is not None else None
 
-    def _snapshot(self, change: str | None, planned: ChangeRequest | None = None) -> Snapshot | None:
+    def _snapshot(self, change: str | None, planned: ChangeRequest | None = None) -> PartialInput | None:
         stack = self._app.namespace
         objects = self._objects.including(planned) if self._objects and planned else self._objects
         release = objects.store.get(Release, stack, self._name) if objects else None
@@ -215,7 +215,7 @@ class Foresight:
         )
         return objects.outlook(release, self._environment, request).snapshot
 
-    def _unread_bulk_changes(self, s: Snapshot, change: str | None) -> dict[str, NamedVerdict | None]:
+    def _unread_bulk_changes(self, s: PartialInput, change: str | None) -> dict[str, NamedVerdict | None]:
         """What the release's status tells about the bulk changes that the person may not read."""
         if self._objects is None or s.release is None or self._action is not Action.DEPLOY:
             return {}

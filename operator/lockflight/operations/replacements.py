@@ -15,7 +15,7 @@ from lockflight.operations.stacks import read_stack
 from lockflight.policy.changes.following import followed_destination
 from lockflight.policy.changes.replacement import obstacle_to_replacing, replaced_by, replacement_of
 from lockflight.policy.forecast.path import forecast_path
-from lockflight.policy.snapshot import Destination, Snapshot
+from lockflight.policy.snapshot import Destination, PartialInput
 from lockflight.policy.terms.approving import approve_arguments
 from lockflight.policy.terms.companions import own_names
 
@@ -30,7 +30,7 @@ def find_replacement(
     refused = f"{release} cannot replace {candidate}"
     ordinary = f"change new --release {release} --env {environment} --assessment RISK --security-impact IMPACT"
     instead = "leave it an ordinary change" if edited_change else f"for an ordinary change, run {app.command(ordinary)}"
-    if environment not in s.production_environments:
+    if environment not in s.objects.production_environments:
         msg = f"{refused} in {environment}: raise the change for production, and it holds in all environments"
         raise CliError(msg)
     destination = _destination(s, environment)
@@ -55,13 +55,13 @@ def find_replacement(
     return wanted
 
 
-def _check_gates(app: Session, s: Snapshot, wanted: Replacement, *, is_new: bool) -> None:
+def _check_gates(app: Session, s: PartialInput, wanted: Replacement, *, is_new: bool) -> None:
     """Raise CliError if production would reject the release, or could not choose between two changes."""
     release = s.request.release
     foresight = Foresight(app, release, s.request.environment)
     prospect = foresight.prospect()
     foresight.refuse(prospect.refusal)
-    for change in (each for each in s.changes if is_new and each.metadata.name in prospect.usable):
+    for change in (each for each in s.objects.changes if is_new and each.metadata.name in prospect.usable):
         name = change.metadata.name
         if change.spec.replaces == wanted:
             raise CliError(f"change {name} asks for that already", advice=f"see {app.command(f'diff {name}')}")
@@ -71,8 +71,8 @@ def _check_gates(app: Session, s: Snapshot, wanted: Replacement, *, is_new: bool
         )
 
 
-def _destination(s: Snapshot, environment: str) -> Destination | None:
-    return next((each for each in s.destinations if each.effective.name == environment), None)
+def _destination(s: PartialInput, environment: str) -> Destination | None:
+    return next((each for each in s.objects.destinations if each.effective.name == environment), None)
 
 
 def next_steps(app: Session, change: ChangeRequest) -> Iterator[str]:

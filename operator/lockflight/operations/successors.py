@@ -1,7 +1,6 @@
 """Tells whoever holds a release which later ones contain it, and go on regardless."""
 
 from collections.abc import Iterator
-from dataclasses import replace
 
 from lockflight.api.changerequest import ChangeRequest
 from lockflight.api.common import Reason
@@ -16,7 +15,7 @@ from lockflight.operations.stacks import read_stack
 from lockflight.policy.changes.fixes.undoing import stands_in_for
 from lockflight.policy.changes.two_lines import is_on_its_way
 from lockflight.policy.gates.hold import inherited_hold
-from lockflight.policy.snapshot import ApplicationReleases
+from lockflight.policy.snapshot import ApplicationReleases, with_objects
 from lockflight.policy.terms.companions import has_ended, is_open
 from lockflight.policy.terms.steps import name_of
 
@@ -46,7 +45,7 @@ def _successors(objects: StackObjects, release: Release) -> Iterator[str]:
     for name, other in sorted(releases.items()):
         is_free = other.hold is None and (name in waiting or bool(other.status.bulk_changes))
         if last is not None and is_free and stands_in_for(other, held, releases, environment=last.name):
-            s = replace(objects.outlook(other, last.name).snapshot, releases_by_name=releases)
+            s = with_objects(objects.outlook(other, last.name).snapshot, releases_by_name=releases)
             inherited = inherited_hold(s, other, objects.now())
             if is_on_its_way(s, other) and (inherited is None or name_of(held) not in inherited.blockers):
                 yield name

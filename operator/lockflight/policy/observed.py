@@ -4,6 +4,7 @@ from collections.abc import Mapping, Sequence
 from dataclasses import dataclass, field, fields, replace
 from typing import TYPE_CHECKING
 
+from lockflight.api.artifacts import Artifact
 from lockflight.api.configuration import ReturningValues
 from lockflight.api.promotion import Promotion, WaveStatus
 from lockflight.api.release import Release
@@ -61,6 +62,10 @@ class Observed:
     """Permissions of the people whose decisions and evidence are counted. What was not asked has no answer."""
     signatures: Mapping[str, Signature] = field(default_factory=dict)
     """By attestation: its signature, checked against the signers that the environment trusts."""
+    unchecked_artifacts: frozenset[Artifact] = frozenset()
+    """Those whose signatures this process has not yet looked up for this request."""
+    context: str | None = None
+    """The current context of the plan under its change: see policy.approvals.context. Only the operator knows it."""
 
     # The audit trail, which only the operator reads.
 

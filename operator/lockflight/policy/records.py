@@ -30,7 +30,7 @@ from lockflight.policy.changes.tickets import current_ticket
 from lockflight.policy.changes.unauthorized import change_application
 from lockflight.policy.custody.facts import custody_facts
 from lockflight.policy.scans.judgment import relied_on, started_at
-from lockflight.policy.snapshot import Snapshot
+from lockflight.policy.snapshot import PartialInput
 from lockflight.policy.source.judgment import recorded_reviews
 from lockflight.policy.terms.progress import clusters_with_release, has_left_changes
 from lockflight.policy.terms.status_text import describe_analysis, is_in_stack
@@ -55,7 +55,7 @@ def audit_subject(obj: Living) -> AuditSubject:
     return AuditSubject(kind=obj.kind, namespace=meta.namespace, name=meta.name, uid=meta.uid)
 
 
-def applied_entry(snapshot: Snapshot, rules: Iterable[Living], removes: Sequence[str]) -> AuditEntry:
+def applied_entry(snapshot: PartialInput, rules: Iterable[Living], removes: Sequence[str]) -> AuditEntry:
     """The audit entry before a promotion's first Helm action, with its plan, verdicts, and rules."""
     promotion, release, change = snapshot.request.actual_promotion, snapshot.release, snapshot.change
     status, stack = promotion.status, promotion.metadata.namespace
@@ -88,7 +88,7 @@ def applied_entry(snapshot: Snapshot, rules: Iterable[Living], removes: Sequence
     return AuditEntry(AuditAction.APPLIED, audit_subject(promotion), key=key, facts=_without_empty_values(facts))
 
 
-def _handover_times(s: Snapshot) -> dict[str, str]:
+def _handover_times(s: PartialInput) -> dict[str, str]:
     """For each Helm release that a deployment takes back. The record of the handover may be archived long before."""
     status = s.request.status
     handovers = s.environment.handovers_in(status.plan.namespace) if s.environment and status.plan else ()
@@ -103,7 +103,7 @@ def prepared_entry(promotion: Promotion, target: str, helm_release: str, tool: T
     return AuditEntry(AuditAction.PREPARED, audit_subject(promotion), key=key, facts=_without_empty_values(facts))
 
 
-def _release_facts(release: Release, snapshot: Snapshot) -> dict[str, Any]:
+def _release_facts(release: Release, snapshot: PartialInput) -> dict[str, Any]:
     return {
         "application": release.spec.application,
         "version": release.spec.version,
@@ -111,7 +111,7 @@ def _release_facts(release: Release, snapshot: Snapshot) -> dict[str, Any]:
         "reversible": not (release.spec.irreversible() or snapshot.request.status.irreversible),
         "evidence": _dumped(release.spec.evidence or ()),
         "attested": _dumped(release.status.evidence),
-        "replacedFailures": _dumped(replaced_failures(release, snapshot.upstream_promotions)),
+        "replacedFailures": _dumped(replaced_failures(release, snapshot.objects.upstream_promotions)),
         "reviews": recorded_reviews(snapshot),
         "authors": list(release.spec.source.authors) if release.spec.source else None,
         "runStartedBy": release.spec.source.started_by if release.spec.source else None,

@@ -1,16 +1,16 @@
-"""The input of every gate: an immutable snapshot of the request and of the cluster objects that affect it."""
+"""The input of every gate: what is asked, the objects of the stack that bear on it, and what was observed."""
 
 from collections import defaultdict
 from collections.abc import Callable, Iterable, Mapping
-from dataclasses import dataclass, field, replace
+from dataclasses import KW_ONLY, dataclass, field, replace
 from datetime import timedelta
 from enum import Flag, auto
 from functools import cached_property, wraps
-from typing import Any, Concatenate, cast
+from typing import Any, Self, TypeGuard, cast
 
-from lockflight.api.artifacts import Artifact
 from lockflight.api.changerequest import ChangeRequest
 from lockflight.api.changesystem import ChangeSystem
+from lockflight.api.common import Tier
 from lockflight.api.delegation import Delegation
 from lockflight.api.environment import Environment, EnvironmentSpec
 from lockflight.api.freezewindow import FreezeWindow
@@ -213,17 +213,29 @@ class Destination:
     """An open change of the stack that would deploy the release there. Only for advice."""
 
 
-@dataclass(frozen=True, slots=True)
-class Signing:
-    """What the signatures of charts and images are judged with, apart from the rules and the release's status."""
+@dataclass(frozen=True, slots=True, kw_only=True)
+class Settings:
+    """What the gates need from the values of the operator's chart."""
 
-    trust_roots: Mapping[str, str] = field(default_factory=dict)
-    """The content of each root in the operator's chart, by name."""
-    image_mirrors: Mapping[str, str] = field(default_factory=dict)
-    environments_with_sign_offs: frozenset[str] = frozenset()
-    """UIDs of the stack's environments from tier SystemTest on, which nothing passes without people."""
-    not_read: frozenset[Artifact] = frozenset()
-    """What this process has not yet looked up for this promotion."""
+    helm_program: bool = False
+    """Whether the helm program would apply the plan, instead of the Helm engine."""
+    metrics_delay: timedelta = timedelta()
+    """The longest delay of the metrics servers that the environment names."""
+    trust_roots: Mapping[str, str] = frozendict()
+    """The content of each root for signatures, by name."""
+    image_mirrors: Mapping[str, str] = frozendict()
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class Owed:
+    """What an emergency makes up for later. Its debts are judged by the gates that it has skipped."""
+
+    sign_offs: frozenset[str] = frozenset()
+    """The environments in which it may be signed off later."""
+    replaced_commits: tuple[str, ...] | None = None
+    """The commits that ran before it. None: those that run now."""
+    images: tuple[str, ...] | None = None
+    """The images whose scans it has skipped. A debt has no plan that could name them."""
 
 
 class Assumption(Flag):
@@ -238,105 +250,121 @@ class Assumption(Flag):
     """The ticket says what it said last."""
 
 
-class _WithAnswers:
-    """A place for what ``once_per_snapshot`` keeps. It is no field, so no copy of a snapshot gets it."""
+@dataclass(frozen=True, kw_only=True)
+class RelatedObjects:
+    """Lockflight's own objects that bear on a request. None or an empty value means that there is no such object."""
 
-    __slots__ = ("_answers",)
-
-
-@dataclass(frozen=True, slots=True)
-class Snapshot(_WithAnswers):
-    """Everything a gate may look at. None or an empty tuple means that there is no such object."""
-
-    request: Request
-    release: Release | None = None
-    environment: Environment | None = None
-    effective: EffectiveEnvironment | None = None
-    observed: Observed = field(default_factory=Observed)
-    assumed: Assumption = Assumption.NONE
-    unreadable: Mapping[str, str] = field(default_factory=dict)
+    unreadable: Mapping[str, str] = frozendict()
     """By kind (Release, Environment, AuditRecord with scans): why the object exists but cannot be read."""
-    upstream: Mapping[str, EffectiveEnvironment] = field(default_factory=dict)
-    """The upstream environments that exist, by name; for a hotfix or an emergency, all that lead here."""
-    sign_offs_owed: frozenset[str] = frozenset()
-    """Environments in which an emergency may be signed off later."""
-    upstream_uids: Mapping[str, str] = field(default_factory=dict)
-    """UIDs of all environments of the stack, by name. Proofs from a deleted environment do not count."""
-    upstream_promotions: tuple[Promotion, ...] = ()
-    """Promotions of this release into all environments."""
-    changes: tuple[ChangeRequest, ...] = ()
-    """The change that the promotion names; otherwise all open changes for its release and environment."""
-    bulk_change: ChangeRequest | None = None
-    """The bulk change that ``change`` is one part of: see policy.changes.bulk."""
+
+    # Environments.
+
+    environments: tuple[Environment, ...] = ()
+    """All of the stack."""
+    upstream: Mapping[str, EffectiveEnvironment] = frozendict()
+    """Those that lead here, directly or through others, by name."""
+    destinations: tuple[Destination, ...] = ()
+    """Those with ``routes`` to which this one leads. In tier Production, at most this one itself."""
+    productions_ahead: tuple[EffectiveEnvironment, ...] = ()
+    """If the release has an emergency: those of tier Production to which this one leads."""
+
+    # Rules.
+
     freezes: tuple[FreezeWindow, ...] = ()
     """Freezes of the stack and of the operator's namespace."""
+    unplaced: tuple[UnplacedStop, ...] = ()
+    """In tiers UAT and Production: the freezes and holds with a wrong name."""
     calendar: ReleaseCalendar | None = None
     """The calendar named by the environment's calendarRef."""
-    tier_calendars: tuple[ReleaseCalendar, ...] = field(default=(), kw_only=True)
+    tier_calendars: tuple[ReleaseCalendar, ...] = ()
     """Without a calendarRef: the calendars of the stack and for all stacks that have critical dates for its tier."""
-    unplaced: tuple[UnplacedStop, ...] = field(default=(), kw_only=True)
-    """In tiers UAT and Production: the freezes and holds with a wrong name."""
-    other_promotions: tuple[Promotion, ...] = ()
-    """Other promotions of this application to this environment, in any phase."""
-    environment_changes: tuple[ChangeRequest, ...] = ()
-    """Changes of the stack that name this environment, including this promotion's own change."""
-    changes_with_debts: tuple[ChangeRequest, ...] = ()
-    """Changes of the stack with open debts for this target."""
     delegations: tuple[Delegation, ...] = ()
     """Delegations of the stack and of the operator's namespace."""
-    releases_by_name: Mapping[str, Release] = field(default_factory=dict)
-    """The releases of this application, by name."""
-    rollback_tested_in: tuple[str, ...] = ()
-    """Lower environments in which a rollback of this release was tested: see policy.changes.risk."""
     standard_change: StandardChange | None = None
     """The StandardChange that the change follows."""
     standard_uses: tuple[StandardUse, ...] = ()
     """All recorded uses of the StandardChange."""
-    route_changes: tuple[ChangeRequest, ...] = ()
-    """The open changes of the stack that ask for a route for this release, for any environment."""
-    production_environments: frozenset[str] = frozenset()
-    """Names of the stack's environments in tier Production."""
-    running_in_clusters: frozenset[str] = frozenset()
-    """Digests of the releases that run in any cluster of a production environment with several."""
-    other_clusters: tuple[Snapshot, ...] = ()
-    """Before the first deployment to an environment with several clusters: a snapshot of each further one."""
     change_system: ChangeSystem | None = None
     """The ChangeSystem that the environment requires."""
-    helm_program: bool = False
-    """Whether the helm program would apply the plan, instead of the Helm engine."""
-    context: str | None = None
-    """The current context of the plan under ``change``: see policy.approvals.context. Only the operator knows it."""
-    orphaned_promotions: tuple[Promotion, ...] = ()
-    """The promotions into this environment whose Release was deleted, of any application."""
-    metrics_delay: timedelta = timedelta()
-    """The longest delay of the metrics servers that the environment names."""
-    signing: Signing = Signing()
-    replaced_commits: tuple[str, ...] | None = None
-    """For the debt of an emergency: the commits that ran before it. None: those that run now."""
-    owed_images: tuple[str, ...] | None = None
-    """For the debt of an emergency, which has no plan: the images whose scans it skipped."""
-    destinations: tuple[Destination, ...] = ()
-    """The environments with ``routes`` to which this one leads. In tier Production, at most this one itself."""
-    companions: Companions | None = None
-    """Before the deployment: the releases that belong together with this one."""
+
+    # Changes.
+
+    changes: tuple[ChangeRequest, ...] = ()
+    """The change that the promotion names; otherwise all open changes for its release and environment."""
+    bulk_change: ChangeRequest | None = None
+    """The bulk change that ``change`` is one part of: see policy.changes.bulk."""
     followed_change: ChangeRequest | None = None
     """The change in the promotion's spec.follows."""
-    productions_ahead: tuple[EffectiveEnvironment, ...] = ()
-    """If the release has an emergency: the environments of tier Production to which this one leads."""
+    route_changes: tuple[ChangeRequest, ...] = ()
+    """The open changes of the stack that ask for a route for this release, for any environment."""
+    environment_changes: tuple[ChangeRequest, ...] = ()
+    """Changes of the stack that name this environment, including this promotion's own change."""
+    changes_with_debts: tuple[ChangeRequest, ...] = ()
+    """Changes of the stack with open debts for this target."""
     submitted_changes: tuple[ChangeRequest, ...] = ()
     """The open changes, for any environment, of the releases that run in the target or have an open promotion there."""
-    given_up: frozenset[str] = frozenset()
-    """Those of the same releases that people have given up, by name: see ``is_given_up``."""
     replacement_requests: tuple[ChangeRequest, ...] = ()
     """In tier Production: the submitted changes of the stack that ask for the place of a candidate."""
     incidents: tuple[OpenIncident, ...] = ()
     """In tier Production: those of all services in the environment."""
-    handed_over: frozenset[tuple[str, str]] = frozenset()
-    """Application and version of what production has handed over, and no other name has taken yet."""
-    lost_fixes: frozenset[tuple[str, str]] = frozenset()
-    """Application and version of what production had last, and has lost: see ``lost_fixes``."""
-    failed_migrations: Mapping[str, FailedMigration] = field(default_factory=dict)
+
+    # Releases and promotions.
+
+    releases_by_name: Mapping[str, Release] = frozendict()
+    """The releases of this application, by name."""
+    given_up: frozenset[str] = frozenset()
+    """Of those that run in the target or have an open promotion there: the ones that people have given up."""
+    companions: Companions | None = None
+    """Before the deployment: the releases that belong together with this one."""
+    other_promotions: tuple[Promotion, ...] = ()
+    """Other promotions of this application to this environment, in any phase."""
+    upstream_promotions: tuple[Promotion, ...] = ()
+    """Promotions of this release into all environments."""
+    orphaned_promotions: tuple[Promotion, ...] = ()
+    """The promotions into this environment whose Release was deleted, of any application."""
+    rollback_tested_in: tuple[str, ...] = ()
+    """Lower environments in which a rollback of this release was tested: see policy.changes.risk."""
+    failed_migrations: Mapping[str, FailedMigration] = frozendict()
     """Those of the application, by environment of tier Production."""
+
+    @cached_property
+    def environment_uids(self) -> Mapping[str, str]:
+        """The UIDs of the environments, by name. Proofs from a deleted environment do not count."""
+        return {each.metadata.name: each.metadata.uid for each in self.environments}
+
+    @cached_property
+    def productions(self) -> tuple[Environment, ...]:
+        """The environments of tier Production."""
+        return tuple(each for each in self.environments if each.spec.tier is Tier.PRODUCTION)
+
+    @cached_property
+    def production_environments(self) -> frozenset[str]:
+        """Their names."""
+        return frozenset(each.metadata.name for each in self.productions)
+
+
+@dataclass(frozen=True, slots=True)
+class GateInput[
+    R: Release | None = Release,
+    E: Environment | None = Environment,
+    F: EffectiveEnvironment | None = EffectiveEnvironment,
+]:
+    """Everything that a gate may look at: what is asked, the objects that bear on it, and what was observed."""
+
+    request: Request
+    release: R
+    environment: E
+    effective: F
+    _: KW_ONLY
+    objects: RelatedObjects = RelatedObjects()
+    observed: Observed = Observed()
+    settings: Settings = Settings()
+    owed: Owed = Owed()
+    assumed: Assumption = Assumption.NONE
+    other_clusters: tuple[Self, ...] = ()
+    """Before the first deployment to an environment with several clusters: the input for each further one."""
+    answers: dict[object, Any] = field(default_factory=dict, init=False, compare=False, repr=False)
+    """What ``once_per_snapshot`` keeps. No copy gets it."""
 
     @property
     def stack(self) -> str:
@@ -344,18 +372,38 @@ class Snapshot(_WithAnswers):
         return self.request.stack
 
     @property
+    def change(self) -> ChangeRequest | None:
+        """The change for this promotion, or None unless exactly one qualifies."""
+        return self.objects.changes[0] if len(self.objects.changes) == 1 else None
+
+    @property
+    def in_each_cluster(self) -> tuple[Self, ...]:
+        """This input, and those for the further clusters."""
+        return (self, *self.other_clusters)
+
+    @property
+    def rollback(self) -> bool:
+        """Whether the promotion returns to an earlier release."""
+        return self.request.action is Action.ROLLBACK
+
+    @property
+    def removal(self) -> bool:
+        """Whether the promotion uninstalls the application."""
+        return self.request.action is Action.REMOVE
+
+    @property
     def failed_migration(self) -> FailedMigration | None:
         """That of the application in this environment, if it is of tier Production."""
-        return self.failed_migrations.get(self.request.environment)
+        return self.objects.failed_migrations.get(self.request.environment)
 
     @property
     def removes_without_namespace(self) -> bool:
         """Whether it is a removal, and no namespace was found. It only has a plan if that is known not to exist."""
-        return self.request.action is Action.REMOVE and self.observed.namespace is None
+        return self.removal and self.observed.namespace is None
 
     @property
     def assumptions(self) -> frozenset[str]:
-        """What is assumed or was not read, in any cluster. Nothing may start on such a snapshot."""
+        """What is assumed or was not read, in any cluster. Nothing may start on such an input."""
         assumed = {str(each.name).lower() for each in self.assumed} | set(self.observed.unread)
         if type(self.observed.rights) is not Rights:
             # Each subclass answers questions that the API server was not asked.
@@ -369,18 +417,6 @@ class Snapshot(_WithAnswers):
             return False
         return self.release.awaits_adoption and self.release.spec.adopts == self.request.environment
 
-    def assuming(self, assumption: Assumption) -> Snapshot:
-        """The snapshot with one more assumption."""
-        return replace(self, assumed=self.assumed | assumption)
-
-    def under_rules_of(self, destination: Destination) -> Snapshot:
-        """The snapshot in which approvals are counted as that environment counts them."""
-        return replace(self, effective=destination.effective, calendar=destination.calendar)
-
-    def enables(self, route: RouteKind) -> bool:
-        """Whether the rules of production let this route hold here."""
-        return any(route in each.routes.enabled for each in self.destinations)
-
     @property
     def replaced_revisions(self) -> tuple[Revision, ...]:
         """What a deployment follows: ``revisions``, or those in the place from which the target has moved."""
@@ -388,66 +424,58 @@ class Snapshot(_WithAnswers):
             return self.observed.revisions
         return replaced_revisions(self.environment, self.release.spec.application, self.observed.revisions)
 
-    @property
-    def change(self) -> ChangeRequest | None:
-        """The change for this promotion, or None unless exactly one qualifies."""
-        return self.changes[0] if len(self.changes) == 1 else None
+    def assuming(self, assumption: Assumption) -> Self:
+        """The input with one more assumption."""
+        return replace(self, assumed=self.assumed | assumption)
+
+    def under_rules_of(self: PartialInput, destination: Destination) -> PartialInput:
+        """The input in which approvals are counted as that environment counts them."""
+        objects = replace(self.objects, calendar=destination.calendar)
+        return replace(self, effective=destination.effective, objects=objects)
+
+    def enables(self, route: RouteKind) -> bool:
+        """Whether the rules of production let this route hold here."""
+        return any(route in each.routes.enabled for each in self.objects.destinations)
 
 
-def _with_fields_of[**Fields](_: Callable[Fields, Observed]) -> Callable[Concatenate[Snapshot, Fields], Snapshot]:
-    """Lets the type checker compare the arguments with the fields."""
-
-    def updated(s: Snapshot, /, *_: Fields.args, **changes: Fields.kwargs) -> Snapshot:
-        return replace(s, observed=replace(s.observed, **cast("dict[str, Any]", changes)))
-
-    return updated
+type PartialInput = GateInput[Release | None, Environment | None, EffectiveEnvironment | None]
+"""An input whose release or environment may not exist. No gate is asked until ``is_complete`` says that both do."""
 
 
-with_observed = _with_fields_of(Observed)
-"""The snapshot with other values for some fields of ``observed``."""
+def is_complete(s: PartialInput) -> TypeGuard[GateInput]:
+    """Whether the release and the environment that the request names exist."""
+    return s.release is not None and s.environment is not None and s.effective is not None
+
+
+class _Updater[**Fields]:
+    """Copies an input with other values in one of its parts. The type checker compares the arguments with the part."""
+
+    def __init__(self, part: str, _type: Callable[Fields, object]) -> None:
+        self._part = part
+
+    def __call__[Input: PartialInput](self, s: Input, /, *_: Fields.args, **changes: Fields.kwargs) -> Input:
+        return replace(s, **{self._part: replace(getattr(s, self._part), **changes)})
+
+
+with_objects = _Updater("objects", RelatedObjects)
+with_observed = _Updater("observed", Observed)
+with_owed = _Updater("owed", Owed)
 
 
 def once_per_snapshot[Question: Callable[..., Any]](question: Question) -> Question:
-    """For a pure function of a snapshot that many gates call, and whose result is immutable.
+    """For a pure function of an input that many gates call, and whose result is immutable.
 
-    The snapshot keeps the last answer, which is used again only if all other arguments are equal, too.
+    The input keeps the last answer, which is used again only if all other arguments are equal, too.
     """
 
     @wraps(question)
     def answer(*arguments: Any, **named: Any) -> Any:
         if not arguments:
             return question(**named)
-        answers = getattr(arguments[0], "_answers", None)
-        if answers is None:
-            object.__setattr__(arguments[0], "_answers", answers := {})
+        answers = arguments[0].answers
         others, last = (arguments[1:], named), answers.get(question)
         if last is None or last[0] != others:
             last = answers[question] = others, question(*arguments, **named)
         return last[1]
 
     return cast("Question", answer)
-
-
-@dataclass(frozen=True, slots=True)
-class GateInput:
-    """A snapshot whose release and environment exist."""
-
-    snapshot: Snapshot
-    release: Release
-    environment: Environment
-    effective: EffectiveEnvironment
-
-    @property
-    def request(self) -> Request:
-        """What the gates are asked."""
-        return self.snapshot.request
-
-    @property
-    def rollback(self) -> bool:
-        """Whether the promotion returns to an earlier release."""
-        return self.snapshot.request.action is Action.ROLLBACK
-
-    @property
-    def removal(self) -> bool:
-        """Whether the promotion uninstalls the application."""
-        return self.snapshot.request.action is Action.REMOVE

@@ -21,7 +21,7 @@ from lockflight.policy.changes.route import route_of
 from lockflight.policy.environments.related_applications import merge_neighbors
 from lockflight.policy.environments.soak_time import with_soak
 from lockflight.policy.environments.targets import running_periods
-from lockflight.policy.snapshot import EffectiveEnvironment, GateInput, Snapshot
+from lockflight.policy.snapshot import EffectiveEnvironment, GateInput, PartialInput
 from lockflight.policy.terms.build_steps import (
     after_ill_health,
     attest,
@@ -172,11 +172,11 @@ def with_passage(release: Release, row: Passage) -> Release:
     return release.with_fields(status=release.status.with_fields(environments=rows))
 
 
-def find_passage(s: Snapshot, environment: str) -> Passage | None:
+def find_passage(s: PartialInput, environment: str) -> Passage | None:
     """The proof that this digest was deployed to ``environment``; a deleted environment of that name does not count."""
     if s.release is None or s.release.status.digest is None:
         return None
-    uid = s.upstream_uids.get(environment)
+    uid = s.objects.environment_uids.get(environment)
     return next(
         (
             row
@@ -206,14 +206,14 @@ def upstream_path(inputs: GateInput, now: datetime) -> UpstreamPath:
     A hotfix may take the calendar's shorter path, but never skips those directly before Production. New values for
     what production runs skip those that the release has never been in, such as one that was added later.
     """
-    direct, route = inputs.effective.promotes_from, route_of(inputs.snapshot, now)
+    direct, route = inputs.effective.promotes_from, route_of(inputs, now)
     is_production = inputs.effective.spec.tier is Tier.PRODUCTION
     is_proven_here = is_production and route.runs_here
     any_of_them = inputs.effective.spec.require is Require.ANY and bool(direct)
 
     def may_skip(environment: EffectiveEnvironment) -> bool:
         if is_production:
-            return is_proven_here and find_passage(inputs.snapshot, environment.name) is None
+            return is_proven_here and find_passage(inputs, environment.name) is None
         return route.shorter_path is not None and environment.spec.tier not in route.shorter_path.tiers
 
     names: list[str] = []
@@ -221,7 +221,7 @@ def upstream_path(inputs: GateInput, now: datetime) -> UpstreamPath:
     remaining = list(direct)
     while remaining:
         name = remaining.pop(0)
-        environment = inputs.snapshot.upstream.get(name)
+        environment = inputs.objects.upstream.get(name)
         if name in names or name in skipped:
             continue
         if environment is None or environment.spec.tier is Tier.LOCAL or not may_skip(environment):
@@ -234,7 +234,7 @@ def upstream_path(inputs: GateInput, now: datetime) -> UpstreamPath:
 
 def passed_environments(inputs: GateInput, path: UpstreamPath) -> Mapping[str, Passage]:
     """The proofs of the upstream environments that the release has passed, by name."""
-    rows = {name: find_passage(inputs.snapshot, name) for name in path.names if check_environment(inputs, name).open}
+    rows = {name: find_passage(inputs, name) for name in path.names if check_environment(inputs, name).open}
     return {name: row for name, row in rows.items() if row is not None}
 
 
@@ -247,7 +247,7 @@ def check_whole_path(
     inputs: GateInput, upstream: str, exempt: Collection[Tier], visited: frozenset[str] = frozenset()
 ) -> Verdict:
     """Whether the release passed ``upstream`` and everything before it, except environments of ``exempt`` tiers."""
-    environment = inputs.snapshot.upstream.get(upstream)
+    environment = inputs.objects.upstream.get(upstream)
     is_exempt = environment is not None and environment.spec.tier in exempt and bool(visited)
     result = passed(f"{upstream} is exempt") if is_exempt else check_environment(inputs, upstream)
     if not result.open or environment is None:
@@ -263,22 +263,22 @@ def check_whole_path(
     return closed[0]
 
 
-def _deleted_namesake(s: Snapshot, environment: str) -> str:
+def _deleted_namesake(s: GateInput, environment: str) -> str:
     """A note for the message if the release passed a deleted environment of the same name."""
-    rows = s.release.status.environments if s.release is not None else ()
+    rows = s.release.status.environments
     is_recorded = any(row.name == environment for row in rows)
     return f" (it passed an earlier {environment}, which was deleted)" if is_recorded else ""
 
 
-def skipped_sign_offs(s: Snapshot, upstream: str) -> tuple[str, ...]:
+def skipped_sign_offs(s: GateInput, upstream: str) -> tuple[str, ...]:
     """The environments on the way here without whose sign-offs an emergency took the release to ``upstream``."""
     passage = find_passage(s, upstream)
-    return tuple(name for name in passage.skipped_sign_offs or () if name in s.upstream) if passage else ()
+    return tuple(name for name in passage.skipped_sign_offs or () if name in s.objects.upstream) if passage else ()
 
 
 def check_environment(inputs: GateInput, upstream: str) -> Verdict:
     """Whether the release passed one upstream environment, and has the sign-offs that it skipped to get there."""
-    verdicts = [check_passage(inputs, name) for name in (*skipped_sign_offs(inputs.snapshot, upstream), upstream)]
+    verdicts = [check_passage(inputs, name) for name in (*skipped_sign_offs(inputs, upstream), upstream)]
     closed = (each for each in verdicts if not each.open)
     # An emergency may go around what is merely missing, so that must not hide a "no".
     return min(closed, key=lambda each: each.reason == reasons.UPSTREAM_NOT_PASSED, default=passed())
@@ -286,34 +286,34 @@ def check_environment(inputs: GateInput, upstream: str) -> Verdict:
 
 def check_passage(inputs: GateInput, upstream: str) -> Verdict:
     """Whether the release was verified and signed off in one upstream environment, and nothing was withdrawn."""
-    s, release = inputs.snapshot, inputs.release.metadata.name
-    environment = s.upstream.get(upstream)
+    release = inputs.release.metadata.name
+    environment = inputs.objects.upstream.get(upstream)
     if environment is None:
-        message = f"upstream environment {upstream} does not exist in {s.stack}"
+        message = f"upstream environment {upstream} does not exist in {inputs.stack}"
         return waiting(reasons.UPSTREAM_MISSING, message, _correct_path(inputs, upstream, f"create {upstream}, or "))
     if environment.spec.tier is Tier.LOCAL:
         message = f"passing {upstream} does not count: its tier is Local"
         return waiting(reasons.UPSTREAM_IS_LOCAL, message, _correct_path(inputs, upstream))
-    row = find_passage(s, upstream)
+    row = find_passage(inputs, upstream)
     if environment.spec.retired and (row is None or row.verified_at is None):
         message = f"{release} did not pass {upstream}, which is retired and accepts no releases"
         return waiting(reasons.UPSTREAM_RETIRED, message, _correct_path(inputs, upstream))
     if row is None:
-        before = _deleted_namesake(s, upstream)
+        before = _deleted_namesake(inputs, upstream)
         return _not_passed(inputs, upstream, f"{release} has not been deployed to {upstream} yet{before}")
     if (rejection := _rejection(inputs, row)) is not None:
         return rejection
-    for promotion in s.upstream_promotions:
+    for promotion in inputs.objects.upstream_promotions:
         row = _with_watch(row, promotion)
     if row.unhealthy is not None:
         message = f"{release} failed its watch period in {upstream} ({row.unhealthy})"
         return waiting(reasons.UNHEALTHY_UPSTREAM, message, after_ill_health(inputs.release, upstream))
     if row.verified_at is None:
         return _not_passed(inputs, upstream, f"{release} is not verified in {upstream} yet")
-    if row.needs_check and emergency_owing_checks(s) is None:
+    if row.needs_check and emergency_owing_checks(inputs) is None:
         message = f"{describe_missing_check(row)}: {ways_to_a_check(upstream)}"
         return _not_passed(inputs, upstream, message, step_to_check(inputs.release, environment))
-    if row.signed_off_at is None and upstream not in s.sign_offs_owed:
+    if row.signed_off_at is None and upstream not in inputs.owed.sign_offs:
         return _not_passed(inputs, upstream, f"{release} is not signed off in {upstream} yet")
     withdrawn_by = _sign_off_withdrawn_since(inputs, upstream, environment, row)
     if withdrawn_by is not None:
@@ -330,30 +330,34 @@ def _not_passed(inputs: GateInput, upstream: str, message: str, own: NextStep | 
 
 def _correct_path(inputs: GateInput, upstream: str, other_way: str = "") -> NextStep:
     """The step for the environment that names an ``upstream`` which no release can pass."""
-    environments = (inputs.effective, *inputs.snapshot.upstream.values())
+    environments = (inputs.effective, *inputs.objects.upstream.values())
     name = next((each.name for each in environments if upstream in each.promotes_from), inputs.effective.name)
     return edit_rules(inputs.request, f"{other_way}correct promotesFrom of {name}", name)
 
 
 def _check_nothing_withdrawn(inputs: GateInput, upstream: str) -> Verdict:
     """Whether the results in ``upstream``, and in all environments before it, still stand."""
-    s = inputs.snapshot
-    rows = {name: passage for name in s.upstream if (passage := find_passage(s, name)) is not None}
+    rows = {name: passage for name in inputs.objects.upstream if (passage := find_passage(inputs, name)) is not None}
     withdrawn = next(
-        withdrawn_results(inputs.release, [upstream], s.upstream, rows, persons=s.observed.rights.persons), None
+        withdrawn_results(
+            inputs.release, [upstream], inputs.objects.upstream, rows, persons=inputs.observed.rights.persons
+        ),
+        None,
     )
     if withdrawn is not None:
         name, message = withdrawn
         if _has_to_pass_again(rows[name]):
             return to_pass_again(inputs, name, message)
-        return waiting(reasons.UPSTREAM_RESULT_WITHDRAWN, message, *_replacing_evidence(inputs, s.upstream[name].spec))
+        return waiting(
+            reasons.UPSTREAM_RESULT_WITHDRAWN, message, *_replacing_evidence(inputs, inputs.objects.upstream[name].spec)
+        )
     return passed()
 
 
 def _replacing_evidence(inputs: GateInput, spec: EnvironmentSpec) -> Iterator[NextStep]:
     """The steps for evidence that the environment with this ``spec`` requires, and that no longer holds."""
     release, signed = inputs.release, (spec.entry.signed or ()) if spec.entry else ()
-    for kind, _ in _revoked_types(release, spec, inputs.snapshot.observed.rights.persons):
+    for kind, _ in _revoked_types(release, spec, inputs.observed.rights.persons):
         if account := evidence_failed_by(release, kind):
             what = "release a fixed version, or repeat the test whose result no longer counts"
             yield team_repairs(
@@ -370,7 +374,7 @@ def _rejection(inputs: GateInput, row: Passage) -> Verdict | None:
     ends = [each.end for each in inputs.release.status.rejections or () if each.environment == row.name]
     if _is_rejected(row) and ends and all(ends):
         return to_pass_again(inputs, row.name, f"{message}, and the end of that rejection only permits a new test")
-    for promotion in inputs.snapshot.upstream_promotions:
+    for promotion in inputs.objects.upstream_promotions:
         if promotion.metadata.uid == row.promotion_uid and promotion.status.phase is Phase.REJECTED:
             return _rejected(inputs, f"{message} (promotion {promotion.metadata.name})")
     if not _is_rejected(row):
@@ -399,7 +403,7 @@ def _sign_off_withdrawn_since(
 ) -> str | None:
     """Check the promotion itself, because the release's status may not show the withdrawal yet."""
     needs = tuple(effective.spec.exit.sign_offs) if effective.spec.exit else ()
-    for promotion in inputs.snapshot.upstream_promotions:
+    for promotion in inputs.objects.upstream_promotions:
         status = promotion.status
         if (
             promotion.spec.environment_ref.name == upstream
@@ -407,7 +411,7 @@ def _sign_off_withdrawn_since(
             and promotion.spec.action is Action.DEPLOY
             and status.finished_at == row.signed_off_at
         ):
-            return withdrawn_sign_off(promotion, inputs.release, needs, inputs.snapshot.observed.rights.persons)
+            return withdrawn_sign_off(promotion, inputs.release, needs, inputs.observed.rights.persons)
     return None
 
 

@@ -24,7 +24,7 @@ from lockflight.policy.changes.change import required_approvals
 from lockflight.policy.changes.override import freezes_to_override
 from lockflight.policy.changes.risk import failed_watch_in
 from lockflight.policy.environments.effective import normal_change_approvals
-from lockflight.policy.snapshot import Snapshot, with_observed
+from lockflight.policy.snapshot import PartialInput, with_observed
 from lockflight.policy.terms.plan import HelmStatus, short_digest
 from lockflight.policy.terms.request import Request
 from lockflight.policy.terms.steps import name_of
@@ -106,7 +106,7 @@ def pipeline_of(visit: Visit, stack: str, application: str) -> Line:
 # Promotions
 
 
-def snapshot_of(objects: StackObjects, release: Release, environment: str) -> Snapshot:
+def snapshot_of(objects: StackObjects, release: Release, environment: str) -> PartialInput:
     """What the gates would get for a deployment."""
     return objects.outlook(release, environment).snapshot
 
@@ -167,9 +167,9 @@ def still_missing(
     return lines
 
 
-def _with_previous_revisions(snapshot: Snapshot, release: Release) -> Snapshot:
+def _with_previous_revisions(snapshot: PartialInput, release: Release) -> PartialInput:
     """Gates look for the previous release in Helm's storage, of which the status only tells the last revision."""
-    verified = (p for p in snapshot.other_promotions if p.status.verified_at is not None)
+    verified = (p for p in snapshot.objects.other_promotions if p.status.verified_at is not None)
     uid = next((p.metadata.uid for p in verified if p.spec.release_ref.name == release.metadata.name), "")
     digest = short_digest(release.status.digest or "")
     previous = [
@@ -180,7 +180,7 @@ def _with_previous_revisions(snapshot: Snapshot, release: Release) -> Snapshot:
     return with_observed(replace(snapshot, other_clusters=others), revisions=(*previous, *snapshot.observed.revisions))
 
 
-def _approvals(snapshot: Snapshot, change: ChangeRequest) -> Iterator[Line]:
+def _approvals(snapshot: PartialInput, change: ChangeRequest) -> Iterator[Line]:
     """By the rules, because the gate knows nothing about a change that the operator has not assessed."""
     effective, release = snapshot.effective, snapshot.release
     control = effective.spec.change_control if effective else None
@@ -188,7 +188,10 @@ def _approvals(snapshot: Snapshot, change: ChangeRequest) -> Iterator[Line]:
         return
     is_deployment = snapshot.request.action is PromotionAction.DEPLOY
     is_high = is_deployment and (bool(release.spec.irreversible()) or failed_watch_in(effective.name, release))
-    freezes, calendars = freezes_to_override(change, snapshot.freezes), [snapshot.calendar] if snapshot.calendar else []
+    freezes, calendars = (
+        freezes_to_override(change, snapshot.objects.freezes),
+        [snapshot.objects.calendar] if snapshot.objects.calendar else [],
+    )
     needs = required_approvals(
         change, {effective.name: effective}, RiskLevel.HIGH if is_high else RiskLevel.LOW, freezes, calendars
     )

@@ -18,7 +18,7 @@ from lockflight.api.promotion import Promotion
 from lockflight.devcluster.external import ClusterLike
 from lockflight.policy.access.guard import TargetNamespace
 from lockflight.policy.access.selftest import PolicyComparison, compare_policies, policy_digests
-from lockflight.policy.snapshot import Snapshot
+from lockflight.policy.snapshot import PartialInput
 from lockflight.ports.errors import RefusedError
 from lockflight.ports.kubernetes import Forgery
 from lockflight.workflow.gather import selftest
@@ -106,7 +106,7 @@ def test_foreign_mutating_policies_are_listed(asked: Any, world: World) -> None:
         world.send("admin", "DELETE", f"{path}/selftest-swap")
 
 
-def _snapshot(promotion: ObjectWithEntries, change: ObjectWithEntries) -> Snapshot:
+def _snapshot(promotion: ObjectWithEntries, change: ObjectWithEntries) -> PartialInput:
     return builders.world(
         promotion=_here(builders.promotion(promotion.name)),
         changes=(_here(builders.change(change.name)),),

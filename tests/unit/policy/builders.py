@@ -36,7 +36,7 @@ from lockflight.policy.approvals.ballot import Authority, Ballot
 from lockflight.policy.environments.effective import merge_baseline
 from lockflight.policy.gates import evaluate_all
 from lockflight.policy.live.manifest_comparison import Drift
-from lockflight.policy.snapshot import EffectiveEnvironment, Snapshot, with_observed
+from lockflight.policy.snapshot import EffectiveEnvironment, GateInput, PartialInput, with_observed
 from lockflight.policy.terms.digests import change_digest
 from lockflight.policy.terms.plan import (
     Footprint,
@@ -386,15 +386,22 @@ BEFORE = release("2.3.1", passed=(passage("production", "payments-2.3.1"),))
 EVERYBODY = ASSUMED_RIGHTS
 
 
-def altered(s: Snapshot, **given: Any) -> Snapshot:
-    """The snapshot with other fields, also of what was observed. ``promotion`` stands for its request."""
+def asking(request: Request, made: Release | None = None, **given: Any) -> PartialInput:
+    """An input with nothing but what is given."""
+    return altered(GateInput(request, made, None, None), **given)
+
+
+def altered(s: PartialInput, **given: Any) -> PartialInput:
+    """The snapshot with other fields, also of its parts. ``promotion`` stands for its request."""
     if "promotion" in given:
         given["request"] = Request.of(given.pop("promotion"))
-    observed = {each.name: given.pop(each.name) for each in fields(s.observed) if each.name in given}
-    return with_observed(replace(s, **given), **observed)
+    for name in ("objects", "observed", "settings"):
+        part = given.get(name, getattr(s, name))
+        given[name] = replace(part, **{each.name: given.pop(each.name) for each in fields(part) if each.name in given})
+    return replace(s, **given)
 
 
-def world(**given: Any) -> Snapshot:
+def world(**given: Any) -> PartialInput:
     """An approved promotion of release 2.4.0 to production, where 2.3.1 runs. Every gate is open. ``given`` replaces
     fields.
     """
@@ -404,7 +411,7 @@ def world(**given: Any) -> Snapshot:
     made: Release | None = given.pop("release", release())
     effective_environments = {e.metadata.name: merge_baseline(e, None, stack) for e in (*stack, where)}
     name = where.metadata.name
-    unread = Snapshot(Request.of(promotion(to=name)))
+    unread = asking(Request.of(promotion(to=name)))
     base = altered(
         replace(unread, observed=unread.observed.with_nothing_in_the_way()),
         recorded_promotions=(),
@@ -415,10 +422,7 @@ def world(**given: Any) -> Snapshot:
         environment=where,
         effective=effective_environments[name],
         upstream=_upstream(effective_environments, name, whole=made is not None and made.spec.type == "Hotfix"),
-        production_environments=frozenset(
-            e.metadata.name for e in (*stack, where) if e.spec.tier.value == "Production"
-        ),
-        upstream_uids={e.metadata.name: e.metadata.uid for e in stack},
+        environments=tuple(({name: where} | {e.metadata.name: e for e in stack}).values()),
         changes=(change(),),
         namespace=TargetNamespace(f"payments-{name}", {STACK_LABEL: STACK, ENVIRONMENT_LABEL: name, TIER_LABEL: tier}),
         deployer_has_access=True,
@@ -437,9 +441,9 @@ def world(**given: Any) -> Snapshot:
     return with_observed(full, running_releases=tuple(_deployed(full)))
 
 
-def _deployed(s: Snapshot) -> Iterator[Release]:
+def _deployed(s: PartialInput) -> Iterator[Release]:
     """The running releases: those of the snapshot if it has them."""
-    known = {short_digest(r.status.digest): r for r in s.releases_by_name.values() if r.status.digest}
+    known = {short_digest(r.status.digest): r for r in s.objects.releases_by_name.values() if r.status.digest}
     for row in {r.release_digest: r for r in s.observed.revisions if r.status is HelmStatus.DEPLOYED}.values():
         other = release("0.0.1")
         status = other.status.model_copy(update={"digest": f"sha256:{row.release_digest:0<64}"})
@@ -460,7 +464,7 @@ def _upstream(
     return found
 
 
-def verdict(gate: str, s: Snapshot, now: datetime = NOW) -> Verdict:
+def verdict(gate: str, s: PartialInput, now: datetime = NOW) -> Verdict:
     """The verdict of one gate, evaluated like in the operator."""
     return next(row.verdict for row in evaluate_all(s, now) if row.gate == gate)
 

@@ -9,7 +9,7 @@ from lockflight.api.changerequest import Approval, ChangeRequest
 from lockflight.api.standardchange import StandardChange, StandardUse
 from lockflight.policy.approvals.decisions import spec_digest
 from lockflight.policy.plans import footprint
-from lockflight.policy.snapshot import Snapshot
+from lockflight.policy.snapshot import PartialInput
 from lockflight.policy.terms.plan import Footprint
 from lockflight.policy.terms.request import Request
 from tests.unit.policy.builders import (
@@ -101,7 +101,7 @@ def standard_change(**spec: Any) -> ChangeRequest:
 
 def patch_world(
     running: Sequence[Footprint] | None = None, planned_parts: Sequence[Footprint] | None = None, **given: Any
-) -> Snapshot:
+) -> PartialInput:
     """Release 2.3.2 on its way to production over 2.3.1 under the patch upgrade: every gate is open."""
     image = deployment(image="registry.example/payments:2.3.2")
     usual = replace(part(values={"image": {"tag": "2.3.1"}}), with_new_values=part(image))

@@ -12,7 +12,6 @@ from lockflight.policy.changes import risk as policy
 from lockflight.policy.changes.bulk import schedule_conflicts
 from lockflight.policy.changes.lifecycle import change_state, reachable_phases
 from lockflight.policy.environments.effective import merge_baseline
-from lockflight.policy.snapshot import Snapshot
 from lockflight.policy.terms.persons import BUILT_IN
 from lockflight.policy.terms.request import Request
 from lockflight.policy.terms.rights import ASSUMED_RIGHTS
@@ -22,6 +21,7 @@ from tests.unit.policy.builders import (
     NOW,
     TWO_OF_CAB,
     approval,
+    asking,
     change,
     environment,
     hours,
@@ -79,7 +79,7 @@ def test_the_risk_in_production_is_at_least_medium(tier: Tier) -> None:
 def test_an_activity_without_applications_affects_the_whole_stack() -> None:
     made = exercise()
     assert made.spec.activity is not None
-    around = Snapshot(Request.of(promotion()))
+    around = asking(Request.of(promotion()))
     found = policy.activity_snapshots(made, made.spec.activity, around, ["payments", "ledger", "payments"])
     assert [s.release.spec.application for s in found if s.release] == ["ledger", "payments"]
     named = exercise(activity=EXERCISE | {"applications": ["fx"]})
@@ -87,7 +87,7 @@ def test_an_activity_without_applications_affects_the_whole_stack() -> None:
     (only,) = policy.activity_snapshots(named, named.spec.activity, around, ["payments"])
     assert only.release is not None
     assert only.release.spec.application == "fx"
-    assert only.changes == (named,)
+    assert only.objects.changes == (named,)
 
 
 @pytest.mark.parametrize(

@@ -10,7 +10,7 @@ from lockflight.api.common import Tier
 from lockflight.api.promotion import Outcome
 from lockflight.policy.gates import GATES, evaluate_one
 from lockflight.policy.observed import RelatedApplication
-from lockflight.policy.snapshot import Snapshot
+from lockflight.policy.snapshot import PartialInput
 from lockflight.policy.terms.plan import HelmStatus
 from tests.unit.policy.builders import (
     FIVE,
@@ -82,7 +82,7 @@ TABLE = {row[0]: dict(zip(Tier, row[1:], strict=True)) for row in map(str.split,
 
 
 @cache
-def asked(tier: Tier, action: str, change_type: str) -> Snapshot:
+def asked(tier: Tier, action: str, change_type: str) -> PartialInput:
     """A promotion to an environment with all requirements, of a release with a new component."""
     here, before = environment("here", tier.value, **EVERYTHING), environment("before", tier.value)
     goes_back = action in ("Rollback", "BackOut")

@@ -8,7 +8,7 @@ import pytest
 from lockflight.api import reasons
 from lockflight.api.promotion import Outcome
 from lockflight.api.release import Release
-from lockflight.policy.snapshot import Snapshot
+from lockflight.policy.snapshot import PartialInput
 from lockflight.policy.terms.versions import version_order, without_config
 from tests.unit.policy.builders import (
     IMAGE,
@@ -30,7 +30,7 @@ def config(version: str = "2.4.0+cfg.1", based_on: str = "payments-2.4.0", **giv
     return release(version, passed=(), type="Config", basedOn={"name": based_on}, **given)
 
 
-def entering(made: Release, *known: Release, **given: Any) -> Snapshot:
+def entering(made: Release, *known: Release, **given: Any) -> PartialInput:
     """It enters the first environment, where nothing ran upstream."""
     snapshot = world(release=made, releases_by_name={r.metadata.name: r for r in known}, **given)
     assert snapshot.effective is not None

@@ -1,7 +1,6 @@
 """What has to be made up for after an emergency, and which changes wait while it is overdue."""
 
 from collections.abc import Sequence
-from dataclasses import replace
 from typing import Any
 
 import pytest
@@ -36,6 +35,7 @@ from lockflight.policy.terms.verdicts import NamedVerdict, SkippedGate, Verdict
 from tests.unit.policy.builders import (
     FIVE,
     NOW,
+    altered,
     approval,
     change,
     emergency,
@@ -287,7 +287,7 @@ def at_work(*bypass: str) -> Any:
     """An emergency where ``bypass`` is allowed."""
     where = lenient(bypass=list(bypass), orderDownTo=None)
     stack = (*FIVE[:4], where)
-    return replace(world(stack_environments=stack, changes=(emergency(),)), changes_with_debts=(LATE,))
+    return altered(world(stack_environments=stack, changes=(emergency(),)), changes_with_debts=(LATE,))
 
 
 def test_overdue_debts_do_not_block_emergencies() -> None:
@@ -303,7 +303,7 @@ def test_an_emergency_can_skip_overdue_debts_if_allowed() -> None:
 
 def test_a_change_is_not_blocked_by_its_own_debts() -> None:
     mine = owing(debt(REVIEW, due=-1))
-    s = replace(at_work("ReviewDebt"), changes_with_debts=(mine,), changes=(mine,))
+    s = altered(at_work("ReviewDebt"), changes_with_debts=(mine,), changes=(mine,))
     assert verdict(reasons.REVIEW_DEBT, s).reason == reasons.PASSED
 
 

@@ -11,7 +11,7 @@ from lockflight.api.promotion import Outcome
 from lockflight.policy.environments.effective import merge_baseline
 from lockflight.policy.environments.settings import drift_rules_in_plan, merge_drift_rules
 from lockflight.policy.live.manifest_comparison import Difference, Drift, drift_of
-from lockflight.policy.snapshot import Snapshot
+from lockflight.policy.snapshot import PartialInput
 from lockflight.policy.terms.plan import PlanProblem, Ref, short_digest
 from tests.unit.policy.builders import altered, change, environment, verdict, world
 from tests.unit.policy.test_gate_freeze import back_out_world
@@ -20,7 +20,7 @@ SCALED = Difference(Ref("apps/v1", "Deployment", "payments"), "/spec/replicas", 
 DRIFT = drift_of([SCALED], "payments-production", "payments-api:1", unfinished=(), stored=None)
 
 
-def taking_over(digest: str, where: str = "production") -> Snapshot:
+def taking_over(digest: str, where: str = "production") -> PartialInput:
     mine = change()
     spec = mine.spec.model_copy(update={"accept_drift": (AcceptedDrift(environment=where, drift=digest),)})
     return world(drift=DRIFT, changes=(mine.model_copy(update={"spec": spec}),))

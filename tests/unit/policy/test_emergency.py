@@ -18,13 +18,14 @@ from lockflight.policy.changes.emergency import grants_access
 from lockflight.policy.environments.effective import merge_baseline
 from lockflight.policy.gates import GATES, evaluate_all, evaluate_one
 from lockflight.policy.promotion.decision import Finish, Start, Wait, decide
-from lockflight.policy.snapshot import Snapshot
+from lockflight.policy.snapshot import PartialInput
 from lockflight.policy.terms.verdicts import Verdict, denied, waiting
 from tests.unit.policy.builders import (
     FIVE,
     IMAGE,
     NOW,
     OTHER_IMAGE,
+    altered,
     approval,
     calendar,
     change,
@@ -50,12 +51,12 @@ def stack(production: Environment) -> tuple[Environment, ...]:
     return (*FIVE[:4], production)
 
 
-def at_work(production: Environment | None = None, **given: Any) -> Snapshot:
+def at_work(production: Environment | None = None, **given: Any) -> PartialInput:
     """An approved emergency for a production environment that accepts it."""
     stages = stack(production or lenient())
     base = world(stack_environments=stages, **{"changes": (emergency(),), **given})
     upstream = {e.metadata.name: merge_baseline(e, None, stages) for e in stages}
-    return replace(base, upstream=upstream)
+    return altered(base, upstream=upstream)
 
 
 @pytest.mark.parametrize(
@@ -161,7 +162,7 @@ def test_before_its_approval_skipped_gates_wait_instead_of_denying() -> None:
     assert (found.outcome, found.reason) == (Outcome.WAITING, reasons.EVIDENCE_MISSING)
     assert found.message.endswith("; emergency chg-77 skips this gate once it is approved: see gate ChangeControl")
     assert isinstance(decide(s, evaluate_all(s, NOW), NOW), Wait)
-    approved = replace(s, changes=(emergency(),))
+    approved = altered(s, changes=(emergency(),))
     assert isinstance(decide(approved, evaluate_all(approved, NOW), NOW), Start)
 
 
@@ -213,9 +214,9 @@ def test_missing_upstream_sign_offs_become_debts() -> None:
 
 def test_a_cycle_of_environments_cannot_be_skipped() -> None:
     s = at_work(release=release(passed=()))
-    there, back = s.upstream["uat"], s.upstream["system-test"]
+    there, back = s.objects.upstream["uat"], s.objects.upstream["system-test"]
     loop = {"uat": there, "system-test": replace(back, promotes_from=("uat",))}
-    s = replace(s, upstream={**loop, "uat": replace(there, promotes_from=("system-test",))})
+    s = altered(s, upstream={**loop, "uat": replace(there, promotes_from=("system-test",))})
     low = lenient(orderDownTo="Integration")
     s = replace(s, environment=low, effective=merge_baseline(low, None, stack(low)))
     assert verdict(reasons.ORDER, s).reason == reasons.UPSTREAM_NOT_PASSED
@@ -274,7 +275,7 @@ def test_only_skippable_reasons_are_skipped(odd: dict[str, str], final: bool) ->
     found = emergency_bypass(s, verdicts[reasons.CHANGE_CONTROL])
     assert found is not None
 
-    def says(gate: str, _: Snapshot, __: object) -> Verdict:
+    def says(gate: str, _: PartialInput, __: object) -> Verdict:
         return {**verdicts, **shut}[gate]
 
     after = found.apply({**verdicts, **shut}, GATES.values(), NOW, says)

@@ -16,7 +16,7 @@ from lockflight.policy.approvals.evidence import (
     pull_request_objection,
     questions,
 )
-from lockflight.policy.snapshot import Snapshot
+from lockflight.policy.snapshot import PartialInput
 from lockflight.policy.terms.persons import BUILT_IN
 from lockflight.policy.terms.request import Request
 from lockflight.policy.terms.rights import Question, Rights
@@ -152,7 +152,7 @@ def test_evidence_of_another_type_does_not_count() -> None:
 CLAIM = [{"type": KIND, "result": "Passed"}]
 
 
-def claimed(rights: Rights, creator: str | None = "robot", groups: str = "robots") -> Snapshot:
+def claimed(rights: Rights, creator: str | None = "robot", groups: str = "robots") -> PartialInput:
     made = release(evidence=CLAIM, creator=creator)
     annotations = {**made.metadata.annotations, CREATOR_GROUPS_ANNOTATION: groups}
     made = made.model_copy(update={"metadata": made.metadata.model_copy(update={"annotations": annotations})})

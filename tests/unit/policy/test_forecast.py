@@ -11,7 +11,7 @@ from lockflight.api import reasons
 from lockflight.api.common import MAX_ROLE_COUNT
 from lockflight.policy.forecast.forecast import HORIZON, StartForecast, forecast_start, promotion_forecast
 from lockflight.policy.gates import evaluate_all
-from lockflight.policy.snapshot import Snapshot
+from lockflight.policy.snapshot import PartialInput
 from lockflight.policy.terms.plan import PlanProblem
 from tests.exploring import examples
 from tests.unit.policy.builders import (
@@ -47,7 +47,7 @@ def held(found: StartForecast) -> list[str]:
     return [row.gate for row in found.delays]
 
 
-def soaking(asked: str = "72h", **given: Any) -> Snapshot:
+def soaking(asked: str = "72h", **given: Any) -> PartialInput:
     """Production asks for a stay in UAT that ends on 2 December at noon."""
     return world(environment=environment(soak=asked), **given)
 

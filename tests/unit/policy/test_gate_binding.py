@@ -10,7 +10,7 @@ from lockflight.api.promotion import Outcome
 from lockflight.policy.access.guard import TargetNamespace
 from lockflight.policy.terms.plan import HelmStatus, PlannedCanary, PlanProblem, Revision
 from lockflight.policy.terms.request import Request
-from tests.unit.policy.builders import NOW, environment, hours, planned, promotion, revision, verdict, world
+from tests.unit.policy.builders import NOW, altered, environment, hours, planned, promotion, revision, verdict, world
 from tests.unit.policy.test_health import TARGET
 
 BOUND = {STACK_LABEL: "payments", ENVIRONMENT_LABEL: "production", TIER_LABEL: "Production"}
@@ -143,7 +143,7 @@ def test_the_helm_program_deploys_no_plan_that_it_would_not_follow(
     s = world(environment=environment(helm=helm), plan=plan)
     assert verdict(reasons.BINDING, s).open
 
-    s = replace(s, helm_program=True)
+    s = altered(s, helm_program=True)
     found = verdict(reasons.BINDING, s)
     assert found.reason == ("HelmEngineRequired" if named else reasons.PASSED)
     assert (named or "") in found.message

@@ -16,13 +16,14 @@ from lockflight.api.release import EarlierPassage
 from lockflight.api.releasecalendar import ReleaseCalendar
 from lockflight.policy.calendar.boarding import assign_train
 from lockflight.policy.environments.effective import merge_baseline
-from lockflight.policy.snapshot import Snapshot
+from lockflight.policy.snapshot import PartialInput
 from lockflight.policy.terms.plan import HelmStatus
 from lockflight.policy.terms.verdicts import Verdict
 from tests.unit.policy.builders import (
     BEFORE,
     FIVE,
     ROOT,
+    altered,
     calendar,
     change,
     environment,
@@ -51,7 +52,7 @@ def scene(
     kept: ReleaseCalendar | None = None,
     train: str | None = None,
     **given: Any,
-) -> Snapshot:
+) -> PartialInput:
     tier = {"production": "Production", "uat": "UAT", "system-test": "SystemTest", "integration": "Integration"}[to]
     shipped = release(train=train)
     shipped = shipped.model_copy(update={"metadata": shipped.metadata.model_copy(update={"creation_timestamp": made})})
@@ -65,7 +66,7 @@ def scene(
     )
 
 
-def judge(s: Snapshot, now: datetime) -> Verdict:
+def judge(s: PartialInput, now: datetime) -> Verdict:
     return verdict(reasons.CADENCE, s, now)
 
 
@@ -142,7 +143,7 @@ def test_the_assigned_train_has_the_times_of_the_calendar() -> None:
     shipped = s.release.model_copy(update={"status": s.release.status.model_copy(update={"trains": (row,)})})
     later = calendar(train={"production": "+5bd 09:00"})
     assert judge(scene(kept=later), PRODUCTION).outcome is Outcome.WAITING
-    assert judge(replace(s, calendar=later, release=shipped), PRODUCTION).outcome is Outcome.WAITING
+    assert judge(altered(s, calendar=later, release=shipped), PRODUCTION).outcome is Outcome.WAITING
 
 
 def test_a_release_is_not_late_for_its_own_train_after_the_cut_off_was_moved() -> None:
@@ -151,7 +152,7 @@ def test_a_release_is_not_late_for_its_own_train_after_the_cut_off_was_moved() -
     row = assign_train(s.release, calendar(), BEFORE_CUT_OFF).row
     shipped = s.release.with_fields(status=s.release.status.with_fields(trains=(row,)))
     earlier = calendar(train={"cutOff": "-5bd 17:00"})
-    message = judge(replace(s, calendar=earlier, release=shipped), PRODUCTION).message
+    message = judge(altered(s, calendar=earlier, release=shipped), PRODUCTION).message
     assert message.startswith("payments-2.4.0 is on train 2026.12, until")
 
 
@@ -166,7 +167,7 @@ def test_trains_do_not_apply_without_a_calendar() -> None:
 
 
 def test_a_missing_calendar_closes_the_gate() -> None:
-    found = judge(replace(scene(), calendar=None), PRODUCTION)
+    found = judge(altered(scene(), calendar=None), PRODUCTION)
     assert (found.outcome, found.reason) == (Outcome.WAITING, "CalendarMissing")
     assert found.message == (
         "spec.calendarRef: ReleaseCalendar four-weekly does not exist in this stack or the operator's namespace: "
@@ -190,7 +191,7 @@ def test_a_covered_rollback_waits_for_no_train() -> None:
     )
     back = replace(back, release=BEFORE)
     assert judge(back, UNTIL + SECOND).outcome is Outcome.NOT_APPLICABLE
-    assert judge(replace(back, changes=(change(),)), UNTIL + SECOND).outcome is Outcome.WAITING
+    assert judge(altered(back, changes=(change(),)), UNTIL + SECOND).outcome is Outcome.WAITING
 
 
 @pytest.mark.parametrize(("action", "outcome"), [("Rollback", Outcome.PASSED), ("Deploy", Outcome.WAITING)])

@@ -1,6 +1,5 @@
 """Gate ChangeControl: enough different people approved exactly what is applied."""
 
-from dataclasses import replace
 from typing import Any
 
 import pytest
@@ -329,7 +328,7 @@ def test_a_change_only_covers_a_rollback_to_the_previous_release() -> None:
         s,
         request=Request.of(promotion("back", release_name="payments-2.2.0", action="Rollback")),
         release=older,
-        releases_by_name={**s.releases_by_name, "payments-2.2.0": older},
+        releases_by_name={**s.objects.releases_by_name, "payments-2.2.0": older},
         revisions=(
             revision(1, "2.2.0", status=HelmStatus.SUPERSEDED),
             revision(2, "2.3.1", status=HelmStatus.SUPERSEDED),
@@ -339,7 +338,7 @@ def test_a_change_only_covers_a_rollback_to_the_previous_release() -> None:
     found = verdict(reasons.CHANGE_CONTROL, s)
     assert (found.outcome, found.reason) == (Outcome.WAITING, "BackOutNotCovered")
     assert "the verified release that ran in production before it, which is not payments-2.2.0" in found.message
-    assert not verdict(reasons.FREEZE, replace(s, freezes=(freeze(),))).open
+    assert not verdict(reasons.FREEZE, altered(s, freezes=(freeze(),))).open
 
 
 def test_after_a_rollback_the_previous_change_covers_its_own() -> None:
@@ -356,10 +355,10 @@ def test_after_a_rollback_the_previous_change_covers_its_own() -> None:
             revision(4, "2.3.1", promotion_uid=earlier.metadata.uid),
         ),
     )
-    s = replace(
+    s = altered(
         s,
-        other_promotions=(*s.other_promotions, earlier),
-        releases_by_name={**s.releases_by_name, "payments-2.2.0": oldest},
+        other_promotions=(*s.objects.other_promotions, earlier),
+        releases_by_name={**s.objects.releases_by_name, "payments-2.2.0": oldest},
     )
     assert verdict(reasons.CHANGE_CONTROL, s).reason == reasons.BACK_OUT
 
@@ -383,7 +382,8 @@ def test_a_rollback_does_not_extend_the_time_for_rollbacks() -> None:
     uses = (use(BROUGHT, at=NOW - hours(30)), use(earlier.metadata.uid, at=NOW - hours(1)))
     s = back_out_world(changes=(change(phase=ChangePhase.REVIEW, used_by=uses),))
     found = verdict(
-        reasons.CHANGE_CONTROL, back_out_world(changes=s.changes, other_promotions=(*s.other_promotions, earlier))
+        reasons.CHANGE_CONTROL,
+        back_out_world(changes=s.objects.changes, other_promotions=(*s.objects.other_promotions, earlier)),
     )
     assert found.reason == "BackOutNotCovered"
 

@@ -10,7 +10,7 @@ from lockflight.api.promotion import Outcome
 from lockflight.api.releasecalendar import ReleaseCalendar
 from lockflight.policy.calendar.times import InvalidTime
 from lockflight.policy.calendar.windows import critical_freezes, windows_for
-from lockflight.policy.snapshot import Snapshot
+from lockflight.policy.snapshot import PartialInput
 from tests.unit.policy.builders import FIVE, NOW, approval, calendar, change, environment, freeze, verdict, world
 
 # NOW is Tuesday 1 December 2026, 13:00 in Berlin.
@@ -26,7 +26,7 @@ def at(text: str) -> datetime:
 
 def asked(
     kind: str | None, *windows: dict[str, Any], strict: bool = False, schedule: Any = None, **spec: Any
-) -> Snapshot:
+) -> PartialInput:
     """A change of ``kind`` for production, whose calendar has ``windows``."""
     found = calendar(changeWindows=list(windows), **spec) if windows or spec else None
     given: dict[str, Any] = {"calendar": found}

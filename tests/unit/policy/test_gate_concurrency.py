@@ -10,7 +10,7 @@ from lockflight.api.changerequest import ChangeRequest
 from lockflight.api.promotion import Outcome, Phase, Promotion, WaveStatus
 from lockflight.policy.gates import GATES, evaluate_all
 from lockflight.policy.promotion.decision import Decision, Finish, Start, Wait, decide
-from lockflight.policy.snapshot import Snapshot
+from lockflight.policy.snapshot import PartialInput
 from lockflight.policy.terms.plan import HelmStatus
 from tests.unit.policy.builders import (
     BEFORE,
@@ -31,7 +31,7 @@ READY = dict.fromkeys(GATES, Outcome.PASSED)
 NEWER = release("2.5.0", passed=(passage("uat", "payments-2.5.0"), passage("system-test", "payments-2.5.0")))
 
 
-def decided(s: Snapshot) -> Decision:
+def decided(s: PartialInput) -> Decision:
     return decide(s, evaluate_all(s, NOW), NOW)
 
 
@@ -135,7 +135,7 @@ def test_two_promotions_never_wait_for_each_other() -> None:
     assert first != second
 
 
-def uat(**given: Any) -> Snapshot:
+def uat(**given: Any) -> PartialInput:
     """2.4.0 waits for UAT, which asks for no change."""
     return world(
         **{

@@ -12,7 +12,7 @@ from lockflight.api.promotion import Outcome, Phase, Promotion
 from lockflight.policy.changes import authorization
 from lockflight.policy.changes.override import aborting_freeze, change_is_exempt, freeze_permits, overridden_freezes
 from lockflight.policy.gates import evaluate_all
-from lockflight.policy.snapshot import Snapshot
+from lockflight.policy.snapshot import PartialInput
 from lockflight.policy.terms.plan import Footprint, HelmStatus, Plan, RenderedObject
 from tests.unit.policy.builders import (
     BEFORE,
@@ -311,7 +311,7 @@ def test_only_freezes_with_abort_stop_running_promotions() -> None:
     assert aborting_freeze(world(freezes=abort, changes=(change(**ASKS, approvals=both),)), NOW) is None
 
 
-def back_out_world(**given: Any) -> Snapshot:
+def back_out_world(**given: Any) -> PartialInput:
     """2.4.0 runs in production under chg-1042; a rollback to 2.3.1, which was verified there before."""
     brought = promotion(started=NOW - hours(3), deployed=NOW - hours(3), verified=NOW - hours(3))
     return world(

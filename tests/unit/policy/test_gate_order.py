@@ -8,7 +8,7 @@ from lockflight.api import reasons
 from lockflight.api.environment import Environment
 from lockflight.api.promotion import Outcome, Phase
 from lockflight.api.release import Passage
-from lockflight.policy.snapshot import Snapshot
+from lockflight.policy.snapshot import PartialInput
 from tests.unit.policy.builders import (
     FIVE,
     NOW,
@@ -25,7 +25,7 @@ from tests.unit.policy.builders import (
 OTHER_UAT = environment("client-uat", "UAT")
 
 
-def two_upstream(require: str, *rows: Passage, **spec: Any) -> Snapshot:
+def two_upstream(require: str, *rows: Passage, **spec: Any) -> PartialInput:
     """Production behind two environments."""
     where = environment(promotesFrom=["uat", "client-uat"], require=require, **spec)
     stack = (*FIVE[:4], OTHER_UAT, where)
@@ -60,7 +60,7 @@ def test_only_the_direct_upstream_environment_counts() -> None:
 
 
 def test_a_proof_needs_the_uid_of_the_environment() -> None:
-    assert verdict(reasons.ORDER, world(upstream_uids={})).reason == reasons.UPSTREAM_NOT_PASSED
+    assert verdict(reasons.ORDER, world(environments=())).reason == reasons.UPSTREAM_NOT_PASSED
 
 
 def test_a_proof_stays_valid_after_a_newer_release() -> None:
@@ -122,7 +122,7 @@ def test_a_rollback_needs_a_release_verified_here() -> None:
     )
 
 
-def soaking(where: Environment, **row: Any) -> Snapshot:
+def soaking(where: Environment, **row: Any) -> PartialInput:
     return world(environment=where, release=release(passed=(passage("uat", **row),)))
 
 

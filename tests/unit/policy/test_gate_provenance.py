@@ -18,7 +18,7 @@ from lockflight.policy.artifacts.rules import requirements
 from lockflight.policy.environments.effective import merge_baseline
 from lockflight.policy.gates import evaluate_one
 from lockflight.policy.signatures.trust import content_digest, fingerprint
-from lockflight.policy.snapshot import Signing, Snapshot
+from lockflight.policy.snapshot import PartialInput, with_observed
 from lockflight.policy.terms.verdicts import Verdict
 from tests.unit.policy.builders import (
     IMAGE,
@@ -74,7 +74,7 @@ def snapshot(
     entry: Mapping[str, Any] = {},
     baseline: Mapping[str, Any] | None = None,
     releases: Sequence[Release] = (),
-) -> Snapshot:
+) -> PartialInput:
     """A signed chart, and an image with ``signatures``. The first of ``releases`` is promoted."""
     rules = [CHART_RULE, {"match": "registry.example/*", "signers": ["build", "workflow"], **rule}]
     production = environment(entry={"trust": TRUST, "artifacts": rules, **entry})
@@ -91,15 +91,15 @@ def snapshot(
         effective=effective,
         release=promoted.with_fields(status=promoted.status.with_fields(artifacts=rows)),
         releases_by_name={each.metadata.name: each for each in releases},
-        signing=Signing(ROOTS, environments_with_sign_offs=frozenset({"uid-uat", "uid-production"})),
+        trust_roots=ROOTS,
     )
 
 
-def verdict(s: Snapshot) -> Verdict:
+def verdict(s: PartialInput) -> Verdict:
     return evaluate_one(reasons.PROVENANCE, s, NOW)
 
 
-def result(s: Snapshot) -> tuple[str, str]:
+def result(s: PartialInput) -> tuple[str, str]:
     return verdict(s).outcome, verdict(s).reason
 
 
@@ -196,7 +196,7 @@ def test_a_password_in_the_address_is_never_shown() -> None:
 
 def test_nothing_is_denied_before_the_registry_was_asked_for_this_promotion() -> None:
     s = snapshot(signed(), built(EARLIER), rule={"provenance": True})
-    assert result(replace(s, signing=replace(s.signing, not_read=frozenset({image_artifact(IMAGE)})))) == UNCHECKED
+    assert result(with_observed(s, unchecked_artifacts=frozenset({image_artifact(IMAGE)}))) == UNCHECKED
 
 
 def earlier(*passages: Any, version: str = "2.3.0", **spec: Any) -> Release:

@@ -175,8 +175,8 @@ def test_the_direct_way_back_passes_over_a_release_that_missed_a_cluster(verifie
     s = back_out_world()
     s = altered(
         s,
-        other_promotions=(*s.other_promotions, partial),
-        releases_by_name={**s.releases_by_name, between.metadata.name: between},
+        other_promotions=(*s.objects.other_promotions, partial),
+        releases_by_name={**s.objects.releases_by_name, between.metadata.name: between},
         revisions=(s.observed.revisions[0], revision(2, "2.3.5", status=HelmStatus.SUPERSEDED), revision(3, "2.4.0")),
     )
     assert way_back(TargetHistory.of(s), BEFORE).is_direct is not verified_everywhere

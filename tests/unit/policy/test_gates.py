@@ -12,11 +12,22 @@ from lockflight.api.promotion import Outcome
 from lockflight.policy import gates
 from lockflight.policy.gates import GATES, evaluate_all
 from lockflight.policy.promotion.decision import Start, decide
-from lockflight.policy.snapshot import Snapshot, once_per_snapshot
+from lockflight.policy.snapshot import PartialInput, once_per_snapshot
 from lockflight.policy.terms.plan import PlanProblem
 from lockflight.policy.terms.request import Request
 from lockflight.policy.terms.verdicts import NamedVerdict, Verdict
-from tests.unit.policy.builders import FIVE, NOW, STACK, altered, environment, promotion, release, verdict, world
+from tests.unit.policy.builders import (
+    FIVE,
+    NOW,
+    STACK,
+    altered,
+    asking,
+    environment,
+    promotion,
+    release,
+    verdict,
+    world,
+)
 
 EMPTY: dict[str, Any] = {
     "release": None,
@@ -44,7 +55,7 @@ def test_an_answer_is_kept_only_for_the_same_snapshot_and_the_same_arguments() -
     asked = []
 
     @once_per_snapshot
-    def question(s: Snapshot, hour: int, *, loud: bool = False) -> tuple[str, int, bool]:
+    def question(s: PartialInput, hour: int, *, loud: bool = False) -> tuple[str, int, bool]:
         asked.append(hour)
         return s.stack, hour, loud
 
@@ -62,7 +73,7 @@ def test_a_closed_gate_does_not_hide_the_others() -> None:
 
 
 def test_every_gate_is_closed_in_an_empty_snapshot() -> None:
-    for row in evaluate_all(Snapshot(Request.of(promotion())), NOW):
+    for row in evaluate_all(asking(Request.of(promotion())), NOW):
         assert row.verdict.reason == reasons.RELEASE_MISSING, row
         assert "payments-2.4.0 does not exist in payments" in row.verdict.message
 
@@ -74,7 +85,7 @@ def test_a_promotion_does_not_start_with_a_missing_input(missing: str) -> None:
 
 
 def test_a_gate_that_raises_an_exception_is_closed(monkeypatch: pytest.MonkeyPatch) -> None:
-    def broken(s: Snapshot, now: object) -> Verdict:
+    def broken(s: PartialInput, now: object) -> Verdict:
         raise RuntimeError("a defect")
 
     monkeypatch.setattr(gates, "GATES", {**GATES, reasons.SOAK: replace(GATES[reasons.SOAK], evaluate=broken)})
@@ -109,7 +120,7 @@ def test_messages_name_the_object_and_the_fix() -> None:
 
 
 @st.composite
-def snapshots(draw: st.DrawFn) -> Snapshot:
+def snapshots(draw: st.DrawFn) -> PartialInput:
     """The open world with any of its inputs taken away or broken."""
     s = world()
     for name, empty in EMPTY.items():
@@ -121,7 +132,7 @@ def snapshots(draw: st.DrawFn) -> Snapshot:
 
 
 @given(snapshots())
-def test_a_promotion_never_starts_with_a_closed_gate(s: Snapshot) -> None:
+def test_a_promotion_never_starts_with_a_closed_gate(s: PartialInput) -> None:
     verdicts = evaluate_all(s, NOW)
     decision = decide(s, verdicts, NOW)
     assert isinstance(decision, Start) == all(row.verdict.open for row in verdicts)

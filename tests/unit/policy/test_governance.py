@@ -18,7 +18,7 @@ from lockflight.policy.approvals.decisions import pattern_approvals
 from lockflight.policy.approvals.required import Count, RuleObject, required_rule_approvals
 from lockflight.policy.environments.effective import merge_baseline
 from lockflight.policy.gates.rules import rule_digest, rule_statuses
-from lockflight.policy.snapshot import Snapshot
+from lockflight.policy.snapshot import PartialInput
 from lockflight.policy.terms.rights import Question, Rights
 from lockflight.policy.terms.verdicts import Verdict
 from tests.unit.policy.builders import EVERYBODY, FIVE, ROOT, STACK, environment, meta, verdict, world
@@ -69,13 +69,13 @@ BASE = approved(baseline(), "ann", "ben")
 HERE = approved(FIVE[-1], "ann", "ben", promotes_from=UPSTREAM)
 
 
-def governed(here: Environment = HERE, base: Environment | None = BASE, **given: Any) -> Snapshot:
+def governed(here: Environment = HERE, base: Environment | None = BASE, **given: Any) -> PartialInput:
     stack = (*FIVE[:-1], here)
     found = merge_baseline(here, base, given.pop("stack", stack))
     return world(environment=here, stack_environments=stack, effective=found, **given)
 
 
-def rules(s: Snapshot) -> Verdict:
+def rules(s: PartialInput) -> Verdict:
     return verdict("Rules", s)
 
 
@@ -117,7 +117,7 @@ def test_missing_approvals_are_listed_with_the_command_to_approve() -> None:
         ("a freeze", governed(freezes=(freeze(generation=2),))),
     ],
 )
-def test_without_a_version_in_force_an_edit_closes_the_gate(name: str, s: Snapshot) -> None:
+def test_without_a_version_in_force_an_edit_closes_the_gate(name: str, s: PartialInput) -> None:
     assert rules(s).reason == "RuleApprovalsMissing", name
 
 
@@ -244,13 +244,13 @@ def test_an_unsealed_approval_of_a_standard_change_ends_when_the_approver_loses_
     assert "does not hold approve on approvalroles/cab" in str(_pattern(s))
 
 
-def _pattern(s: Snapshot) -> Count:
-    assert s.standard_change is not None
+def _pattern(s: PartialInput) -> Count:
+    assert s.objects.standard_change is not None
     assert s.effective is not None
     assert s.effective.spec.change_control is not None
     assert s.effective.spec.change_control.standard is not None
     needs = s.effective.spec.change_control.standard.catalog
-    return pattern_approvals(s.standard_change, needs, s.stack, s.effective).count(s.observed.rights)
+    return pattern_approvals(s.objects.standard_change, needs, s.stack, s.effective).count(s.observed.rights)
 
 
 @given(

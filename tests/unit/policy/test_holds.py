@@ -8,14 +8,14 @@ import pytest
 from lockflight.api import reasons
 from lockflight.api.promotion import Outcome
 from lockflight.policy.environments.effective import merge_baseline
-from lockflight.policy.snapshot import Snapshot
+from lockflight.policy.snapshot import PartialInput
 from tests.unit.policy.builders import FIVE, ROOT, environment, passage, promotion, release, verdict, world
 
 WHY = {"reason": "INC-77"}
 PRODUCTION = {"changeControl": {"normal": {"approvals": [{"role": "cab", "count": 2}]}}}
 
 
-def where(baseline: dict[str, Any] | None = None, action: str = "Deploy", **spec: Any) -> Snapshot:
+def where(baseline: dict[str, Any] | None = None, action: str = "Deploy", **spec: Any) -> PartialInput:
     """Production with this spec, under a baseline where one is given."""
     place = environment("production", "Production", **spec)
     base = environment("base", "Production", ROOT, **baseline) if baseline is not None else None

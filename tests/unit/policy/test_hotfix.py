@@ -10,6 +10,7 @@ from hypothesis import strategies as st
 from lockflight.api import reasons
 from lockflight.api.changerequest import ChangePhase, ChangeRequest
 from lockflight.api.common import condition
+from lockflight.api.environment import TargetStatus
 from lockflight.api.fixes import UndoneFix
 from lockflight.api.promotion import Outcome, Phase
 from lockflight.api.release import Passage, Release
@@ -20,7 +21,7 @@ from lockflight.policy.changes.lifecycle import asked_to_accept
 from lockflight.policy.changes.route import route_of
 from lockflight.policy.environments.queue import superseded_by
 from lockflight.policy.gates import evaluate_all
-from lockflight.policy.snapshot import Snapshot
+from lockflight.policy.snapshot import PartialInput
 from tests.exploring import examples
 from tests.unit.policy.builders import (
     FIVE,
@@ -59,7 +60,7 @@ def says(*, name: str = "chg-7", **given: Any) -> ChangeRequest:
     return change(name, release_name="payments-2.3.2", **full)
 
 
-def entering(where: str = "uat", *changes: ChangeRequest, **given: Any) -> Snapshot:
+def entering(where: str = "uat", *changes: ChangeRequest, **given: Any) -> PartialInput:
     """A hotfix of 2.3.1, which production runs, on its way."""
     fix = given.pop("release", made())
     target = next(e for e in FIVE if e.metadata.name == where)
@@ -118,7 +119,7 @@ def test_an_approved_change_confirms_a_hotfix() -> None:
             {"releases_by_name": {r.metadata.name: r for r in (release("2.3.1"), made())}},
             "payments-2.3.1, but production does not run it",
         ),
-        ({"production_environments": frozenset()}, "but production does not run it"),
+        ({"environments": ()}, "but production does not run it"),
     ],
 )
 def test_an_unconfirmed_release_is_not_a_hotfix(spoilt: dict[str, Any], why: str) -> None:
@@ -218,11 +219,11 @@ def test_a_hotfix_waits_for_no_train() -> None:
     assert "calendar payments/four-weekly exempts hotfixes from trains: change chg-7" in found.message
 
 
-def in_uat(**given: Any) -> Snapshot:
+def in_uat(**given: Any) -> PartialInput:
     return following("uat", **given)
 
 
-def following(where: str, *changes: ChangeRequest, **given: Any) -> Snapshot:
+def following(where: str, *changes: ChangeRequest, **given: Any) -> PartialInput:
     """The environment uses the calendar, and the hotfix passed all required environments."""
     snapshot = entering(where, *changes, **given)
     assert snapshot.effective is not None
@@ -288,7 +289,7 @@ def test_the_base_of_a_hotfix_must_exist() -> None:
     assert (found.outcome, found.reason) == (Outcome.WAITING, reasons.BASE_MISSING)
 
 
-def later(**spec: Any) -> Snapshot:
+def later(**spec: Any) -> PartialInput:
     """Release 2.4.0 for production, which runs the hotfix."""
     fix, config = made(), release("2.3.2+cfg.1", type="Config", basedOn={"name": "payments-2.3.2"})
     second = release("2.3.3", type="Hotfix", basedOn={"name": "payments-2.3.2"})
@@ -474,3 +475,17 @@ def test_nobody_is_asked_to_accept_a_loss_for_a_release_that_lacks_a_hotfix() ->
     for undone, asked in (((rollback,), ["cab"]), ((rollback, hotfix), [])):
         status = made.status.with_fields(undoes=undone, observed_generation=made.metadata.generation)
         assert [each.role for each in asked_to_accept(made.with_fields(status=status), None)] == asked
+
+
+@pytest.mark.parametrize(
+    ("verified_at", "tier", "is_base"), [(NOW, "Production", 1), (None, "Production", 0), (NOW, "UAT", 0)]
+)
+def test_only_a_verified_release_in_a_cluster_of_production_proves_a_base(verified_at, tier, is_base) -> None:
+    base = BASE.with_fields(status=BASE.status.with_fields(environments=()))
+    there = environment("regions", tier, target={"clusters": ["eu", "us"]})
+    row = TargetStatus.model_construct(application="payments", digest=base.status.digest, verified_at=verified_at)
+    there = there.with_fields(status=there.status.with_fields(targets=(row,)))
+    s = entering(
+        environments=(*FIVE, there), releases_by_name={each.metadata.name: each for each in (base, NEXT, made())}
+    )
+    assert route_of(s, NOW).is_confirmed_hotfix == is_base

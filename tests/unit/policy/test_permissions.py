@@ -10,7 +10,7 @@ from lockflight.api.delegation import Delegation
 from lockflight.policy.approvals.ballot import Authority, Ballot
 from lockflight.policy.approvals.decisions import questions, separation_unenforced
 from lockflight.policy.environments.effective import merge_baseline
-from lockflight.policy.snapshot import Snapshot
+from lockflight.policy.snapshot import PartialInput
 from lockflight.policy.terms.persons import BUILT_IN
 from lockflight.policy.terms.rights import Question, Rights
 from tests.unit.policy.builders import (
@@ -162,7 +162,7 @@ def test_with_separation_by_function_releasers_cannot_delegate_approvals() -> No
 def test_all_relevant_permissions_are_checked() -> None:
     """Only the questions that were asked have answers, and the gates have the same result as with all answers."""
 
-    def answered(s: Snapshot) -> Snapshot:
+    def answered(s: PartialInput) -> PartialInput:
         return altered(s, rights=Rights({q: bool(EVERYBODY.may(q)) for q in questions(s)}))
 
     for s in (world(), world(environment=environment("production", changeControl=FUNCTION))):

@@ -1,7 +1,6 @@
 """No two promotions wait for each other, whatever their ranks, requirements, and groups."""
 
 import random
-from dataclasses import replace
 from graphlib import TopologicalSorter
 from itertools import permutations, product
 from typing import Any
@@ -17,7 +16,7 @@ from lockflight.policy.gates import GATES
 from lockflight.policy.terms.companions import Companion, Companions, Progress
 from lockflight.policy.terms.incidents import OpenIncident, Planned, Work, needed_work
 from lockflight.policy.terms.request import Request
-from tests.unit.policy.builders import FIVE, NOW, change, hours, promotion, release, world
+from tests.unit.policy.builders import FIVE, NOW, altered, change, hours, promotion, release, world
 
 READY = dict.fromkeys(GATES, Outcome.PASSED)
 APPLICATIONS = ("ledger", "payments", "search", "web")
@@ -58,7 +57,7 @@ def test_no_three_promotions_queue_behind_each_other(environment: Any) -> None:
         three = [made[each] for each in zip(chosen, (4, 3, 2), strict=True)]
         waits: dict[str, set[str]] = {each.metadata.name: set() for each in three}
         for own, other in permutations(three, 2):
-            s = replace(base, request=Request.of(own), other_promotions=(other,), submitted_changes=changes)
+            s = altered(base, request=Request.of(own), other_promotions=(other,), submitted_changes=changes)
             waits[own.metadata.name] |= (
                 {other.metadata.name} if promotion_ahead(s, now=NOW, urgent=False, overtakes=False) else set()
             )
@@ -97,7 +96,7 @@ def test_no_emergency_waits_for_planned_work_that_waits_for_an_emergency(seed: i
                 pending += {other.application for other in others} - before
             for name in APPLICATIONS:
                 companions = tuple(Companion(release=mate, progress=Progress.WAITING) for mate in mates[name])
-                s = replace(
+                s = altered(
                     PRODUCTION,
                     request=Request.of(promotion(release_name=planned[name].metadata.name)),
                     release=planned[name],
@@ -143,5 +142,5 @@ def test_an_emergency_needs_what_makes_room_for_it(urgent: Planned, other: Plann
     ],
 )
 def test_only_planned_work_that_has_not_begun_waits_and_only_for_a_day(given: Any, age: float, waits: bool) -> None:
-    s = replace(PRODUCTION, request=Request.of(promotion(**given)), incidents=(incident("payments", age=age),))
+    s = altered(PRODUCTION, request=Request.of(promotion(**given)), incidents=(incident("payments", age=age),))
     assert bool(incidents_ahead(s, NOW)) is waits

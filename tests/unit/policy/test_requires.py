@@ -20,7 +20,7 @@ from lockflight.policy.environments.related_applications import (
     verified_together_in,
 )
 from lockflight.policy.observed import RelatedApplication
-from lockflight.policy.snapshot import Snapshot
+from lockflight.policy.snapshot import PartialInput
 from lockflight.policy.terms.plan import HelmStatus, Revision
 from tests.unit.policy.builders import (
     FIVE,
@@ -54,7 +54,7 @@ def ledger(version: str = "1.3.0", **spec: Any) -> Release:
     )
 
 
-def beside_ledger(needs: bool = True, **given: Any) -> Snapshot:
+def beside_ledger(needs: bool = True, **given: Any) -> PartialInput:
     """Payments 2.4.0 on its way, with a ledger as its neighbor."""
     tier = given.pop("environment", FIVE[4])
     action = given.pop("action", "Deploy")

@@ -10,7 +10,7 @@ from lockflight.policy.gates.dependents_first import MAX_WAIT, wait_for_dependen
 from lockflight.policy.terms.request import Request
 from lockflight.policy.terms.verdicts import passed, waiting
 from tests.unit.operations import desk
-from tests.unit.policy.builders import NOW, promotion
+from tests.unit.policy.builders import NOW, altered, promotion
 from tests.unit.policy.test_requires import beside_ledger
 
 OPEN = {reasons.HOLD: passed()}
@@ -46,7 +46,7 @@ def test_nothing_waits_within_a_cycle():
 
 def behind_ledger(*gates):
     s = beside_ledger(action="Rollback", rollback_ahead=promotion(action="Rollback"))
-    return replace(
+    return altered(
         s,
         changes=(),
         request=Request.of(
@@ -69,5 +69,5 @@ def test_the_wait_has_an_end_and_does_not_begin_again():
 
 def test_neither_an_emergency_waits_nor_what_could_not_start_anyway():
     urgent = desk.model(desk.change(spec=desk.EMERGENCY))
-    assert wait_for_dependents(replace(behind_ledger(), changes=(urgent,)), OPEN, NOW) is None
+    assert wait_for_dependents(altered(behind_ledger(), changes=(urgent,)), OPEN, NOW) is None
     assert wait_for_dependents(behind_ledger(), {reasons.HOLD: waiting(reasons.RELEASE_HELD, "held")}, NOW) is None

@@ -13,7 +13,7 @@ from lockflight.api.environment_rules import Trust
 from lockflight.api.promotion import Outcome
 from lockflight.policy.approvals.evidence import PAYLOAD_TYPE
 from lockflight.policy.environments.effective import merge_baseline
-from lockflight.policy.snapshot import Snapshot
+from lockflight.policy.snapshot import PartialInput
 from lockflight.policy.terms.rights import Signature, Signer, TrustedSignature, UntrustedSignature
 from lockflight.policy.terms.verdicts import Verdict
 from tests.signing import ISSUER, SUBJECT, p256, pem, statement
@@ -32,7 +32,7 @@ def signature(*signers: Signer, **said: Any) -> TrustedSignature:
     return TrustedSignature(PAYLOAD_TYPE, payload, signers or (Signer("key ci"),))
 
 
-def snapshot(found: Signature | None, where: Any = SIGNED) -> Snapshot:
+def snapshot(found: Signature | None, where: Any = SIGNED) -> PartialInput:
     signatures: Mapping[str, Signature] = {"{}": found} if found else {}
     return world(environment=where, release=attested(word(attestation="{}")), signatures=signatures)
 

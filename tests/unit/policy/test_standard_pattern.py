@@ -133,13 +133,13 @@ def test_unknown_changes_close_the_gate(spoilt: dict[str, Any], reason: str) -> 
 def test_an_edited_pattern_needs_new_approvals() -> None:
     approved = APPROVED.status
     edited = standard(generation=2, title="More")
-    s = replace(patch_world(), standard_change=edited.model_copy(update={"status": approved}))
+    s = altered(patch_world(), standard_change=edited.model_copy(update={"status": approved}))
     assert verdict(reasons.STANDARD_PATTERN, s).reason == reasons.CATALOG_APPROVALS_MISSING
 
 
 def test_failures_of_an_earlier_generation_do_not_suspend_it() -> None:
     again = standard("alice@example", "bob@example", generation=2)
-    s = replace(patch_world(), standard_change=again, standard_uses=(standard_use(outcome="Failed", generation=1),))
+    s = altered(patch_world(), standard_change=again, standard_uses=(standard_use(outcome="Failed", generation=1),))
     assert verdict(reasons.STANDARD_PATTERN, s).outcome is Outcome.PASSED
 
 
@@ -147,19 +147,19 @@ def test_a_promotion_is_not_blocked_by_its_own_use() -> None:
     s = patch_world()
     once = standard("alice@example", "bob@example", maxUses=1)
     mine = standard_use(uid=s.request.actual_promotion.metadata.uid, outcome="Running")
-    s = replace(s, standard_change=once, standard_uses=(mine,))
+    s = altered(s, standard_change=once, standard_uses=(mine,))
     assert verdict(reasons.STANDARD_PATTERN, s).outcome is Outcome.PASSED
 
 
 def test_a_standard_change_is_valid_until_the_end_of_its_last_day() -> None:
-    s = replace(patch_world(), standard_change=standard("alice@example", "bob@example", validUntil="2026-12-01"))
+    s = altered(patch_world(), standard_change=standard("alice@example", "bob@example", validUntil="2026-12-01"))
     last = datetime(2026, 12, 1, 23, 59, 59, tzinfo=UTC)
     assert verdict(reasons.STANDARD_PATTERN, s, last).outcome is Outcome.PASSED
     assert verdict(reasons.STANDARD_PATTERN, s, datetime(2026, 12, 2, tzinfo=UTC)).outcome is Outcome.WAITING
 
 
 def test_a_normal_change_has_no_pattern() -> None:
-    s = replace(patch_world(), changes=(change(release_name="payments-2.3.2"),))
+    s = altered(patch_world(), changes=(change(release_name="payments-2.3.2"),))
     assert verdict(reasons.STANDARD_PATTERN, s).outcome is Outcome.NOT_APPLICABLE
 
 
@@ -175,7 +175,7 @@ def test_an_environment_without_a_catalog_accepts_no_standard_change() -> None:
 def test_a_rejected_standard_change_stays_rejected() -> None:
     rejected = standard_change()
     status = rejected.status.model_copy(update={"approvals": (approval("carl@example", decision="Rejected"),)})
-    s = replace(patch_world(), changes=(rejected.model_copy(update={"status": status}),))
+    s = altered(patch_world(), changes=(rejected.model_copy(update={"status": status}),))
     assert verdict(reasons.CHANGE_CONTROL, s).reason == reasons.CHANGE_REJECTED
 
 

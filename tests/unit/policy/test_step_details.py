@@ -37,7 +37,7 @@ from tests.unit.policy.builders import (
     use,
     world,
 )
-from tests.unit.policy.tables.cases import STOP, effective, inputs_of, stack, with_status
+from tests.unit.policy.tables.cases import STOP, effective, stack, with_status
 
 
 @dataclass
@@ -73,7 +73,7 @@ class Objects:
         given = {"release": self.subject, "changes": self.changes, "upstream_promotions": self.promotions}
         asked = promotion(to=name, release_name=self.subject.metadata.name, action=action)
         target = next(each for each in self.stages if each.metadata.name == name)
-        return inputs_of(world(stack_environments=self.stages, environment=target, promotion=asked, **given))
+        return world(stack_environments=self.stages, environment=target, promotion=asked, **given)
 
     def entering(self, action=Action.DEPLOY):
         inputs = self.planned(self.subject, "production", action)
@@ -143,7 +143,7 @@ def test_an_ended_promotion_without_a_result_can_be_repeated():
 def test_only_what_takes_a_train_is_told_to_expect_a_later_one(subject, action, is_warned):
     slow = calendar(cab={"minLeadTime": {"Normal": "60d"}})
     s = world(release=subject, promotion=promotion(action=action), calendar=slow, changes=())
-    assert ("expect a later one" in raise_step(inputs_of(s), "production", (), NOW).what) == is_warned
+    assert ("expect a later one" in raise_step(s, "production", (), NOW).what) == is_warned
 
 
 @pytest.mark.parametrize(("own", "is_offered"), [(change(), True), (emergency(), False)], ids=["normal", "emergency"])

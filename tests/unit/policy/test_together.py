@@ -11,12 +11,12 @@ from lockflight.api.next_steps import StepAction
 from lockflight.api.promotion import GateStatus, Outcome, Promotion
 from lockflight.api.release import Release
 from lockflight.policy.gates.together import wait_for_companions
-from lockflight.policy.snapshot import Snapshot
 from lockflight.policy.terms.companions import Companion, Companions, Progress, group_of
 from lockflight.policy.terms.request import Request
 from lockflight.policy.terms.steps import step
 from lockflight.policy.terms.verdicts import passed
 from tests.unit.cli import fakes
+from tests.unit.policy.builders import asking
 
 OPEN = (GateStatus(name="Hold", outcome=Outcome.PASSED, reason="Passed"),)
 
@@ -35,7 +35,7 @@ def verdicts(group, running):
         waits = Companion(release=own, promotion=promotion, progress=Progress.WAITING, checked_gates=OPEN)
         others = tuple(replace(waits, release=each) for each in group if each is not own)
         companions = Companions(others=others, running={each.spec.application: each for each in running})
-        s = Snapshot(Request.of(promotion), own, companions=companions)
+        s = asking(Request.of(promotion), own, companions=companions)
         verdict = wait_for_companions(s, {"Requires": passed()}, fakes.NOW)
         found[own.spec.application] = verdict and verdict.reason
     return found
@@ -69,7 +69,7 @@ def test_a_failure_is_named_first_then_what_people_have_to_do_then_the_latest_ti
         return Companion(release=release(name, "1.0.0"), promotion=promotion, progress=progress, checked_gates=(gate,))
 
     group = Companions(others=tuple(map(companion, obstacles)), running={})
-    s = Snapshot(Request.of(promotion), release("api", "1.0.0"), companions=group)
+    s = asking(Request.of(promotion), release("api", "1.0.0"), companions=group)
     verdict = wait_for_companions(s, {"Requires": passed()}, fakes.NOW)
     assert [each.name for each in verdict.blockers] == [f"{named}-1.0.0"]
 

@@ -25,7 +25,7 @@ from lockflight.policy.gates import evaluate_all
 from lockflight.policy.gates.several_clusters import merge_clusters
 from lockflight.policy.live.manifest_comparison import Drift
 from lockflight.policy.records import promotion_entries
-from lockflight.policy.snapshot import Snapshot
+from lockflight.policy.snapshot import PartialInput
 from lockflight.policy.terms.plan import PlannedStep, PlanProblem, short_digest
 from lockflight.policy.terms.verdicts import NamedVerdict, Verdict, denied, passed, waiting
 from tests.unit.policy.builders import (
@@ -81,7 +81,7 @@ RUNS = revision(version="2.4.0", plan=short_digest(COMMON))
 DEPLOYED = promotion("payments-2.4.0-production", phase=Phase.SUCCEEDED, verified=ONE_HOUR_AGO)
 
 
-def there(**given: Any) -> Snapshot:
+def there(**given: Any) -> PartialInput:
     return world(promotion=promotion("again"), other_promotions=(DEPLOYED,), **given)
 
 

@@ -229,5 +229,5 @@ async def test_a_rollback_to_a_revision_is_judged_by_that_revision(
     target.stores(recorded, status=HelmStatus.SUPERSEDED)
     target.stores(OLD, version="2.4.0")
     target.helm.gone = GONE
-    s = world(release=world().releases_by_name["payments-2.3.1"], revisions=target.revisions, **BACK)
+    s = world(release=world().objects.releases_by_name["payments-2.3.1"], revisions=target.revisions, **BACK)
     assert bool(await check_way_back(target.deps, s, await target.planned())) is is_closed

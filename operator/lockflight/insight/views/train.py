@@ -580,7 +580,7 @@ def _with_progress(train: TrainStatus, content: StackContent, place: Place, envi
     undone = change.status.undoes if change is not None and has_started else None
     if row.path is not None and row.path.release == row.release:
         s = (row.path.stages[-1].outlook or content.gates.outlook(release, environment)).snapshot
-        change, undone = s.bulk_change or change, undone_fixes(s, now)
+        change, undone = s.objects.bulk_change or change, undone_fixes(s, now)
     state = row.standing.headline if is_past else state_of_promotion(last, now)
     is_controlled = environments[environment].spec.change_control is not None
     own_list = (change.spec.together if change is not None and row.change else None) or ()

@@ -26,7 +26,7 @@ from lockflight.api.coverage import (
 )
 from lockflight.api.release import Release, ReleaseType
 from lockflight.api.services import Departure
-from lockflight.policy.snapshot import EffectiveEnvironment, Snapshot
+from lockflight.policy.snapshot import EffectiveEnvironment, PartialInput
 from lockflight.policy.terms.git_links import comparison_url, is_same_repository
 from lockflight.policy.terms.helm_history import running_revisions
 from lockflight.policy.terms.persons import BUILT_IN, fold
@@ -123,7 +123,7 @@ def contained_releases(release: Release, releases: Mapping[str, Release]) -> lis
     return sorted(others, key=lambda each: _order(each.spec.version), reverse=True)
 
 
-def coverage_of_target(s: Snapshot, change: ChangeRequest, lacked: Collection[str] = ()) -> Coverage | None:
+def coverage_of_target(s: PartialInput, change: ChangeRequest, lacked: Collection[str] = ()) -> Coverage | None:
     """What the promotion brings under ``change``, according to Helm's storage in all its clusters.
 
     None if it does not deploy the release of the change in one of its environments, or if Helm's storage was not read.
@@ -133,10 +133,10 @@ def coverage_of_target(s: Snapshot, change: ChangeRequest, lacked: Collection[st
         return None
     if change.spec.release != release.metadata.name or environment not in change.spec.environments:
         return None
-    name = f"{s.stack}/{environment}" if s.bulk_change is not None else environment
+    name = f"{s.stack}/{environment}" if s.objects.bulk_change is not None else environment
     previous = next((each for each in change.status.covers if each.environment == name), None)
-    stacks = len(s.bulk_change.spec.releases or ()) if s.bulk_change is not None else 1
-    running = running_versions(*(each.replaced_revisions for each in (s, *s.other_clusters)))
+    stacks = len(s.objects.bulk_change.spec.releases or ()) if s.objects.bulk_change is not None else 1
+    running = running_versions(*(each.replaced_revisions for each in s.in_each_cluster))
     if previous is not None and any(use.environment == environment for use in change.status.used_by):
         # A further attempt or cluster: the change still covers what it has already brought.
         others = set(running) - {*previous.since, release.spec.version}
@@ -145,7 +145,7 @@ def coverage_of_target(s: Snapshot, change: ChangeRequest, lacked: Collection[st
         running = tuple(sorted({*others, *previous.since}, key=_order))
     limit = listed_per_environment(stacks * len(change.spec.environments))
     absence = service_of(s.environment, release).absence if s.environment else None
-    return coverage(name, release, s.releases_by_name, running, previous, limit, absence=absence, lacked=lacked)
+    return coverage(name, release, s.objects.releases_by_name, running, previous, limit, absence=absence, lacked=lacked)
 
 
 def with_coverage(change: ChangeRequest, covers: Coverage | None) -> ChangeRequest:

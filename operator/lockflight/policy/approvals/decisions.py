@@ -35,7 +35,7 @@ from lockflight.policy.approvals.required import (
     same_person,
 )
 from lockflight.policy.approvals.train_window import CLOCK_SKEW, DEFAULT_VALID_FOR, TrainWindow, train_window_of_target
-from lockflight.policy.snapshot import EffectiveEnvironment, Snapshot
+from lockflight.policy.snapshot import EffectiveEnvironment, PartialInput
 from lockflight.policy.terms.digests import canonical_digest, change_digest
 from lockflight.policy.terms.kubectl import append_command
 from lockflight.policy.terms.rights import ATTEST, EVIDENCE_TYPES, SIGN_OFF, Question
@@ -207,7 +207,7 @@ def _without_ticket(
 
 
 def change_approvals_for_target(  # noqa: PLR0913
-    s: Snapshot,
+    s: PartialInput,
     change: ChangeRequest,
     needs: Sequence[RoleCount],
     plan_digest: str | None,
@@ -229,7 +229,7 @@ def change_approvals_for_target(  # noqa: PLR0913
         effective_environments,
         release=s.release,
         plan_digest=plan_digest,
-        delegations=s.delegations,
+        delegations=s.objects.delegations,
         stack=s.stack,
         risk=risk,
         base=base,
@@ -339,27 +339,29 @@ def new_pattern_approvals(standard: StandardChange, needs: Sequence[RoleCount], 
     )
 
 
-def questions(s: Snapshot) -> Iterator[Question]:
+def questions(s: PartialInput) -> Iterator[Question]:
     """All access reviews needed to evaluate a promotion."""
     promotion, release, effective = s.request.promotion, s.release, s.effective
-    changes = {change.metadata.uid: change for change in (s.change, *s.route_changes) if change is not None}
+    changes = {change.metadata.uid: change for change in (s.change, *s.objects.route_changes) if change is not None}
     for change in changes.values():
-        destinations = (each for each in s.destinations if each.effective.name != s.request.environment)
+        destinations = (each for each in s.objects.destinations if each.effective.name != s.request.environment)
         for rules in (s, *map(s.under_rules_of, destinations)):
             yield from change_approvals_for_target(rules, change, (), None).questions(s.observed.rights.persons)
     if release is not None and promotion is not None and promotion.status.phase is Phase.AWAITING_SIGN_OFF:
         yield from sign_offs(promotion, effective, release).questions(s.observed.rights.persons)
     for rule in rules_needing_approval(s):
         yield from _rule_questions(rule, s)
-    if s.change_system is not None and effective is not None and required_rule_approvals(effective):
-        yield from _rule_questions(s.change_system, s)
-    if s.standard_change is not None:
-        yield from pattern_approvals(s.standard_change, (), s.stack, effective).questions(s.observed.rights.persons)
+    if s.objects.change_system is not None and effective is not None and required_rule_approvals(effective):
+        yield from _rule_questions(s.objects.change_system, s)
+    if s.objects.standard_change is not None:
+        yield from pattern_approvals(s.objects.standard_change, (), s.stack, effective).questions(
+            s.observed.rights.persons
+        )
     if release is not None and effective is not None and s.request.action is not Action.ROLLBACK:
         yield from evidence.questions(release, effective.spec)
 
 
-def _rule_questions(rule: RuleObject, s: Snapshot) -> Iterator[Question]:
+def _rule_questions(rule: RuleObject, s: PartialInput) -> Iterator[Question]:
     in_force = rule.status.in_force
     return rule_approvals(rule, (), in_force.plan_digest if in_force else "", s.stack).questions(
         s.observed.rights.persons

@@ -20,7 +20,7 @@ from lockflight.api.promotion import Promotion
 from lockflight.api.release import Release
 from lockflight.api.releasecalendar import ReleaseCalendar
 from lockflight.policy.approvals.conditions import list_conditions
-from lockflight.policy.snapshot import EffectiveEnvironment, Snapshot
+from lockflight.policy.snapshot import EffectiveEnvironment, PartialInput
 from lockflight.policy.terms.persons import BUILT_IN, Persons, fold
 
 
@@ -187,7 +187,7 @@ def required_rule_approvals(effective: EffectiveEnvironment) -> tuple[RoleCount,
     return merge_role_counts([*baseline_rule_approvals(effective.baseline), _approvals(effective.spec.governance)])
 
 
-def rules_needing_approval(snapshot: Snapshot) -> tuple[RuleObject, ...]:
+def rules_needing_approval(snapshot: PartialInput) -> tuple[RuleObject, ...]:
     """The objects that apply to a promotion and need approval: environment, baseline, calendar, and edited freezes.
 
     An edited freeze counts whatever it selects now, because it may have selected this promotion before the edit.
@@ -195,8 +195,8 @@ def rules_needing_approval(snapshot: Snapshot) -> tuple[RuleObject, ...]:
     effective = snapshot.effective
     if effective is None or snapshot.environment is None or not required_rule_approvals(effective):
         return ()
-    rules = (effective.baseline, snapshot.environment, snapshot.calendar)
-    return (*(rule for rule in rules if rule is not None), *filter(freeze_was_edited, snapshot.freezes))
+    rules = (effective.baseline, snapshot.environment, snapshot.objects.calendar)
+    return (*(rule for rule in rules if rule is not None), *filter(freeze_was_edited, snapshot.objects.freezes))
 
 
 def freeze_was_edited(freeze: FreezeWindow) -> bool:

@@ -20,7 +20,7 @@ from lockflight.policy.calendar.boarding import UnknownTrain, board_late
 from lockflight.policy.calendar.meetings import end_of_lead_time
 from lockflight.policy.calendar.times import InvalidTime
 from lockflight.policy.changes.asked_route import waits_for_train
-from lockflight.policy.snapshot import Snapshot
+from lockflight.policy.snapshot import PartialInput
 
 DEFAULT_VALID_FOR: Final = "168h"
 """How long an approval counts if neither a schedule nor the environment sets it."""
@@ -65,9 +65,9 @@ class TrainWindow:
         return None
 
 
-def train_window_of_target(s: Snapshot, change: ChangeRequest, now: datetime) -> TrainWindow | None:
+def train_window_of_target(s: PartialInput, change: ChangeRequest, now: datetime) -> TrainWindow | None:
     """The first train that the change can take to the environment of a promotion; None if it takes none."""
-    release, effective, calendar = s.release, s.effective, s.calendar
+    release, effective, calendar = s.release, s.effective, s.objects.calendar
     if release is None or s.environment is None or effective is None or s.request.action is not Action.DEPLOY:
         return None
     control, tier = effective.spec.change_control, effective.spec.tier

@@ -6,7 +6,7 @@ from lockflight.api.artifacts import Artifact, CheckedArtifact
 from lockflight.api.promotion import Promotion
 from lockflight.api.release import Release
 from lockflight.policy.plans.images import DOCKER_HUB, digest_of, parse_image
-from lockflight.policy.snapshot import Snapshot
+from lockflight.policy.snapshot import PartialInput
 from lockflight.policy.terms.plan import Plan
 
 _OCI = "oci://"
@@ -20,13 +20,13 @@ def plan_artifacts(release: Release, *plans: Plan) -> tuple[Artifact, ...]:
     return tuple(dict.fromkeys(artifact for plan in plans for artifact in _artifacts(release, plan)))
 
 
-def snapshot_artifacts(s: Snapshot) -> tuple[Artifact, ...]:
+def snapshot_artifacts(s: PartialInput) -> tuple[Artifact, ...]:
     """Return the charts and images for all clusters whose plan is known."""
-    plans = (each.observed.plan for each in (s, *s.other_clusters) if isinstance(each.observed.plan, Plan))
+    plans = (each.observed.plan for each in s.in_each_cluster if isinstance(each.observed.plan, Plan))
     return plan_artifacts(s.release, *plans) if s.release is not None else ()
 
 
-def artifacts_of_start(s: Snapshot) -> tuple[CheckedArtifact, ...]:
+def artifacts_of_start(s: PartialInput) -> tuple[CheckedArtifact, ...]:
     """Return what the promotion's latest start has relied on, without the images of earlier clusters."""
     deployed = s.request.status.artifacts or ()
     if not deployed or s.release is None or not isinstance(s.observed.plan, Plan):
@@ -35,9 +35,9 @@ def artifacts_of_start(s: Snapshot) -> tuple[CheckedArtifact, ...]:
     return tuple(each for each in deployed if each.artifact in planned)
 
 
-def started_here(s: Snapshot) -> tuple[Promotion, ...]:
+def started_here(s: PartialInput) -> tuple[Promotion, ...]:
     """Return the promotions of the release to the snapshot's environment that have recorded their artifacts."""
-    here = (each for each in s.upstream_promotions if each.spec.environment_ref.name == s.request.environment)
+    here = (each for each in s.objects.upstream_promotions if each.spec.environment_ref.name == s.request.environment)
     return tuple(each for each in here if each.status.artifacts)
 
 

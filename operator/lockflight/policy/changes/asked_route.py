@@ -21,7 +21,7 @@ from lockflight.policy.changes.base_release import (
 )
 from lockflight.policy.environments.running import TargetHistory, redeploys_current_release
 from lockflight.policy.environments.urgency import is_emergency
-from lockflight.policy.snapshot import Destination, EffectiveEnvironment, Snapshot
+from lockflight.policy.snapshot import Destination, EffectiveEnvironment, PartialInput
 from lockflight.policy.terms.versions import runs_higher_version, version_order
 
 
@@ -29,7 +29,7 @@ from lockflight.policy.terms.versions import runs_higher_version, version_order
 class AskedRoute:
     """A change that asks for a route, seen from the promotion's environment."""
 
-    s: Snapshot
+    s: PartialInput
     release: Release
     effective: EffectiveEnvironment
     change: ChangeRequest
@@ -40,7 +40,7 @@ class AskedRoute:
     """The environment of the change that enables this route."""
 
     @classmethod
-    def of(cls, s: Snapshot, change: ChangeRequest, *, is_own: bool) -> Self | None:
+    def of(cls, s: PartialInput, change: ChangeRequest, *, is_own: bool) -> Self | None:
         """None for an ordinary normal change."""
         kind = requested_route(change, s.release) if s.release is not None else None
         if s.release is None or s.effective is None or kind is None:
@@ -64,7 +64,7 @@ class AskedRoute:
     @property
     def hotfix_rule(self) -> HotfixRule | None:
         """That of this environment's calendar, or else of production's."""
-        calendars = (self.s.calendar, self.destination.calendar if self.destination else None)
+        calendars = (self.s.objects.calendar, self.destination.calendar if self.destination else None)
         return next((each.spec.hotfix for each in calendars if each is not None and each.spec.hotfix is not None), None)
 
     @property
@@ -98,7 +98,7 @@ class AskedRoute:
         return self.not_enabled if is_between_trains else None
 
 
-def waits_for_train(s: Snapshot, change: ChangeRequest) -> bool:
+def waits_for_train(s: PartialInput, change: ChangeRequest) -> bool:
     """Return whether a normal change deploys its release with a train, once it has all its approvals."""
     release, spec = s.release, change.spec
     if release is None or spec.type is not ChangeType.NORMAL or spec.removes or not spec.release:
@@ -112,12 +112,12 @@ def waits_for_train(s: Snapshot, change: ChangeRequest) -> bool:
     return asked.needs_train or (asked.kind is RouteKind.VALUES and wrong_base(s) is not None)
 
 
-def has_only_new_values(s: Snapshot, release: Release) -> bool:
+def has_only_new_values(s: PartialInput, release: Release) -> bool:
     """Return whether the release runs here already, and the rules let new values go without a train."""
     return s.enables(RouteKind.VALUES) and _runs_here(s, release)
 
 
-def _is_lower(s: Snapshot, release: Release) -> bool:
+def _is_lower(s: PartialInput, release: Release) -> bool:
     """Such a change is for a rollback, even where ``goes_back`` lacks the proof. Its approvals count at once."""
     # A test environment counts the approvals of a route under production's rules, without knowing what runs there.
     if s.environment is None or s.effective is None or s.environment.metadata.name != s.effective.name:
@@ -125,7 +125,7 @@ def _is_lower(s: Snapshot, release: Release) -> bool:
     return runs_higher_version(s.environment, release)
 
 
-def is_production(s: Snapshot) -> bool:
+def is_production(s: PartialInput) -> bool:
     """Return whether the promotion's environment is of tier Production."""
     return s.effective is not None and s.effective.spec.tier is Tier.PRODUCTION
 
@@ -144,13 +144,15 @@ def requested_route(change: ChangeRequest, release: Release) -> RouteKind | None
     return RouteKind.VALUES if release.spec.type is ReleaseType.CONFIG else None
 
 
-def goes_back(s: Snapshot, release: Release) -> bool:
+def goes_back(s: PartialInput, release: Release) -> bool:
     """Return whether the promotion, or the one that a change is for, returns to an earlier release.
 
     A change does not say that it is for a rollback, but gate Version lets nothing else go to a lower version.
     """
     is_rollback = s.request.action is Action.ROLLBACK
-    was_live = any(each.verified_at and each.name in s.production_environments for each in all_passages(release))
+    was_live = any(
+        each.verified_at and each.name in s.objects.production_environments for each in all_passages(release)
+    )
     if not is_rollback and not (is_production(s) and was_live):
         return False
     versions, own = TargetHistory.of(s).last_versions(), version_order(release.spec.version)
@@ -159,7 +161,7 @@ def goes_back(s: Snapshot, release: Release) -> bool:
     return any(version_order(each) >= own for each in versions)
 
 
-def _runs_here(s: Snapshot, release: Release) -> bool:
+def _runs_here(s: PartialInput, release: Release) -> bool:
     passages = (each for each in TargetHistory.of(s).passages(release) if each.digest == release.status.digest)
     # Between two clusters, the release's own status does not show it as running.
     is_shown = any(each.signed and (each.running_since or runs_in_any_cluster(s, [release])) for each in passages)
@@ -167,8 +169,8 @@ def _runs_here(s: Snapshot, release: Release) -> bool:
     return is_shown and s.request.action is Action.DEPLOY and (s.observed.plan is None or redeploys_current_release(s))
 
 
-def _enabling(s: Snapshot, change: ChangeRequest, kind: RouteKind | None) -> Iterator[Destination]:
-    for each in s.destinations:
+def _enabling(s: PartialInput, change: ChangeRequest, kind: RouteKind | None) -> Iterator[Destination]:
+    for each in s.objects.destinations:
         is_enabled = bool(each.routes.replacement_approvals) if kind is RouteKind.TRAIN else kind in each.routes.enabled
         if is_enabled and each.effective.name in change.spec.environments and not change.spec.removes:
             yield each

@@ -20,11 +20,11 @@ from lockflight.policy.changes.override import (
     promotion_target,
 )
 from lockflight.policy.environments.urgency import may_skip_metrics, terms_of_promotion
-from lockflight.policy.snapshot import Snapshot
+from lockflight.policy.snapshot import PartialInput
 from lockflight.policy.terms.verdicts import NamedVerdict
 
 
-def authorization(s: Snapshot, verdicts: Sequence[NamedVerdict], now: datetime) -> Authorization:
+def authorization(s: PartialInput, verdicts: Sequence[NamedVerdict], now: datetime) -> Authorization:
     """Return what permits the promotion to start, given that all ``verdicts`` are open."""
     control = s.effective.spec.change_control if s.effective else None
     freezes = tuple(dict.fromkeys(_passed_freezes(s, now))) if _freezes_apply(verdicts) else ()
@@ -67,14 +67,14 @@ def approvals_of_change(verdicts: Iterable[NamedVerdict]) -> tuple[int, ...]:
     return next((each.verdict.approvals for each in verdicts if each.gate == reasons.CHANGE_CONTROL), ())
 
 
-def _approvals_of_deployment(s: Snapshot, change: ChangeRequest) -> tuple[int, ...] | None:
+def _approvals_of_deployment(s: PartialInput, change: ChangeRequest) -> tuple[int, ...] | None:
     """The approvals of the deployment that a back-out reverts; None if an older operator started that."""
     environment = s.request.environment
     uses = [use for use in change.status.used_by if use.environment == environment and not use.rollback]
     return uses[-1].approvals if uses else None
 
 
-def _freezes_during_back_out(s: Snapshot, now: datetime) -> tuple[PassedFreeze, ...]:
+def _freezes_during_back_out(s: PartialInput, now: datetime) -> tuple[PassedFreeze, ...]:
     """No freeze stops a back-out, but auditors ask which were active. An invalid calendar must not stop it either."""
     target = promotion_target(s)
     if target is None:
@@ -82,11 +82,11 @@ def _freezes_during_back_out(s: Snapshot, now: datetime) -> tuple[PassedFreeze, 
     try:
         active = freezes_for_promotion(s, target, now).active
     except InvalidTime:
-        active = freezes_for_target(s.freezes, target, now).active
+        active = freezes_for_target(s.objects.freezes, target, now).active
     return tuple(dict.fromkeys(PassedFreeze(freeze=freeze_key(each.freeze)) for each in active))
 
 
-def _passed_freezes(s: Snapshot, now: datetime) -> Iterator[PassedFreeze]:
+def _passed_freezes(s: PartialInput, now: datetime) -> Iterator[PassedFreeze]:
     for freeze in active_freezes(s, now):
         if freeze_exempts(s, freeze, now):
             yield PassedFreeze(freeze=freeze_key(freeze))

@@ -27,7 +27,7 @@ from lockflight.policy.environments.way_back import (
     way_back,
 )
 from lockflight.policy.observed import if_read
-from lockflight.policy.snapshot import Snapshot, TargetPromotions, with_observed
+from lockflight.policy.snapshot import PartialInput, TargetPromotions, with_observed
 from lockflight.policy.terms.helm_history import is_complete
 from lockflight.policy.terms.plan import HelmStatus, PlanProblem, Revision
 from lockflight.policy.terms.progress import failed_watch, is_backed_out, start_order
@@ -168,14 +168,14 @@ def changes_for_rollback(
     return own if own and not covers else [last]
 
 
-def back_out(s: Snapshot, now: datetime) -> BackOut | None:
+def back_out(s: PartialInput, now: datetime) -> BackOut | None:
     """Return whether its change covers the rollback; None if it is no rollback, or the change was not used here."""
     change, effective = s.change, s.effective
     if change is None or not asks_for_back_out(s.request, change):
         return None
     if effective is None or effective.spec.change_control is None:
         return None
-    rollbacks = TargetPromotions.of(s.other_promotions).rollbacks | s.request.own_uids
+    rollbacks = TargetPromotions.of(s.objects.other_promotions).rollbacks | s.request.own_uids
     deployed = deployments_under_change(s)
     if not deployed:
         return None
@@ -190,7 +190,7 @@ def back_out(s: Snapshot, now: datetime) -> BackOut | None:
             ),
         )
     if until is None or now >= until:
-        deadline = f" after {local_or_utc(until, zone_name(s.calendar))}" if until else ""
+        deadline = f" after {local_or_utc(until, zone_name(s.objects.calendar))}" if until else ""
         return BackOut(
             covered=False,
             message=f"change {name} does not cover a rollback{deadline}: create a change for the rollback",
@@ -199,12 +199,12 @@ def back_out(s: Snapshot, now: datetime) -> BackOut | None:
         return BackOut(covered=False, message=problem)
     return BackOut(
         covered=True,
-        message=f"change {name} covers this rollback until {local_or_utc(until, zone_name(s.calendar))}",
+        message=f"change {name} covers this rollback until {local_or_utc(until, zone_name(s.objects.calendar))}",
         until=until,
     )
 
 
-def is_covered(s: Snapshot, now: datetime) -> bool:
+def is_covered(s: PartialInput, now: datetime) -> bool:
     """Whether the promotion is a back-out."""
     permission = back_out(s, now)
     return permission is not None and permission.covered
@@ -224,7 +224,7 @@ def plans_uninstall(change: ChangeRequest) -> bool:
     return plan is not None and plan.strategy is Strategy.UNINSTALL and not change.spec.removes
 
 
-def undoes_installation(s: Snapshot, now: datetime) -> bool:
+def undoes_installation(s: PartialInput, now: datetime) -> bool:
     """Whether the promotion is a removal that rolls back a first deployment, under its change or in an emergency."""
     if s.request.action is not Action.REMOVE or s.request.removal is not None:
         return False
@@ -234,7 +234,7 @@ def undoes_installation(s: Snapshot, now: datetime) -> bool:
     return terms_of_promotion(s) is not None and len(deployed) == 1 and not _why_uninstall_goes_further(s, deployed)
 
 
-def _why_uninstall_goes_further(s: Snapshot, deployed: Collection[str]) -> str | None:
+def _why_uninstall_goes_further(s: PartialInput, deployed: Collection[str]) -> str | None:
     """What gate RollbackPlan has asked before the deployments with these UIDs, about today's cluster."""
     if s.release is None or s.environment is None:
         return "but its release or its environment was deleted"
@@ -255,14 +255,14 @@ def has_replaced_for_good(history: TargetHistory, environment: Environment, depl
     return not copies_of(environment, first.application)
 
 
-def _is_deploying(s: Snapshot, deployed: Collection[str]) -> bool:
+def _is_deploying(s: PartialInput, deployed: Collection[str]) -> bool:
     return any(
         each.metadata.uid in deployed and each.status.phase is not None and each.status.phase.executing
-        for each in TargetPromotions.of(s.other_promotions).open
+        for each in TargetPromotions.of(s.objects.other_promotions).open
     )
 
 
-def _without_failed_rollbacks(s: Snapshot, deployed: Collection[str]) -> Snapshot:
+def _without_failed_rollbacks(s: PartialInput, deployed: Collection[str]) -> PartialInput:
     """Leave out what a failed rollback under the change has written: the ``deployed`` promotions are not undone yet."""
     uses = s.change.status.used_by if s.change else ()
     if not (failed := {use.promotion_uid for use in uses if use.rollback and not use.finished}):
@@ -279,7 +279,7 @@ def _without_failed_rollbacks(s: Snapshot, deployed: Collection[str]) -> Snapsho
     return with_observed(s, revisions=tuple(each for each in s.observed.revisions if not is_failed_rollback(each)))
 
 
-def _why_it_does_not_undo(s: Snapshot, change: str, environment: str, deployed: Collection[str]) -> str | None:
+def _why_it_does_not_undo(s: PartialInput, change: str, environment: str, deployed: Collection[str]) -> str | None:
     """None if the rollback takes back exactly what the promotions with the UIDs ``deployed`` have done."""
     history = TargetHistory.of(_without_failed_rollbacks(s, deployed))
     if not any(top.promotion_uid in deployed for top in history.newest()):
@@ -307,12 +307,12 @@ def _why_it_does_not_undo(s: Snapshot, change: str, environment: str, deployed: 
     return None
 
 
-def _why_values_are_not_covered(s: Snapshot, deployed: Collection[str]) -> str | None:
+def _why_values_are_not_covered(s: PartialInput, deployed: Collection[str]) -> str | None:
     """Nobody approves a back-out, so it may only keep values that run already."""
-    promotions = TargetPromotions.of(s.other_promotions)
+    promotions = TargetPromotions.of(s.objects.other_promotions)
     if any(changed_only_values(each, promotions) for each in map(promotions.by_uid.get, deployed) if each):
         return "its plan is to restore the earlier ones"
-    for values in (if_read(each.observed.returning_values, None) for each in (s, *s.other_clusters)):
+    for values in (if_read(each.observed.returning_values, None) for each in s.in_each_cluster):
         if isinstance(values, PlanProblem):
             return f"they cannot be compared with those that run ({values.message})"
         if values is not None and values.pending:
@@ -320,11 +320,11 @@ def _why_values_are_not_covered(s: Snapshot, deployed: Collection[str]) -> str |
     return None
 
 
-def _started_after_request(s: Snapshot, deployed: Collection[str]) -> Promotion | None:
+def _started_after_request(s: PartialInput, deployed: Collection[str]) -> Promotion | None:
     """One of the deployments with these UIDs that began after the operator first saw the rollback."""
     first_seen = next((entry.at for entry in s.request.status.history), None)
     for uid in sorted(deployed):
-        deployment = TargetPromotions.of(s.other_promotions).by_uid.get(uid)
+        deployment = TargetPromotions.of(s.objects.other_promotions).by_uid.get(uid)
         execution = deployment.status.execution if deployment is not None else None
         if execution is not None and first_seen is not None and execution.started_at > first_seen:
             return deployment

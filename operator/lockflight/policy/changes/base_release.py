@@ -4,15 +4,16 @@ from collections.abc import Collection, Iterable, Iterator
 from datetime import datetime
 
 from lockflight.api.release import Passage, Release
+from lockflight.policy.environments.handovers import awaiting_new_name, lost_fixes
 from lockflight.policy.environments.migrations import base_older_than
-from lockflight.policy.snapshot import ApplicationReleases, Snapshot
+from lockflight.policy.snapshot import ApplicationReleases, PartialInput
 from lockflight.policy.terms.builds import bases_of
 from lockflight.policy.terms.helm_history import running_revisions
 from lockflight.policy.terms.plan import Revision
 from lockflight.policy.terms.versions import is_version, version_order
 
 
-def wrong_base(s: Snapshot) -> str | None:
+def wrong_base(s: PartialInput) -> str | None:
     """Return why the release is not based on what production runs, or on its failed migration; None if it is.
 
     For a promotion to production, Helm's storage says what runs; otherwise, the status of the releases.
@@ -20,16 +21,16 @@ def wrong_base(s: Snapshot) -> str | None:
     release = s.release
     if release is None or release.spec.based_on is None:
         return "spec.basedOn is missing"
-    name, base = release.spec.based_on.name, s.releases_by_name.get(release.spec.based_on.name)
+    name, base = release.spec.based_on.name, s.objects.releases_by_name.get(release.spec.based_on.name)
     if base is None or base.status.digest is None:
         return f"spec.basedOn: release {name} of {release.spec.application} does not exist in {s.stack}"
     if version_order(release.spec.version) <= version_order(base.spec.version):
         return (
             f"spec.version {release.spec.version} is not higher than {base.spec.version}, the version of spec.basedOn"
         )
-    is_production = s.effective is not None and s.effective.name in s.production_environments
-    places = [s.request.environment] if is_production else sorted(s.production_environments)
-    failed = {place: s.failed_migrations[place] for place in places if place in s.failed_migrations}
+    is_production = s.effective is not None and s.effective.name in s.objects.production_environments
+    places = [s.request.environment] if is_production else sorted(s.objects.production_environments)
+    failed = {place: s.objects.failed_migrations[place] for place in places if place in s.objects.failed_migrations}
     # A fix that has failed as well may be tried again.
     if any(each.release in (name, release.metadata.name) for each in failed.values()):
         return None
@@ -39,7 +40,8 @@ def wrong_base(s: Snapshot) -> str | None:
         and all(base_older_than(each.version, base, {}) for each in failed.values())
     ):
         return describe_return(release, base, failed[places[0]].release, places[0])
-    was_lost = (release.spec.application, release.spec.version) in s.lost_fixes
+    productions = s.objects.productions
+    was_lost = any(lost_fixes(each).get(release.spec.application) == release.spec.version for each in productions)
     if s.effective is not None and is_production:
         if s.observed.plan is not None:
             running = _what_runs_instead(s, base, release)
@@ -50,9 +52,10 @@ def wrong_base(s: Snapshot) -> str | None:
             # The base was checked before the start. What runs now is already the result of this promotion.
             return None
     # A release that failed its verification and stayed is the only base that production accepts.
-    is_in_place = any(base.status.digest in each.deployed for each in s.destinations)
+    is_in_place = any(base.status.digest in each.deployed for each in s.objects.destinations)
     # During a rename, what was handed over runs until the new name takes it.
-    is_in_place = is_in_place or (base.spec.application, base.spec.version) in s.handed_over
+    handed_over = (row for each in productions for row in awaiting_new_name(each))
+    is_in_place = is_in_place or (base.spec.application, base.spec.version) in handed_over
     if not (is_in_place or was_lost) and not any(_runs_in_production(s, each) for each in (base, release)):
         return f"spec.basedOn is {name}, but production does not run it: base the hotfix on what runs there"
     return None
@@ -66,18 +69,23 @@ def describe_return(release: Release, base: Release, migration: str, environment
     )
 
 
-def fixes_failed_migration(s: Snapshot) -> bool:
+def fixes_failed_migration(s: PartialInput) -> bool:
     """Return whether the release is based on production's failed migration, so that it has no way back either."""
     if s.release is None or (failed := s.failed_migration) is None:
         return False
-    return any(each.metadata.name == failed.release for each in (s.release, *bases_of(s.release, s.releases_by_name)))
+    return any(
+        each.metadata.name == failed.release for each in (s.release, *bases_of(s.release, s.objects.releases_by_name))
+    )
 
 
-def _what_runs_instead(s: Snapshot, base: Release, hotfix: Release) -> str | None:
+def _what_runs_instead(s: PartialInput, base: Release, hotfix: Release) -> str | None:
     """What Helm's storage shows in place of the base or the hotfix; None if it shows those."""
     if runs_in_any_cluster(s, (base, hotfix)):
         return None
-    releases, expected = ApplicationReleases.of(s.releases_by_name), [r for r in (base, hotfix) if r.status.digest]
+    releases, expected = (
+        ApplicationReleases.of(s.objects.releases_by_name),
+        [r for r in (base, hotfix) if r.status.digest],
+    )
     deployed = running_revisions(s.observed.revisions)
     if not deployed:
         return "nothing"
@@ -86,32 +94,33 @@ def _what_runs_instead(s: Snapshot, base: Release, hotfix: Release) -> str | Non
     return ", ".join(unexpected).replace("_", "+") if unexpected else None
 
 
-def runs_in_any_cluster(s: Snapshot, releases: Iterable[Release]) -> bool:
+def runs_in_any_cluster(s: PartialInput, releases: Iterable[Release]) -> bool:
     """Return whether one of these runs in any cluster of the environment. Until a promotion has reached all of them,
     others run something else."""
     if s.environment is None or not s.environment.clusters:
         return False
-    known = ApplicationReleases.of(s.releases_by_name)
+    known = ApplicationReleases.of(s.objects.releases_by_name)
     verified = [row for row in s.environment.status.targets if row.verified_at is not None]
     return any(known.is_build(each, row.digest, row.version) for each in releases for row in verified)
 
 
-def _runs_in_production(s: Snapshot, release: Release) -> bool:
-    return release.status.digest in s.running_in_clusters or any(
-        row.name in s.production_environments
-        and row.environment_uid == s.upstream_uids.get(row.name)
+def _runs_in_production(s: PartialInput, release: Release) -> bool:
+    in_clusters = (row for each in s.objects.productions if each.clusters for row in each.status.targets)
+    return any(row.verified_at is not None and row.digest == release.status.digest for row in in_clusters) or any(
+        row.name in s.objects.production_environments
+        and row.environment_uid == s.objects.environment_uids.get(row.name)
         and row.digest == release.status.digest
         and row.running_since is not None
         for row in release.status.environments
     )
 
 
-def running_in_production(s: Snapshot) -> Iterator[Release]:
+def running_in_production(s: PartialInput) -> Iterator[Release]:
     """Return the application's releases that production runs."""
-    return (each for each in s.releases_by_name.values() if _runs_in_production(s, each))
+    return (each for each in s.objects.releases_by_name.values() if _runs_in_production(s, each))
 
 
-def is_behind_production(s: Snapshot, release: Release) -> bool:
+def is_behind_production(s: PartialInput, release: Release) -> bool:
     """Return whether production runs a higher version."""
     own = version_order(release.spec.version)
     return any(version_order(each.spec.version) > own for each in running_in_production(s))
@@ -129,20 +138,23 @@ def is_live(release: Release, production: Collection[str]) -> bool:
     return bool(production) and running.issuperset(production)
 
 
-def has_reached_production(s: Snapshot, release: Release) -> bool:
+def has_reached_production(s: PartialInput, release: Release) -> bool:
     """Return whether the release was ever verified in production."""
-    passages = (each for each in release.status.environments if each.name in s.production_environments)
+    passages = (each for each in release.status.environments if each.name in s.objects.production_environments)
     return any(each.verified_at is not None for each in passages)
 
 
-def was_taken_back(s: Snapshot, release: Release, since: datetime | None) -> bool:
+def was_taken_back(s: PartialInput, release: Release, since: datetime | None) -> bool:
     """Return whether it reached production, not before ``since``, and neither it nor a higher version is there now."""
-    passages = (each for each in release.status.environments if each.name in s.production_environments)
+    passages = (each for each in release.status.environments if each.name in s.objects.production_environments)
     arrivals = [each.verified_at for each in passages if each.verified_at is not None]
     if not arrivals or (since is not None and max(arrivals) < since):
         return False
-    own, deployed = version_order(release.spec.version), {digest for each in s.destinations for digest in each.deployed}
-    releases = (release, *s.releases_by_name.values())
+    own, deployed = (
+        version_order(release.spec.version),
+        {digest for each in s.objects.destinations for digest in each.deployed},
+    )
+    releases = (release, *s.objects.releases_by_name.values())
     in_place = (each for each in releases if each.status.digest in deployed or _runs_in_production(s, each))
     return all(version_order(each.spec.version) < own for each in in_place)
 

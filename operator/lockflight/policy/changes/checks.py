@@ -15,7 +15,7 @@ from lockflight.api.promotion import Action, Outcome, Promotion
 from lockflight.api.release import Passage, Release
 from lockflight.policy.changes.route import emergencies_ahead
 from lockflight.policy.environments.urgency import is_emergency
-from lockflight.policy.snapshot import EffectiveEnvironment, Snapshot
+from lockflight.policy.snapshot import EffectiveEnvironment, PartialInput
 from lockflight.policy.terms.build_steps import (
     promote_to,
 )
@@ -39,14 +39,14 @@ def with_checks(
     return passage.with_fields(unchecked=not status.is_checked or None, needs_check=needs_check or None)
 
 
-def emergency_owing_checks(s: Snapshot) -> ChangeRequest | None:
+def emergency_owing_checks(s: PartialInput) -> ChangeRequest | None:
     """The emergency under which the promotion goes on without the check. Its approval is a matter for other gates."""
     if s.effective is not None and s.effective.spec.change_control is None:
         return next((change for change, _, _ in emergencies_ahead(s)), None)
     return s.change if s.change is not None and is_emergency(s.change) else None
 
 
-def with_owed_checks(order: Verdict, s: Snapshot) -> Verdict:
+def with_owed_checks(order: Verdict, s: PartialInput) -> Verdict:
     """The verdict of gate Order with the environments that an emergency has to pass afterward, for lack of a check."""
     if s.release is None or order.outcome is not Outcome.PASSED or s.request.action is not Action.DEPLOY:
         return order
@@ -55,7 +55,7 @@ def with_owed_checks(order: Verdict, s: Snapshot) -> Verdict:
     owed = [
         SkippedGate(Bypass.ORDER, describe_missing_check(each), each.name)
         for each in lacking
-        if each.name in s.upstream
+        if each.name in s.objects.upstream
     ]
     if not owed or (emergency := emergency_owing_checks(s)) is None:
         return order

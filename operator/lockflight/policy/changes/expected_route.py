@@ -10,7 +10,7 @@ from lockflight.api.common import CREATOR_ANNOTATION, Meta, condition, find
 from lockflight.api.release import Release, ReleaseType
 from lockflight.policy.changes.automatic import draft_change
 from lockflight.policy.changes.route import route_of
-from lockflight.policy.snapshot import Assumption, Snapshot
+from lockflight.policy.snapshot import Assumption, PartialInput, with_objects
 
 NEW_CHANGE: Final = "new-change"
 """The name of a change that does not exist yet."""
@@ -27,9 +27,11 @@ def may_take_a_route(release: Release) -> bool:
     return is_built_for_a_route(release) or release.status.route is not None
 
 
-def destination_name(s: Snapshot) -> str | None:
+def destination_name(s: PartialInput) -> str | None:
     """Return the production environment for which a change should ask for a route."""
-    return min([each.effective.name for each in s.destinations] or s.production_environments, default=None)
+    return min(
+        [each.effective.name for each in s.objects.destinations] or s.objects.production_environments, default=None
+    )
 
 
 def expected_change(
@@ -49,25 +51,25 @@ def expected_change(
     return ChangeRequest(metadata=metadata, spec=spec)
 
 
-def with_expected_route(s: Snapshot, now: datetime) -> Snapshot:
+def with_expected_route[Input: PartialInput](s: Input, now: datetime) -> Input:
     """Return the snapshot in which the change that asks for a route is raised, and gets its approvals."""
-    changes = tuple(_as_assessed(each, now) for each in s.route_changes)
+    changes = tuple(_as_assessed(each, now) for each in s.objects.route_changes)
     others = tuple(with_expected_route(each, now) for each in s.other_clusters)
-    s = replace(s.assuming(Assumption.ROUTE), route_changes=changes, other_clusters=others)
+    s = with_objects(replace(s.assuming(Assumption.ROUTE), other_clusters=others), route_changes=changes)
     return _with_missing_change(s, now) or s
 
 
-def lacks_only_a_change(s: Snapshot, now: datetime) -> bool:
+def lacks_only_a_change(s: PartialInput, now: datetime) -> bool:
     """Return whether an approved change for production would give the release a route in this test environment."""
     return _with_missing_change(s, now) is not None
 
 
-def _with_missing_change(s: Snapshot, now: datetime) -> Snapshot | None:
+def _with_missing_change[Input: PartialInput](s: Input, now: datetime) -> Input | None:
     release, production = s.release, destination_name(s)
-    if release is None or production is None or s.route_changes or not is_built_for_a_route(release):
+    if release is None or production is None or s.objects.route_changes or not is_built_for_a_route(release):
         return None
     change = _as_assessed(expected_change(release, production, now), now)
-    raised = replace(s.assuming(Assumption.ROUTE), route_changes=(change,))
+    raised = with_objects(s.assuming(Assumption.ROUTE), route_changes=(change,))
     return raised if route_of(raised, now).change == NEW_CHANGE else None
 
 

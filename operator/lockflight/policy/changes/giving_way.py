@@ -26,7 +26,7 @@ from lockflight.policy.environments.queue import (
     yields_to_approval,
 )
 from lockflight.policy.environments.soak_time import soak_ends_at
-from lockflight.policy.snapshot import Snapshot
+from lockflight.policy.snapshot import GateInput, PartialInput
 from lockflight.policy.terms.commands import promote_command
 from lockflight.policy.terms.gate_steps import in_progress
 from lockflight.policy.terms.incidents import OpenIncident
@@ -34,21 +34,21 @@ from lockflight.policy.terms.steps import patch_spec, step
 from lockflight.policy.terms.verdicts import Verdict, format_utc, waiting
 
 
-def incidents_ahead(s: Snapshot, now: datetime) -> list[OpenIncident]:
+def incidents_ahead(s: PartialInput, now: datetime) -> list[OpenIncident]:
     """The incidents that a promotion waits for: those of its service, of its group, and of what these require."""
     incidents = list(open_incidents(s, now))
     if not incidents or s.release is None or s.effective is None or s.request.has_begun:
         return []
     if rank_of(s, s.request, now) is Rank.INCIDENT or s.adopts or removes_drift(s) or undoes_installation(s, now):
         return []
-    group = (s.release, *(each.release for each in (s.companions.others if s.companions else ())))
+    group = (s.release, *(each.release for each in (s.objects.companions.others if s.objects.companions else ())))
     is_removal = s.request.action is Action.REMOVE
     required = () if is_removal else (row.application for each in group for row in each.spec.requires)
     names = {name for each in (*group, *required) for name in s.effective.names_of(each)}
     return [each for each in incidents if each.application in names]
 
 
-def waits_for_incident(s: Snapshot, now: datetime) -> Verdict | None:
+def waits_for_incident(s: GateInput, now: datetime) -> Verdict | None:
     """Return a verdict while planned work has to leave production to an emergency or a rollback."""
     if (first := next(iter(incidents_ahead(s, now)), None)) is None:
         return None
@@ -67,17 +67,17 @@ def waits_for_incident(s: Snapshot, now: datetime) -> Verdict | None:
     return verdict.behind(StepObject(kind=ahead[0], namespace=s.stack, name=ahead[1]))
 
 
-def gives_way(s: Snapshot, now: datetime) -> Verdict | None:
+def gives_way(s: GateInput, now: datetime) -> Verdict | None:
     """Return a verdict while the promotion would cut short what others test, and no person has asked for it."""
     promotion, release = s.request.promotion, s.release
-    if promotion is None or release is None or s.effective is None or s.effective.spec.tier is Tier.PRODUCTION:
+    if promotion is None or s.effective.spec.tier is Tier.PRODUCTION:
         return None
     spec = promotion.spec
     if not is_automatic(s) or spec.confirmed or s.request.action is not Action.DEPLOY or s.request.has_begun:
         return None
     command = promote_command(s.stack, release.metadata.name, s.effective.name)
     higher = displaced_release(s) if spec.follows is not None else None
-    if higher is not None and higher.metadata.name not in s.given_up:
+    if higher is not None and higher.metadata.name not in s.objects.given_up:
         request, name = s.request, higher.metadata.name
         what = f"confirm that {request.release} enters {request.environment}"
         kubectl = patch_spec(request.subject, {"confirmed": True}) if request.promotion else None
@@ -88,7 +88,7 @@ def gives_way(s: Snapshot, now: datetime) -> Verdict | None:
         return waiting(reasons.WOULD_DISPLACE, message, confirm).because_of(higher)
     tests = [] if spec.follows else list(_protected_verifications(s, release, now))
     # Integration takes every build, and a fix whose change asks for a route enters wherever builds do.
-    is_ranked = spec.follows or (s.effective.spec.tier.rank > Tier.INTEGRATION.rank and not s.route_changes)
+    is_ranked = spec.follows or (s.effective.spec.tier.rank > Tier.INTEGRATION.rank and not s.objects.route_changes)
     if is_ranked:
         own = rank_of(s, s.request, now)
         tests = [*(each for each in tests_for_changes(s, now) if rank_of(s, each[0], now) <= own), *tests]
@@ -107,24 +107,22 @@ def gives_way(s: Snapshot, now: datetime) -> Verdict | None:
     return None
 
 
-def place_kept(s: Snapshot, now: datetime) -> Promotion | None:
+def place_kept(s: PartialInput, now: datetime) -> Promotion | None:
     """The promotion of an approved release that has yet to be tested here. A fix has its own rules for going first."""
-    is_ordinary = not s.route_changes and rank_of(s, s.request, now) is not Rank.INCIDENT
-    is_for_tests = s.request.environment not in s.production_environments
+    is_ordinary = not s.objects.route_changes and rank_of(s, s.request, now) is not Rank.INCIDENT
+    is_for_tests = s.request.environment not in s.objects.production_environments
     return approved_and_waiting(s, now) if is_ordinary and is_for_tests else None
 
 
-def displaced_by_approval(s: Snapshot, now: datetime) -> str | None:
+def displaced_by_approval(s: PartialInput, now: datetime) -> str | None:
     """The approved release that keeps its place in this environment only until ours is approved, too."""
     kept = place_kept(s, now)
     names = [*(name for name, _ in tests_for_changes(s, now)), *([kept.spec.release_ref.name] if kept else ())]
     return next((name for name in names if yields_to_approval(s, name)), None)
 
 
-def _protected_verifications(s: Snapshot, release: Release, now: datetime) -> Iterator[tuple[str, datetime | None]]:
+def _protected_verifications(s: GateInput, release: Release, now: datetime) -> Iterator[tuple[str, datetime | None]]:
     """The releases whose results are awaited, each with the end of its protection. No fix waits for them."""
-    if s.effective is None:
-        return
     for peer in tests_under_way(s):
         awaited, since = (
             {each.name for each in running_verifications(peer.status.verification)},
@@ -140,16 +138,16 @@ def _protected_verifications(s: Snapshot, release: Release, now: datetime) -> It
                 yield peer.spec.release_ref.name, since + max(periods)
 
 
-def tests_for_changes(s: Snapshot, now: datetime) -> Iterator[tuple[str, datetime | None]]:
+def tests_for_changes(s: PartialInput, now: datetime) -> Iterator[tuple[str, datetime | None]]:
     """The other releases with a submitted change that still need their verification, sign-off, or soak here."""
     release, environment = s.release, s.request.environment
-    if release is None or environment in s.production_environments:
+    if release is None or environment in s.objects.production_environments:
         return
     under_test = {each.spec.release_ref.name for each in tests_under_way(s)}
     running = (each.release for each in s.environment.targets_of(release.spec.application)) if s.environment else ()
-    replaced = {each.spec.replaces.release for each in s.route_changes if each.spec.replaces}
-    for name in sorted({*under_test, *running} - {release.metadata.name, *replaced, *s.given_up}):
-        other = s.releases_by_name.get(name)
+    replaced = {each.spec.replaces.release for each in s.objects.route_changes if each.spec.replaces}
+    for name in sorted({*under_test, *running} - {release.metadata.name, *replaced, *s.objects.given_up}):
+        other = s.objects.releases_by_name.get(name)
         if other is None or rank_of(s, name, now) is Rank.BUILD or not is_on_its_way(s, other):
             continue
         if name in under_test:
@@ -158,8 +156,8 @@ def tests_for_changes(s: Snapshot, now: datetime) -> Iterator[tuple[str, datetim
             yield name, end
 
 
-def _end_of_soak(s: Snapshot, release: Release, environment: str) -> datetime | None:
-    soaks = [each.effective.spec.soak for each in s.destinations if environment in each.effective.promotes_from]
+def _end_of_soak(s: PartialInput, release: Release, environment: str) -> datetime | None:
+    soaks = [each.effective.spec.soak for each in s.objects.destinations if environment in each.effective.promotes_from]
     required = max(map(parse_duration, filter(None, soaks)), default=None)
     passage = next((each for each in release.status.environments if each.name == environment and each.signed), None)
     if not required or passage is None or passage.running_since is None:

@@ -13,12 +13,12 @@ from lockflight.policy.approvals.required import merge_role_counts
 from lockflight.policy.calendar.boarding import calendar_key
 from lockflight.policy.changes.fixes.undoing import Build
 from lockflight.policy.changes.route import route_of
-from lockflight.policy.snapshot import Snapshot
+from lockflight.policy.snapshot import PartialInput
 from lockflight.policy.terms.commands import create_release_command
 from lockflight.policy.terms.versions import version_order
 
 
-def counts_as_hotfix(s: Snapshot, now: datetime) -> bool:
+def counts_as_hotfix(s: PartialInput, now: datetime) -> bool:
     """Return whether the promotion's release is a hotfix that a change confirms."""
     return route_of(s, now).is_confirmed_hotfix
 

@@ -19,7 +19,7 @@ from lockflight.policy.changes.emergency import passed_since
 from lockflight.policy.environments.fates import Fates, State
 from lockflight.policy.environments.urgency import is_emergency
 from lockflight.policy.environments.waves import targets_and_copies
-from lockflight.policy.snapshot import Snapshot
+from lockflight.policy.snapshot import GateInput, PartialInput
 from lockflight.policy.terms.progress import has_left_changes, start_order
 
 TESTS: Final = frozenset(
@@ -39,21 +39,21 @@ class Departure:
     """The later release that runs instead, and may contain its code."""
 
 
-def departure_of(s: Snapshot, change: ChangeRequest) -> Departure | None:
+def departure_of(s: PartialInput, change: ChangeRequest) -> Departure | None:
     """Return how the snapshot's release has left; None if any of it may still run, or come back by itself."""
     used = {use.promotion_uid for use in change.status.used_by}
-    if s.release is None or s.environment is None or not _is_at_rest(s.other_promotions, used):
+    if s.release is None or s.environment is None or not _is_at_rest(s.objects.other_promotions, used):
         return None
     name, environment = s.release.metadata.name, s.environment.metadata.name
-    fates = Fates((s.environment, *s.releases_by_name.values(), *s.other_promotions))
+    fates = Fates((s.environment, *s.objects.releases_by_name.values(), *s.objects.other_promotions))
     everything = fates.of_application(s.stack, s.release.spec.application, environment)
     running, own = {each.release for each in everything if each.runs}, fates.of_release(s.stack, name, environment)
-    _, copies = targets_and_copies(s.environment, s.other_promotions, s.releases_by_name)
+    _, copies = targets_and_copies(s.environment, s.objects.other_promotions, s.objects.releases_by_name)
     if name in running or any(each.release == name for each in copies):
         return None
     if own is not None and own.is_rolled_back:
         return Departure(f"{name} was rolled back in {environment}", is_undone=True)
-    attempts = [each for each in s.other_promotions if each.metadata.uid in used]
+    attempts = [each for each in s.objects.other_promotions if each.metadata.uid in used]
     uses = [use for use in change.status.used_by if use.environment == environment]
     if own is None and len(attempts) == len(uses) and not any(map(has_left_changes, attempts)):
         return Departure(f"{name} never ran in {environment}", is_undone=True)
@@ -108,19 +108,19 @@ def why_lapsed(
     return None if has_skipped else f"not made up for: {departure.description}, which did not need {debt.gate}"
 
 
-def is_step_to_settle(s: Snapshot, owing: ChangeRequest, debt: Debt) -> bool:
+def is_step_to_settle(s: GateInput, owing: ChangeRequest, debt: Debt) -> bool:
     """Return whether the promotion makes up for the test, or takes away the release that owes it."""
     request, change = s.request, s.change
     is_activity = change is not None and change.spec.activity is not None
-    if debt.gate not in TESTS or is_activity or s.environment is None:
+    if debt.gate not in TESTS or is_activity:
         return False
     is_same_release = request.release == (debt.release or owing.spec.release)
     if debt.environment != request.environment:
         # On the way to the environment of the debt.
-        return debt.environment not in s.upstream or not is_same_release
+        return debt.environment not in s.objects.upstream or not is_same_release
     if request.action is not Action.DEPLOY:
         return request.action is Action.REMOVE or not is_same_release
-    running, _ = targets_and_copies(s.environment, s.other_promotions, s.releases_by_name)
+    running, _ = targets_and_copies(s.environment, s.objects.other_promotions, s.objects.releases_by_name)
     already_runs = any(each.release == request.release for each in running if s.environment.concerns(each))
     is_tested = not s.adopts and not (change is not None and is_emergency(change))
     # The reviews of a later release begin after the emergency's commits.

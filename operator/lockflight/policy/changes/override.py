@@ -22,7 +22,7 @@ from lockflight.policy.calendar.unplaced import UnplacedStop, stand_ins_for
 from lockflight.policy.calendar.windows import FOREVER, Target, critical_freezes
 from lockflight.policy.changes.hotfix import counts_as_hotfix
 from lockflight.policy.changes.repairs import is_planned
-from lockflight.policy.snapshot import EffectiveEnvironment, Snapshot
+from lockflight.policy.snapshot import EffectiveEnvironment, PartialInput
 
 
 @dataclass(frozen=True, slots=True)
@@ -34,7 +34,7 @@ class FreezeOverride:
     count: Count | None = None
 
 
-def promotion_target(s: Snapshot) -> Target | None:
+def promotion_target(s: PartialInput) -> Target | None:
     """Return the promotion's target; None if its release or environment does not exist."""
     if s.release is None or s.effective is None:
         return None
@@ -47,15 +47,15 @@ def target_in(effective: EffectiveEnvironment, subject: Release | str) -> Target
     return Target(effective.name, effective.spec.tier, own_name, tuple(others))
 
 
-def freezes_for_promotion(s: Snapshot, target: Target, now: datetime) -> FreezeStatus:
+def freezes_for_promotion(s: PartialInput, target: Target, now: datetime) -> FreezeStatus:
     """Return the freezes for a target, from FreezeWindows and critical dates.
 
     Some stop only planned work: stand-ins for a freeze with a wrong name, critical dates that wait for approval, and
     those of a calendar that the environment does not follow. Raises InvalidTime if the critical dates are invalid.
     """
-    calendar, groups = s.calendar, [s.freezes]
-    if (s.unplaced or s.tier_calendars or has_edit(calendar)) and is_planned(s, now):
-        groups += [critical_freezes(each, now, only_tiers=True) for each in s.tier_calendars]
+    calendar, groups = s.objects.calendar, [s.objects.freezes]
+    if (s.objects.unplaced or s.objects.tier_calendars or has_edit(calendar)) and is_planned(s, now):
+        groups += [critical_freezes(each, now, only_tiers=True) for each in s.objects.tier_calendars]
         groups.append(stand_ins_for(unplaced_freezes(s), target))
     elif calendar is not None:
         calendar = as_approved(calendar)
@@ -73,17 +73,19 @@ def freezes_for_promotion(s: Snapshot, target: Target, now: datetime) -> FreezeS
     )
 
 
-def unplaced_freezes(s: Snapshot) -> list[UnplacedStop]:
+def unplaced_freezes(s: PartialInput) -> list[UnplacedStop]:
     """Return the FreezeWindows with a wrong name, except those that a forecast has assumed to be lifted.
 
     What is being deployed has left with its train, so it is too late for a hold of a train, whichever it means.
     """
     is_waiting = s.request.status.phase in (None, Phase.WAITING, Phase.ON_HOLD)
-    freezes = [each for each in s.freezes if is_waiting or each.spec.train is None] if s.unplaced else []
-    return [each for each in s.unplaced if any(each.stop is freeze for freeze in freezes)]
+    freezes = (
+        [each for each in s.objects.freezes if is_waiting or each.spec.train is None] if s.objects.unplaced else []
+    )
+    return [each for each in s.objects.unplaced if any(each.stop is freeze for freeze in freezes)]
 
 
-def freeze_exempts(s: Snapshot, freeze: FreezeWindow, now: datetime) -> bool:
+def freeze_exempts(s: PartialInput, freeze: FreezeWindow, now: datetime) -> bool:
     """Return whether the freeze exempts this promotion, as a hotfix or by the type of its change.
 
     The type counts only if the environment has change control for it, because then it needs approvals.
@@ -128,7 +130,7 @@ def change_is_exempt(change: ChangeRequest, effective: EffectiveEnvironment, fre
     return bool(freezes_to_override(change, (freeze,)) and override_approvals(change, freeze))
 
 
-def freeze_override(s: Snapshot, freeze: FreezeWindow, now: datetime) -> FreezeOverride | None:
+def freeze_override(s: PartialInput, freeze: FreezeWindow, now: datetime) -> FreezeOverride | None:
     """Return the state of the override that the promotion's change requests; None if it does not request one."""
     change, effective = s.change, s.effective
     if change is None or effective is None or not freezes_to_override(change, (freeze,)):
@@ -160,7 +162,7 @@ def freeze_override(s: Snapshot, freeze: FreezeWindow, now: datetime) -> FreezeO
     return FreezeOverride(granted=False, reason=f"override requested by change {name}: {state}", count=count)
 
 
-def freeze_permits(s: Snapshot, freeze: FreezeWindow, now: datetime) -> bool:
+def freeze_permits(s: PartialInput, freeze: FreezeWindow, now: datetime) -> bool:
     """Return whether this promotion may start although the freeze covers its target."""
     if freeze_exempts(s, freeze, now):
         return True
@@ -168,7 +170,7 @@ def freeze_permits(s: Snapshot, freeze: FreezeWindow, now: datetime) -> bool:
     return override is not None and override.granted
 
 
-def blocking_freeze(s: Snapshot, freeze: FreezeWindow, span: Span | None, now: datetime) -> BlockingFreeze:
+def blocking_freeze(s: PartialInput, freeze: FreezeWindow, span: Span | None, now: datetime) -> BlockingFreeze:
     """Return a freeze that holds the promotion, with the ways past it. An invalid one has no ``span``."""
     change, override = s.change, freeze.spec.override
     governance = required_rule_approvals(s.effective) if s.effective else ()
@@ -180,13 +182,13 @@ def blocking_freeze(s: Snapshot, freeze: FreezeWindow, span: Span | None, now: d
         end=span.end if span is not None and span.end != FOREVER else None,
         override=override_approvals(change, freeze) if change else (),
         override_requested=change is not None and bool(freezes_to_override(change, (freeze,))),
-        liftable=any(each.metadata.uid == freeze.metadata.uid for each in s.freezes),
+        liftable=any(each.metadata.uid == freeze.metadata.uid for each in s.objects.freezes),
         # Lifting it is an edit, so the environment's governance applies, too.
         lift=merge_role_counts([override.approvals if override else (), governance])[:16],
     )
 
 
-def active_freezes(s: Snapshot, now: datetime) -> tuple[FreezeWindow, ...]:
+def active_freezes(s: PartialInput, now: datetime) -> tuple[FreezeWindow, ...]:
     """Return the freezes that cover the promotion's target now. An invalid one always does."""
     target = promotion_target(s)
     if target is None:
@@ -195,7 +197,7 @@ def active_freezes(s: Snapshot, now: datetime) -> tuple[FreezeWindow, ...]:
     return (*(occurrence.freeze for occurrence in freezes.active), *(broken.freeze for broken in freezes.invalid))
 
 
-def overridden_freezes(s: Snapshot, now: datetime) -> tuple[FreezeWindow, ...]:
+def overridden_freezes(s: PartialInput, now: datetime) -> tuple[FreezeWindow, ...]:
     """Return the active freezes that the promotion overrides. Each override goes into the audit trail."""
     return tuple(
         f
@@ -204,10 +206,10 @@ def overridden_freezes(s: Snapshot, now: datetime) -> tuple[FreezeWindow, ...]:
     )
 
 
-def aborting_freeze(s: Snapshot, now: datetime) -> str | None:
+def aborting_freeze(s: PartialInput, now: datetime) -> str | None:
     """Describe the active freeze that aborts running promotions; None if there is none."""
     target = promotion_target(s)
-    for occurrence in freezes_for_target(s.freezes, target, now).active if target else ():
+    for occurrence in freezes_for_target(s.objects.freezes, target, now).active if target else ():
         if occurrence.freeze.spec.on_running is OnRunning.ABORT and not freeze_permits(s, occurrence.freeze, now):
             return f"{freeze_name(occurrence.freeze)} ({occurrence.freeze.spec.reason}): spec.onRunning is Abort"
     return None

@@ -21,7 +21,7 @@ from lockflight.policy.changes.back_out import back_out
 from lockflight.policy.changes.base_release import all_passages
 from lockflight.policy.changes.route import emergencies_ahead, route_of
 from lockflight.policy.environments.urgency import is_emergency, terms_of_promotion
-from lockflight.policy.snapshot import EffectiveEnvironment, GateInput, Snapshot
+from lockflight.policy.snapshot import EffectiveEnvironment, GateInput, PartialInput
 from lockflight.policy.source.origin import source_of
 from lockflight.policy.terms.git_links import repository_name
 from lockflight.policy.terms.versions import runs_higher_version
@@ -34,7 +34,7 @@ class Repair(Enum):
     EMERGENCY = auto()
 
 
-def repair_of(s: Snapshot, now: datetime) -> Repair | None:
+def repair_of(s: PartialInput, now: datetime) -> Repair | None:
     """Return which kind of repair the promotion is, if any. Gate ChangeControl asks for its approvals."""
     cover = back_out(s, now)
     is_rollback = s.request.action is Action.ROLLBACK or (cover is not None and cover.covered)
@@ -44,7 +44,7 @@ def repair_of(s: Snapshot, now: datetime) -> Repair | None:
     return Repair.EMERGENCY if is_urgent else None
 
 
-def is_planned(s: Snapshot, now: datetime) -> bool:
+def is_planned(s: PartialInput, now: datetime) -> bool:
     """Return whether the promotion is no repair, and does not take an emergency on its way to production."""
     is_before_production = s.effective is not None and s.effective.spec.tier is not Tier.PRODUCTION
     return repair_of(s, now) is None and not (is_before_production and any(emergencies_ahead(s)))
@@ -70,13 +70,13 @@ def with_problems_for(
 
 def unapproved_servers(inputs: GateInput) -> list[str]:
     """Return the servers that judge the release, here or upstream, and whose entries in the chart await approval."""
-    s, baseline = inputs.snapshot, inputs.effective.baseline
+    baseline = inputs.effective.baseline
     if baseline is None:
         return []
-    specs = [each.spec for each in (inputs.effective, *s.upstream.values())]
+    specs = [each.spec for each in (inputs.effective, *inputs.objects.upstream.values())]
     measuring = {rule.server for spec in specs for _, rule in metric_rules(spec)}
     servers = [f"metrics server {name}" for name in sorted(measuring & changed_metrics_servers(baseline))]
-    source = source_of(inputs.release, s.releases_by_name)
+    source = source_of(inputs.release, inputs.objects.releases_by_name)
     host = (repository_name(source.repository or "") or "").partition("/")[0] if source else ""
     needs_reviews = any(spec.entry is not None and spec.entry.reviews is not None for spec in specs)
     if needs_reviews and host in changed_git_hosts(baseline):

@@ -11,12 +11,12 @@ from lockflight.policy.calendar.times import InvalidTime
 from lockflight.policy.changes.asked_route import goes_back
 from lockflight.policy.changes.base_release import has_reached_production, is_behind_production, was_taken_back
 from lockflight.policy.changes.route_status import places_behind, successor_of
-from lockflight.policy.snapshot import Snapshot
+from lockflight.policy.snapshot import PartialInput
 from lockflight.policy.terms.versions import version_order
 
 
 def why_it_cannot_replace(
-    s: Snapshot, release: Release, wanted: Replacement, calendar: ReleaseCalendar | None, now: datetime
+    s: PartialInput, release: Release, wanted: Replacement, calendar: ReleaseCalendar | None, now: datetime
 ) -> str | None:
     """Return the obstacle for a change that exists, with what to do about it."""
     obstacle = obstacle_to_replacing(s, release, wanted, calendar, now)
@@ -24,7 +24,7 @@ def why_it_cannot_replace(
 
 
 def obstacle_to_replacing(
-    s: Snapshot, release: Release, wanted: Replacement, calendar: ReleaseCalendar | None, now: datetime
+    s: PartialInput, release: Release, wanted: Replacement, calendar: ReleaseCalendar | None, now: datetime
 ) -> str | None:
     """Return why no approval can put the release on that train; None if one can."""
     if calendar is None or calendar.spec.sprint is None:
@@ -40,7 +40,7 @@ def obstacle_to_replacing(
     if has_place and (first == wanted or wanted in (release.status.late_for or ())):
         # The candidate was checked when it was replaced, and may have been deleted since.
         return None
-    candidate = s.releases_by_name.get(wanted.release)
+    candidate = s.objects.releases_by_name.get(wanted.release)
     if candidate is None or version_order(candidate.spec.version) >= version_order(release.spec.version):
         return f"{wanted.release} is no release of {release.spec.application} with a lower version"
     train = current_train(candidate, calendar, now)
@@ -55,15 +55,17 @@ def obstacle_to_replacing(
     return None
 
 
-def first_place(s: Snapshot, release: Release, wanted: Replacement) -> Replacement:
+def first_place(s: PartialInput, release: Release, wanted: Replacement) -> Replacement:
     """Return the place that the release really asks for: that of the candidate, also if it names a late fix of that.
 
     A late fix loses its place as soon as its sign-off is rejected, or the next fix is approved.
     """
-    return [each for each in places_behind(release, wanted, s.releases_by_name) if each.train == wanted.train][-1]
+    return [each for each in places_behind(release, wanted, s.objects.releases_by_name) if each.train == wanted.train][
+        -1
+    ]
 
 
-def _is_candidate_again(s: Snapshot, release: Release, train: Boarded | None) -> bool:
+def _is_candidate_again(s: PartialInput, release: Release, train: Boarded | None) -> bool:
     """Whether it was taken out of production again, and no train of its own has left since it went live."""
     if train is None or (train.missed and train.missed_at is None):
         return False
@@ -92,13 +94,13 @@ def replacement_of(candidate: Release, calendar: ReleaseCalendar | None, now: da
 
 
 def place_in(
-    s: Snapshot, release: Release, calendar: ReleaseCalendar, late: Replacement | None, now: datetime
+    s: PartialInput, release: Release, calendar: ReleaseCalendar, late: Replacement | None, now: datetime
 ) -> Place:
     """Return the place of the promotion's release. ``late`` is the one that its route permits. Raises InvalidTime."""
     names = s.effective.names_of(release) if s.effective is not None else ()
     if release.status.earlier_passages and goes_back(s, release):
         release = _as_before_its_deletion(release)
-    return place_of(with_place(release, calendar, late, now), calendar, now, s.freezes, names)
+    return place_of(with_place(release, calendar, late, now), calendar, now, s.objects.freezes, names)
 
 
 def _as_before_its_deletion(release: Release) -> Release:
@@ -121,6 +123,6 @@ def with_place(release: Release, calendar: ReleaseCalendar, permitted: Replaceme
     return release.with_fields(status=release.status.with_fields(trains=(*others, place) if place else others))
 
 
-def replaced_by(s: Snapshot, release: Release) -> Release | None:
+def replaced_by(s: PartialInput, release: Release) -> Release | None:
     """Return the release that has taken this one's place, or that of the same candidate with a higher version."""
-    return successor_of(release, s.releases_by_name.values())
+    return successor_of(release, s.objects.releases_by_name.values())

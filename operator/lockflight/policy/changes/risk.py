@@ -33,8 +33,9 @@ from lockflight.policy.snapshot import (
     FAILED_PHASES,
     EffectiveEnvironment,
     GateInput,
-    Snapshot,
+    PartialInput,
     TargetPromotions,
+    with_objects,
 )
 from lockflight.policy.terms.builds import deployed_build, is_other_build
 from lockflight.policy.terms.digests import canonical_digest
@@ -282,17 +283,17 @@ def _version_factors(difference: PlanDifference) -> Iterator[tuple[int, str]]:
 
 def target_difference(inputs: GateInput) -> PlanDifference | str:
     """Return what would change in the target, or an explanation if that is not known."""
-    plan, running = inputs.snapshot.observed.plan, inputs.snapshot.observed.running_footprints
+    plan, running = inputs.observed.plan, inputs.observed.running_footprints
     if not isinstance(plan, Plan):
         return plan.message if plan else "there is no plan yet"
-    if inputs.snapshot.adopts:
+    if inputs.adopts:
         return nothing_changes(inputs.release)
     if running is None or isinstance(running, PlanProblem):
         return running.message if running else "it has not been read yet what runs there"
     return compare_with_plan(
         running,
         plan,
-        before=running_version(inputs.snapshot.observed.revisions),
+        before=running_version(inputs.observed.revisions),
         after=inputs.release.spec.version,
         takeovers=describe_takeovers(inputs.environment, inputs.release),
         absence=service_of(inputs.environment, inputs.release).absence,
@@ -301,11 +302,11 @@ def target_difference(inputs: GateInput) -> PlanDifference | str:
 
 def target_risk(inputs: GateInput) -> Risk:
     """Return the computed risk of this target. Earlier promotions under the same change do not count."""
-    plan, change = inputs.snapshot.observed.plan, inputs.snapshot.change
+    plan, change = inputs.observed.plan, inputs.change
     own_uses = {use.promotion_uid for use in change.status.used_by} if change else set()
-    recorded = if_read(inputs.snapshot.observed.recorded_promotions, ())
-    failed, ended = failure_history(inputs.snapshot.other_promotions, inputs.effective.name, own_uses, recorded)
-    earlier = (*inputs.snapshot.other_promotions, *inputs.snapshot.orphaned_promotions)
+    recorded = if_read(inputs.observed.recorded_promotions, ())
+    failed, ended = failure_history(inputs.objects.other_promotions, inputs.effective.name, own_uses, recorded)
+    earlier = (*inputs.objects.other_promotions, *inputs.objects.orphaned_promotions)
     return compute_risk(
         Facts(
             tier=inputs.effective.spec.tier,
@@ -313,9 +314,9 @@ def target_risk(inputs: GateInput) -> Risk:
             irreversible=plan.irreversible if isinstance(plan, Plan) else (),
             failed=failed,
             ended=ended,
-            rehearsed=inputs.snapshot.rollback_tested_in,
-            immutable=if_read(inputs.snapshot.observed.immutable, ()),
-            removals=inputs.snapshot.observed.removals if isinstance(inputs.snapshot.observed.removals, tuple) else (),
+            rehearsed=inputs.objects.rollback_tested_in,
+            immutable=if_read(inputs.observed.immutable, ()),
+            removals=inputs.observed.removals if isinstance(inputs.observed.removals, tuple) else (),
             digest_version=plan.digest_version if isinstance(plan, Plan) else DIGEST_VERSION,
             unhealthy=failed_watch_in(inputs.effective.name, inputs.release, own_uses, earlier, recorded),
         )
@@ -336,7 +337,7 @@ def running_digest(revisions: Iterable[Revision]) -> str:
     return canonical_digest(running)
 
 
-def running_base(s: Snapshot) -> str:
+def running_base(s: GateInput) -> str:
     """Return one digest of everything that runs in the environment, in all of its clusters."""
     return s.observed.running or running_digest(s.observed.revisions)
 
@@ -385,12 +386,13 @@ def activity_risk(tier: Tier) -> Risk:
 
 
 def activity_snapshots(
-    change: ChangeRequest, activity: Activity, base_snapshot: Snapshot, applications: Iterable[str]
-) -> tuple[Snapshot, ...]:
+    change: ChangeRequest, activity: Activity, base_snapshot: PartialInput, applications: Iterable[str]
+) -> tuple[PartialInput, ...]:
     """Return a snapshot for each application that the activity affects: those it names, or else all of the stack."""
     names = activity.applications or sorted(set(applications)) or ("",)
     return tuple(
-        replace(base_snapshot, release=_placeholder_release(change, name), changes=(change,)) for name in names
+        with_objects(replace(base_snapshot, release=_placeholder_release(change, name)), changes=(change,))
+        for name in names
     )
 
 

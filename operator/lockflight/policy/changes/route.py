@@ -25,7 +25,7 @@ from lockflight.policy.changes.replacement import first_place, why_it_cannot_rep
 from lockflight.policy.environments.running import TargetHistory
 from lockflight.policy.environments.settings import emergency_terms
 from lockflight.policy.environments.urgency import is_emergency
-from lockflight.policy.snapshot import Assumption, EffectiveEnvironment, Snapshot, once_per_snapshot
+from lockflight.policy.snapshot import Assumption, EffectiveEnvironment, PartialInput, once_per_snapshot
 from lockflight.policy.terms.digests import change_digest
 from lockflight.policy.terms.versions import version_order
 
@@ -112,7 +112,7 @@ class Route:
 
 
 @once_per_snapshot
-def route_of(s: Snapshot, now: datetime, *, for_gates: bool = True) -> Route:
+def route_of(s: PartialInput, now: datetime, *, for_gates: bool = True) -> Route:
     """Return the route of the promotion's release.
 
     ``for_gates`` leaves it to gates ChangeControl and StandardPattern to judge the promotion's own change, so that no
@@ -138,15 +138,15 @@ def route_of(s: Snapshot, now: datetime, *, for_gates: bool = True) -> Route:
     return route
 
 
-def emergencies_ahead(s: Snapshot) -> Iterator[tuple[ChangeRequest, EffectiveEnvironment, bool]]:
+def emergencies_ahead(s: PartialInput) -> Iterator[tuple[ChangeRequest, EffectiveEnvironment, bool]]:
     """Yield each usable emergency of the release, a production that it has yet to enter, and if it is approved."""
-    for change in filter(is_emergency, s.route_changes):
+    for change in filter(is_emergency, s.objects.route_changes):
         request = _Request.of(s, change, is_own=False)
         if request is None or _why_unusable(request) or _has_rejection(change):
             continue
         ahead = set(change.spec.environments) - {use.environment for use in change.status.used_by}
         is_approved = isinstance(_approved_by_status(request), Route)
-        yield from ((change, each, is_approved) for each in s.productions_ahead if each.name in ahead)
+        yield from ((change, each, is_approved) for each in s.objects.productions_ahead if each.name in ahead)
 
 
 def replacement_approvals(change: ChangeRequest, environments: Iterable[EffectiveEnvironment]) -> tuple[RoleCount, ...]:
@@ -164,9 +164,9 @@ def asks_to_skip_lead_time(change: ChangeRequest, effective: EffectiveEnvironmen
     return change.spec.replaces is not None and is_enabled
 
 
-def returns_without_lead_time(s: Snapshot) -> bool:
+def returns_without_lead_time(s: PartialInput) -> bool:
     """Return whether it goes back to the verified release before the running one, and the calendar exempts that."""
-    cab = s.calendar.spec.cab if s.calendar is not None else None
+    cab = s.objects.calendar.spec.cab if s.objects.calendar is not None else None
     if cab is None or not cab.exempt_rollbacks or s.release is None or not goes_back(s, s.release):
         return False
     history = TargetHistory.of(s)
@@ -176,17 +176,17 @@ def returns_without_lead_time(s: Snapshot) -> bool:
     return last is not None and history.releases.is_build(s.release, last.status.digest or "", last.spec.version)
 
 
-def _returns_without_train(s: Snapshot, release: Release) -> bool:
+def _returns_without_train(s: PartialInput, release: Release) -> bool:
     return s.enables(RouteKind.ROLLBACK) and goes_back(s, release)
 
 
-def _without_change(s: Snapshot, release: Release, refused: Sequence[RouteRequest]) -> Route:
+def _without_change(s: PartialInput, release: Release, refused: Sequence[RouteRequest]) -> Route:
     """The route if no change permits a special one."""
     if _returns_without_train(s, release):
         return Route(kind=RouteKind.ROLLBACK, authority="it returns to an earlier version", needs_train=False)
     if not refused and release.spec.type is ReleaseType.HOTFIX:
         problem = f"no open change confirms that {release.metadata.name} is a hotfix"
-        if len(s.changes) > 1:
+        if len(s.objects.changes) > 1:
             problem = "several changes match: see gate ChangeControl"
         return Route(request=RouteRequest(kind=RouteKind.HOTFIX, problem=wrong_base(s) or problem))
     return Route(request=next(iter(refused), None))
@@ -203,12 +203,12 @@ class _Request(AskedRoute):
         return RouteRequest(kind=self.kind, problem=problem)
 
 
-def _requests(s: Snapshot, release: Release, effective: EffectiveEnvironment) -> list[_Request]:
+def _requests(s: PartialInput, release: Release, effective: EffectiveEnvironment) -> list[_Request]:
     """In production, only the promotion's own change counts. Before it, so do the changes for production."""
     is_controlled = effective.spec.change_control is not None
     # A back-out runs under the change of another release, whose route is not its own.
     own = (s.change,) if is_controlled and s.change and s.change.spec.release == release.metadata.name else ()
-    others = () if is_controlled and is_production(s) else s.route_changes
+    others = () if is_controlled and is_production(s) else s.objects.route_changes
     asked = [
         *(_Request.of(s, each, is_own=True) for each in own),
         *(_Request.of(s, each, is_own=False) for each in others),
@@ -256,7 +256,7 @@ def _why_unusable(request: _Request) -> str | None:
 def _emergency(request: _Request, now: datetime) -> Route | RouteRequest:
     """In its own environments, an emergency skips gates by ``bypass``, and owes them: see gates.bypass."""
     is_hotfix = request.release.spec.type is ReleaseType.HOTFIX
-    if request.s.production_environments.isdisjoint(request.change.spec.environments):
+    if request.s.objects.production_environments.isdisjoint(request.change.spec.environments):
         return request.refused(f"emergency {request.name} is not for an environment of tier Production")
     if request.destination is None and not (is_hotfix or request.is_own):
         return request.refused(request.not_enabled)

@@ -17,7 +17,7 @@ from lockflight.policy.changes.replacement import (
 )
 from lockflight.policy.changes.route import Route
 from lockflight.policy.changes.route_status import progress_order
-from lockflight.policy.snapshot import Destination, Snapshot
+from lockflight.policy.snapshot import Destination, GateInput
 from lockflight.policy.terms.commands import create_change_command, create_release_command
 from lockflight.policy.terms.verdicts import Verdict
 from lockflight.policy.terms.versions import parse_version, version_order
@@ -29,24 +29,28 @@ def change_command(release: Release, environment: str, strategy: str | None = No
     return f"{command} --hotfix DEFECT" if release.spec.type is ReleaseType.HOTFIX else command
 
 
-def how_to_raise(s: Snapshot, now: datetime) -> str | None:
+def how_to_raise(s: GateInput, now: datetime) -> str | None:
     """Return the first step for a Hotfix or Config release without a change."""
     production = destination_name(s)
-    if s.release is None or production is None or not lacks_only_a_change(s, now):
+    if production is None or not lacks_only_a_change(s, now):
         return None
     return f"first raise its change: {change_command(s.release, production)}"
 
 
-def unless_route_is_granted(verdict: Verdict, s: Snapshot, route: Route) -> Verdict:
+def unless_route_is_granted(verdict: Verdict, s: GateInput, route: Route) -> Verdict:
     """Return the verdict behind the change that asks for another route, on which other things keep a release back."""
     release, request = s.release, route.request
-    if release is None or request is None or verdict.open:
+    if request is None or verdict.open:
         return verdict
-    asking = (each for each in (*s.changes, *s.route_changes) if requested_route(each, release) is request.kind)
+    asking = (
+        each
+        for each in (*s.objects.changes, *s.objects.route_changes)
+        if requested_route(each, release) is request.kind
+    )
     return verdict if (change := next(asking, None)) is None else verdict.behind(change)
 
 
-def how_to_replace(s: Snapshot, now: datetime) -> str | None:
+def how_to_replace(s: GateInput, now: datetime) -> str | None:
     """Return how a release that was built after a cut-off still gets on that train; None if it cannot."""
     for release, destination, place in _places_to_take(s, now):
         command = change_command(release, destination.effective.name)
@@ -59,28 +63,28 @@ def how_to_replace(s: Snapshot, now: datetime) -> str | None:
     return None
 
 
-def place_to_take(s: Snapshot, now: datetime) -> Replacement | None:
+def place_to_take(s: GateInput, now: datetime) -> Replacement | None:
     """Return the place on an earlier train that a change of the release could ask for."""
     return next((place for _, _, place in _places_to_take(s, now)), None)
 
 
-def _places_to_take(s: Snapshot, now: datetime) -> Iterator[tuple[Release, Destination, Replacement]]:
+def _places_to_take(s: GateInput, now: datetime) -> Iterator[tuple[Release, Destination, Replacement]]:
     release = s.release
-    if release is None or s.route_changes or is_built_for_a_route(release):
+    if s.objects.route_changes or is_built_for_a_route(release):
         return
-    for destination in (each for each in s.destinations if each.routes.replacement_approvals):
+    for destination in (each for each in s.objects.destinations if each.routes.replacement_approvals):
         if (place := _place_to_take(s, release, destination, now)) is not None:
             yield release, destination, place
 
 
-def _place_to_take(s: Snapshot, release: Release, destination: Destination, now: datetime) -> Replacement | None:
+def _place_to_take(s: GateInput, release: Release, destination: Destination, now: datetime) -> Replacement | None:
     """Of the lower versions on an earlier train, the candidate is the one that came furthest."""
     own_train, own = current_train(release, destination.calendar, now), version_order(release.spec.version)
     if own_train is None:
         return None
     earlier = [
         other
-        for other in s.releases_by_name.values()
+        for other in s.objects.releases_by_name.values()
         for train in other.status.trains
         if train.calendar == own_train.calendar
         and train.cut_off <= now < train.production_until < own_train.production_until
@@ -96,7 +100,7 @@ def _place_to_take(s: Snapshot, release: Release, destination: Destination, now:
     return None if why_it_cannot_replace(s, release, place, destination.calendar, now) else place
 
 
-def _is_dropped(s: Snapshot, candidate: Release, destination: Destination, now: datetime) -> bool:
+def _is_dropped(s: GateInput, candidate: Release, destination: Destination, now: datetime) -> bool:
     """Whether its service was taken off its train, which holds for a late fix, too."""
     calendar = destination.calendar
     if calendar is None or (train := current_train(candidate, calendar, now)) is None:
@@ -104,10 +108,10 @@ def _is_dropped(s: Snapshot, candidate: Release, destination: Destination, now: 
     return place_in(s, candidate, calendar, None, now).drop_from(train) is not None
 
 
-def how_to_go_as_standard(s: Snapshot) -> str | None:
+def how_to_go_as_standard(s: GateInput) -> str | None:
     """Return how a patch of what production runs does without a train; None for other releases, or with a change."""
     release, base = s.release, next(running_in_production(s), None)
-    if release is None or base is None or s.changes or s.route_changes or is_built_for_a_route(release):
+    if base is None or s.objects.changes or s.objects.route_changes or is_built_for_a_route(release):
         return None
     own, running = parse_version(release.spec.version), parse_version(base.spec.version)
     is_patch = (own.major, own.minor) == (running.major, running.minor) and own > running
@@ -116,8 +120,8 @@ def how_to_go_as_standard(s: Snapshot) -> str | None:
     return f"if it fits a pattern, it needs no train once its change is raised: {command}"
 
 
-def _standard_command(s: Snapshot, release: Release) -> str | None:
-    for each in s.destinations[:1]:
+def _standard_command(s: GateInput, release: Release) -> str | None:
+    for each in s.objects.destinations[:1]:
         control = each.effective.spec.change_control
         is_enabled = RouteKind.STANDARD in each.routes.enabled and control is not None and control.standard is not None
         if is_enabled and each.unused_change is None:
@@ -126,7 +130,7 @@ def _standard_command(s: Snapshot, release: Release) -> str | None:
     return None
 
 
-def ways_past_a_higher_version(s: Snapshot, release: Release, now: datetime) -> Iterator[str]:
+def ways_past_a_higher_version(s: GateInput, release: Release, now: datetime) -> Iterator[str]:
     """Yield what would let a release without a change into a test environment that runs a higher version."""
     if step := how_to_replace(s, now):
         yield step
@@ -135,7 +139,7 @@ def ways_past_a_higher_version(s: Snapshot, release: Release, now: datetime) -> 
     if base is not None and not is_built_for_a_route(release):
         if command := _standard_command(s, release):
             yield f"if it fits a pattern, first raise its change: {command}"
-        has_hotfix_rules = s.calendar is not None and s.calendar.spec.hotfix is not None
+        has_hotfix_rules = s.objects.calendar is not None and s.objects.calendar.spec.hotfix is not None
         if s.enables(RouteKind.HOTFIX) or has_hotfix_rules:
             command = create_release_command(s.stack, release.spec.application)
             yield f"if it fixes what production runs, build it as a hotfix: {command} --hotfix-of {base.metadata.name}"

@@ -27,22 +27,26 @@ def for_lack_of_route(closed: Verdict, inputs: GateInput, asked: RouteRequest) -
     It is behind the change that asks, unless that change's own steps would not help: the base is wrong, the change does
     not confirm the hotfix, or the rules lack the route.
     """
-    s, release = inputs.snapshot, inputs.release
+    release = inputs.release
     needs_base = asked.kind in (RouteKind.HOTFIX, RouteKind.VALUES) or release.spec.type is ReleaseType.HOTFIX
-    if needs_base and release.spec.based_on is not None and wrong_base(s) is not None:
+    if needs_base and release.spec.based_on is not None and wrong_base(inputs) is not None:
         return closed.opened_by(step_to_right_base(inputs))
-    asking = (each for each in (*s.changes, *s.route_changes) if requested_route(each, release) is asked.kind)
+    asking = (
+        each
+        for each in (*inputs.objects.changes, *inputs.objects.route_changes)
+        if requested_route(each, release) is asked.kind
+    )
     if (change := next(filter(_is_open, asking), None)) is None:
-        return closed.opened_by(raise_for_route(release, destination_name(s) or inputs.effective.name))
-    route = AskedRoute.of(s, change, is_own=change is s.change)
+        return closed.opened_by(raise_for_route(release, destination_name(inputs) or inputs.effective.name))
+    route = AskedRoute.of(inputs, change, is_own=change is inputs.change)
     if route is not None and route.obstacle is not None and asked.problem == route.obstacle:
         if route.kind is RouteKind.HOTFIX and change.spec.hotfix is None:
             patch = patch_spec(change, _HOTFIX)
             what = f"confirm the hotfix in change {change.metadata.name}"
             return closed.opened_by(step(StepAction.EDIT_CHANGE, REQUESTER, what, change, command=patch, kubectl=patch))
-        production = destination_name(s) or inputs.effective.name
+        production = destination_name(inputs) or inputs.effective.name
         return closed.opened_by(edit_rules(inputs.request, f"enable that route in {production}", production))
-    whole = s.bulk_change if s.bulk_change is not None and change is s.change else change
+    whole = inputs.objects.bulk_change if inputs.objects.bulk_change is not None and change is inputs.change else change
     meta = whole.metadata
     what, command = f"get change {meta.name} approved", f"lockflight -n {meta.namespace} why {meta.name}"
     return closed.opened_by(step(StepAction.REPAIR, REQUESTER, what, whole, command=command)).behind(whole)
@@ -69,12 +73,12 @@ def raise_for_route(release: Release, production: str) -> NextStep:
 
 def step_to_right_base(inputs: GateInput) -> NextStep:
     """The release is not based on what production runs, or on the migration that has failed there."""
-    s, release = inputs.snapshot, inputs.release
-    if release.spec.based_on is not None and release.spec.based_on.name not in s.releases_by_name:
+    release = inputs.release
+    if release.spec.based_on is not None and release.spec.based_on.name not in inputs.objects.releases_by_name:
         return restore_base(inputs.request, release.spec.based_on.name)
-    if (failed := s.failed_migration) is not None:
-        return fix_step(release, failed, s.releases_by_name.get(failed.release), inputs.effective, None)
-    running = [each.metadata.name for each in s.observed.running_releases or running_in_production(s)]
+    if (failed := inputs.failed_migration) is not None:
+        return fix_step(release, failed, inputs.objects.releases_by_name.get(failed.release), inputs.effective, None)
+    running = [each.metadata.name for each in inputs.observed.running_releases or running_in_production(inputs)]
     base = running[0] if len(running) == 1 else "RELEASE"
     if release.spec.type is ReleaseType.CONFIG:
         return new_version(inputs.request, release.spec.application, "base the new values on what production runs")

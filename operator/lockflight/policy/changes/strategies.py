@@ -16,7 +16,7 @@ from lockflight.api.release import Release
 from lockflight.policy.environments.running import TargetHistory
 from lockflight.policy.environments.way_back import WayBack, deployments_under_change, way_back
 from lockflight.policy.observed import if_read
-from lockflight.policy.snapshot import Snapshot
+from lockflight.policy.snapshot import PartialInput
 from lockflight.policy.terms.plan import Plan
 from lockflight.policy.terms.services import service_of
 
@@ -195,7 +195,7 @@ def is_target_empty(release: Release, environment: Environment) -> bool:
     return not is_taken and all(row.application != application for row in rows)
 
 
-def reversal_of(s: Snapshot) -> Reversal:
+def reversal_of(s: PartialInput) -> Reversal:
     """How a promotion can be taken back in the cluster of the snapshot."""
     declared = tuple(s.release.spec.irreversible()) if s.release else ()
     reversal = Reversal.of(

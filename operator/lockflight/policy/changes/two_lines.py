@@ -14,7 +14,7 @@ from lockflight.policy.changes.replacement import current_train, replaced_by
 from lockflight.policy.changes.route import Route, route_of
 from lockflight.policy.environments.precedence import is_approved
 from lockflight.policy.environments.running import TargetHistory
-from lockflight.policy.snapshot import Snapshot, TargetPromotions
+from lockflight.policy.snapshot import GateInput, PartialInput, TargetPromotions
 from lockflight.policy.terms.verdicts import NamedVerdict
 from lockflight.policy.terms.versions import version_order
 
@@ -22,7 +22,7 @@ _UNDER_TEST = (Phase.AWAITING_VERIFICATION, Phase.AWAITING_SIGN_OFF)
 _WARNINGS = (reasons.MIGRATION_IGNORED, reasons.REQUIREMENT_IGNORED)
 
 
-def displaced_release(s: Snapshot) -> Release | None:
+def displaced_release(s: PartialInput) -> Release | None:
     """Return the release with a higher version that a deployment to a test environment replaces."""
     if s.release is None or not _deploys_for_test(s):
         return None
@@ -32,7 +32,7 @@ def displaced_release(s: Snapshot) -> Release | None:
     return max(_higher_than(s.release, releases), key=lambda each: version_order(each.spec.version), default=None)
 
 
-def right_to_displace(s: Snapshot, route: Route, now: datetime) -> str | None:
+def right_to_displace(s: PartialInput, route: Route, now: datetime) -> str | None:
     """Return why the release may enter a test environment that runs a higher version; None if it may not."""
     if s.release is None or not _deploys_for_test(s):
         return None
@@ -44,14 +44,14 @@ def right_to_displace(s: Snapshot, route: Route, now: datetime) -> str | None:
     if (train := _earlier_train(s, s.release, displaced, now)) is not None:
         return f"it is on the earlier train {train.name}"
     takes_place_back = is_approved(s, s.release.metadata.name) and is_on_its_way(s, s.release)
-    if takes_place_back and displaced.metadata.name in s.given_up and s.enables(RouteKind.TRAIN):
+    if takes_place_back and displaced.metadata.name in s.objects.given_up and s.enables(RouteKind.TRAIN):
         return f"it is approved, and {displaced.metadata.name} was given up"
     return None
 
 
-def later_migrations(s: Snapshot) -> tuple[str, ...]:
+def later_migrations(s: GateInput) -> tuple[str, ...]:
     """Return the higher versions that have left something in this environment that cannot be undone."""
-    if s.release is None or not _deploys_for_test(s):
+    if not _deploys_for_test(s):
         return ()
     history, own = TargetHistory.of(s), version_order(s.release.spec.version)
     earlier = {each.spec.version for each in history.releases.irreversible if any(history.passages(each))}
@@ -59,24 +59,28 @@ def later_migrations(s: Snapshot) -> tuple[str, ...]:
     return tuple(sorted((each for each in earlier | in_place if version_order(each) > own), key=version_order))
 
 
-def tests_under_way(s: Snapshot) -> Iterator[Promotion]:
+def tests_under_way(s: PartialInput) -> Iterator[Promotion]:
     """Yield the other promotions whose release is being tested in the target, unless people have given it up."""
-    for peer in TargetPromotions.of(s.other_promotions).open:
-        if peer.status.phase in _UNDER_TEST and not peer.spec.abort and peer.spec.release_ref.name not in s.given_up:
+    for peer in TargetPromotions.of(s.objects.other_promotions).open:
+        if (
+            peer.status.phase in _UNDER_TEST
+            and not peer.spec.abort
+            and peer.spec.release_ref.name not in s.objects.given_up
+        ):
             yield peer
 
 
-def protected_test(s: Snapshot, route: Route, now: datetime) -> Promotion | None:
+def protected_test(s: GateInput, route: Route, now: datetime) -> Promotion | None:
     """Return a test in progress that this promotion must not cut short.
 
     That is the test of an earlier train's release. An automatic promotion also waits for one on another route.
     """
-    if s.release is None or route.kind is not RouteKind.TRAIN or not _deploys_for_test(s):
+    if route.kind is not RouteKind.TRAIN or not _deploys_for_test(s):
         return None
     own = s.request.promotion
     is_automatic = own is None or (own.metadata.may_be_by_operator and not own.spec.confirmed)
     for peer in tests_under_way(s):
-        other = s.releases_by_name.get(peer.spec.release_ref.name)
+        other = s.objects.releases_by_name.get(peer.spec.release_ref.name)
         if other is None:
             continue
         if (kind := _route_under_test(other, peer)) is not None:
@@ -98,7 +102,7 @@ def _route_under_test(release: Release, test: Promotion) -> RouteKind | None:
     return current.requested if is_tested_first else None
 
 
-def route_of_promotion(s: Snapshot, verdicts: Sequence[NamedVerdict], now: datetime) -> RouteStatus | None:
+def route_of_promotion(s: PartialInput, verdicts: Sequence[NamedVerdict], now: datetime) -> RouteStatus | None:
     """Return what the promotion's status says about its route; None if nothing is unusual."""
     starts = all(each.verdict.open for each in verdicts)
     route, displaced = route_of(s, now, for_gates=starts), displaced_release(s)
@@ -111,7 +115,7 @@ def route_of_promotion(s: Snapshot, verdicts: Sequence[NamedVerdict], now: datet
     return status if route != Route() or status.displaces or status.warnings else None
 
 
-def _earlier_rejections(s: Snapshot) -> Iterator[str]:
+def _earlier_rejections(s: PartialInput) -> Iterator[str]:
     """Whoever signs off a second test has to know that somebody has rejected the first."""
     for event in (each.event for each in s.observed.adverse_events):
         if event.type is EventType.SIGN_OFF_REJECTED and event.environment == s.request.environment:
@@ -119,16 +123,16 @@ def _earlier_rejections(s: Snapshot) -> Iterator[str]:
             yield f"{event.by or 'somebody'} rejected an earlier test of this release in {event.environment}{comment}"
 
 
-def _earlier_train(s: Snapshot, release: Release, other: Release, now: datetime) -> Boarded | None:
+def _earlier_train(s: PartialInput, release: Release, other: Release, now: datetime) -> Boarded | None:
     """The train of ``release``, if that is a candidate that goes to production before ``other``."""
-    for destination in (each for each in s.destinations if RouteKind.TRAIN in each.routes.enabled):
+    for destination in (each for each in s.objects.destinations if RouteKind.TRAIN in each.routes.enabled):
         own, later = (current_train(each, destination.calendar, now) for each in (release, other))
         if own is not None and later is not None and own.production < later.production:
             return own if is_on_its_way(s, release) else None
     return None
 
 
-def is_on_its_way(s: Snapshot, release: Release) -> bool:
+def is_on_its_way(s: PartialInput, release: Release) -> bool:
     """Return whether the release may still go to production for the first time."""
     return not (has_reached_production(s, release) or is_behind_production(s, release) or replaced_by(s, release))
 
@@ -138,6 +142,6 @@ def _higher_than(release: Release, others: Iterable[Release]) -> Iterator[Releas
     return (each for each in others if version_order(each.spec.version) > own)
 
 
-def _deploys_for_test(s: Snapshot) -> bool:
+def _deploys_for_test(s: PartialInput) -> bool:
     is_for_tests = s.effective is not None and s.effective.spec.tier is not Tier.PRODUCTION
     return is_for_tests and s.request.action is Action.DEPLOY

@@ -7,7 +7,7 @@ from lockflight.api.environment import EnvironmentSpec
 from lockflight.api.evidence import EvidenceWord
 from lockflight.api.release import Release, ReleaseType
 from lockflight.policy.approvals.evidence import counted_waivers, required_evidence
-from lockflight.policy.snapshot import Snapshot
+from lockflight.policy.snapshot import PartialInput
 from lockflight.policy.source.origin import commit_of, origin_of
 from lockflight.policy.source.rules import review_branches
 from lockflight.policy.terms.git_links import repository_name
@@ -17,10 +17,10 @@ NOT_READ: Final = (reasons.SIGNATURES_NOT_READ, reasons.SIGNATURES_UNREADABLE)
 """The problems of a chart or image that do not mean that it is unsigned."""
 
 
-def custody_facts(release: Release, snapshot: Snapshot) -> dict[str, Any]:
+def custody_facts(release: Release, snapshot: PartialInput) -> dict[str, Any]:
     """The commit, the rule about reviews, and the waivers to ignore. Later deployments join it, also without a rule."""
     facts: dict[str, Any] = {}
-    releases = snapshot.releases_by_name
+    releases = snapshot.objects.releases_by_name
     origin = origin_of(release, releases)
     if commit := commit_of(release, releases):
         claimed, reading = origin.spec.source if origin else None, release.status.source

@@ -13,15 +13,17 @@ from lockflight.api.environment import Environment
 from lockflight.api.models import AnyObject
 from lockflight.api.release import Release
 from lockflight.policy.environments.service_pasts import after_removals
-from lockflight.policy.snapshot import EffectiveEnvironment, Snapshot
+from lockflight.policy.snapshot import EffectiveEnvironment, PartialInput
 from lockflight.policy.terms.services import Service, describe_absence, service_of
 
 
-def service_in(s: Snapshot) -> Service | None:
+def service_in(s: PartialInput) -> Service | None:
     """The service of a promotion, with a removal that has only just ended, which the environment does not show yet."""
     if s.environment is None or s.release is None:
         return None
-    return service_of(after_removals(s.environment, s.other_promotions, s.releases_by_name, s.release), s.release)
+    return service_of(
+        after_removals(s.environment, s.objects.other_promotions, s.objects.releases_by_name, s.release), s.release
+    )
 
 
 def is_from_before(obj: AnyObject | None, left_at: datetime) -> bool:

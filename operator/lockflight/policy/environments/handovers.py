@@ -13,7 +13,7 @@ from lockflight.api.promotion import Action, Phase
 from lockflight.api.release import Release
 from lockflight.policy.environments.absence import is_from_before
 from lockflight.policy.environments.running import TargetHistory
-from lockflight.policy.snapshot import Snapshot
+from lockflight.policy.snapshot import GateInput, PartialInput
 from lockflight.policy.terms.progress import has_left_changes, start_order
 from lockflight.policy.terms.services import service_of
 
@@ -55,7 +55,7 @@ def awaiting_new_name(environment: Environment) -> Iterator[tuple[str, str]]:
             yield left.application, left.version
 
 
-def is_unwatched(s: Snapshot) -> bool:
+def is_unwatched(s: PartialInput) -> bool:
     """Whether drift is not detected in the target of a promotion, because what is there was handed over or left."""
     if s.environment is None or s.release is None:
         return False
@@ -63,7 +63,7 @@ def is_unwatched(s: Snapshot) -> bool:
     return is_copy or bool(handed_over_at(s) or service_of(s.environment, s.release).handed_over_by)
 
 
-def handed_over_at(s: Snapshot) -> datetime | None:
+def handed_over_at(s: PartialInput) -> datetime | None:
     """When the application of a promotion was handed over, unless it has been deployed there since."""
     if s.environment is None or s.release is None:
         return None
@@ -75,7 +75,9 @@ def handed_over_at(s: Snapshot) -> datetime | None:
     if times := [each.removed_at for each in handovers if each.application == application]:
         return max(times)
     # The status of the environment follows a moment later.
-    last = TargetHistory.of(s).last_change() if any(each.spec.hands_over for each in s.other_promotions) else None
+    last = (
+        TargetHistory.of(s).last_change() if any(each.spec.hands_over for each in s.objects.other_promotions) else None
+    )
     if last is None or last.status.application != application or not last.spec.hands_over:
         return None
     # The history leaves out this promotion, whose gates are asked again when its drift is reverted.
@@ -84,18 +86,18 @@ def handed_over_at(s: Snapshot) -> datetime | None:
     return last.status.finished_at if last.status.phase is Phase.SUCCEEDED and not has_taken_back else None
 
 
-def may_take_back(s: Snapshot, handover: datetime) -> bool:
+def may_take_back(s: GateInput, handover: datetime) -> bool:
     """Whether somebody has asked for the deployment since the handover, or only asks in advance."""
     return (
         s.request.action is Action.DEPLOY and not is_from_before(s.request.promotion, handover) and not is_automatic(s)
     )
 
 
-def is_automatic(s: Snapshot) -> bool:
+def is_automatic(s: GateInput) -> bool:
     """Whether the operator has created the promotion."""
     if (promotion := s.request.promotion) is None:
         return False
     if promotion.spec.follows is not None:
         return promotion.spec.only_follows
     meta = promotion.metadata
-    return meta.may_be_by_operator and bool(meta.resource_version and s.effective and s.effective.spec.auto_promote)
+    return meta.may_be_by_operator and bool(meta.resource_version and s.effective.spec.auto_promote)

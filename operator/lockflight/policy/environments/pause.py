@@ -15,42 +15,42 @@ from lockflight.policy.analysis.watch import is_watching, watch_time
 from lockflight.policy.environments.queue import canary_duration, measuring_duration
 from lockflight.policy.environments.urgency import terms_of_promotion, waives_metrics
 from lockflight.policy.environments.waves import is_between_clusters, pause_between_clusters, pause_ends_at
-from lockflight.policy.snapshot import Snapshot
+from lockflight.policy.snapshot import GateInput, PartialInput
 from lockflight.policy.terms.progress import start_order
 
 
-def may_skip_pause(s: Snapshot) -> bool:
+def may_skip_pause(s: PartialInput) -> bool:
     """Whether the promotion is an emergency that may do without the pause. It never skips the watch period."""
     terms = terms_of_promotion(s)
     return terms is not None and Bypass.PAUSE_BETWEEN_CLUSTERS in terms.bypass
 
 
-def pause_of(s: Snapshot) -> timedelta:
+def pause_of(s: PartialInput) -> timedelta:
     """How long this deployment pauses after each cluster but the last."""
     return timedelta() if may_skip_pause(s) else pause_between_clusters(s.environment)
 
 
-def time_between_clusters(s: Snapshot) -> timedelta:
+def time_between_clusters(s: PartialInput) -> timedelta:
     """How long a deployment waits after each cluster but the last: for the pause, and at least for the watch period."""
     watch = s.effective.spec.watch if s.effective is not None else None
-    watching = watch_time(watch, is_urgent=waives_metrics(s)) + s.metrics_delay if watch else timedelta()
+    watching = watch_time(watch, is_urgent=waives_metrics(s)) + s.settings.metrics_delay if watch else timedelta()
     return max(pause_of(s), watching)
 
 
-def time_until_last_cluster(s: Snapshot) -> timedelta:
+def time_until_last_cluster(s: GateInput) -> timedelta:
     """How long it takes at least from the start in the next cluster to the start in the last."""
     further = sum(wave.state == "Pending" for wave in s.observed.waves) - 1
-    if further < 1 or s.effective is None or s.request.action is not Action.DEPLOY:
+    if further < 1 or s.request.action is not Action.DEPLOY:
         return timedelta()
     return further * (canary_duration(s) + measuring_duration(s) + time_between_clusters(s))
 
 
-def next_cluster_starts_at(s: Snapshot) -> datetime | None:
+def next_cluster_starts_at(s: GateInput) -> datetime | None:
     """When the pause ends, whichever promotion deployed to the clusters before; None if there is none."""
     if s.request.has_begun:
         return _end_of_own_pause(s)
     done = _deployed_by_others(s)
-    if not done or s.environment is None or s.release is None:
+    if not done:
         return None
     times = [wave.verified_at for each in _earlier_attempts(s) for wave in each.status.waves if wave.cluster in done]
     # The promotions may have been deleted.
@@ -63,7 +63,7 @@ def next_cluster_starts_at(s: Snapshot) -> datetime | None:
     return last + pause_between_clusters(s.environment) if last is not None else None
 
 
-def _end_of_own_pause(s: Snapshot) -> datetime | None:
+def _end_of_own_pause(s: GateInput) -> datetime | None:
     """The status of an emergency leaves out a pause that it may skip, but it owes that pause."""
     planned, pause = pause_ends_at(s.request), pause_between_clusters(s.environment)
     if planned is None or terms_of_promotion(s) is None or s.request.action is not Action.DEPLOY:
@@ -71,7 +71,7 @@ def _end_of_own_pause(s: Snapshot) -> datetime | None:
     return max([planned, *(wave.verified_at + pause for wave in s.request.status.waves if wave.verified_at)])
 
 
-def watch_before_next_cluster(s: Snapshot) -> WatchStatus | None:
+def watch_before_next_cluster(s: GateInput) -> WatchStatus | None:
     """The watch period that the next cluster depends on; None if there is none, or if it has passed.
 
     That of another promotion only counts while it runs. Unless it passes, its cluster is deployed to again.
@@ -83,17 +83,17 @@ def watch_before_next_cluster(s: Snapshot) -> WatchStatus | None:
     return next((each.status.watch for each in attempts if is_watching(each.status.watch)), None)
 
 
-def _deployed_by_others(s: Snapshot) -> frozenset[str]:
+def _deployed_by_others(s: GateInput) -> frozenset[str]:
     if s.request.action is not Action.DEPLOY:
         return frozenset()
     return frozenset(wave.cluster for wave in s.observed.waves if wave.state == "Unchanged")
 
 
-def _earlier_attempts(s: Snapshot) -> list[Promotion]:
+def _earlier_attempts(s: GateInput) -> list[Promotion]:
     """The other deployments of this release that have started, the latest first."""
     attempts = (
         each
-        for each in s.other_promotions
+        for each in s.objects.other_promotions
         if each.spec.release_ref.name == s.request.release
         and each.spec.action is Action.DEPLOY
         and each.status.execution is not None

@@ -14,7 +14,7 @@ from lockflight.api.changerequest import ChangeRequest
 from lockflight.api.common import find
 from lockflight.api.promotion import Action, Promotion
 from lockflight.policy.environments.urgency import is_emergency
-from lockflight.policy.snapshot import Snapshot
+from lockflight.policy.snapshot import PartialInput
 from lockflight.policy.terms.incidents import OpenIncident, Work
 from lockflight.policy.terms.request import Request
 
@@ -27,7 +27,7 @@ class Rank(IntEnum):
     BUILD = 2
 
 
-def rank_of(s: Snapshot, subject: Request | Promotion | str, now: datetime) -> Rank:
+def rank_of(s: PartialInput, subject: Request | Promotion | str, now: datetime) -> Rank:
     """The rank of a promotion into the snapshot's target, or of a release that runs there.
 
     Where a change is required, nothing starts without one, and no emergency without its approval. Elsewhere, an
@@ -41,7 +41,7 @@ def rank_of(s: Snapshot, subject: Request | Promotion | str, now: datetime) -> R
         rolls_back, has_begun = request.rolls_back, request.has_begun
     if rolls_back or any(work in each.needs for each in open_incidents(s, now)):
         return Rank.INCIDENT
-    changes = [each for each in s.submitted_changes if Work(each.spec.release, each.spec.removes) == work]
+    changes = [each for each in s.objects.submitted_changes if Work(each.spec.release, each.spec.removes) == work]
     is_controlled = s.effective is not None and s.effective.spec.change_control is not None
     for change in filter(is_emergency, changes):
         is_for_here = is_controlled and s.request.environment in change.spec.environments
@@ -51,10 +51,12 @@ def rank_of(s: Snapshot, subject: Request | Promotion | str, now: datetime) -> R
     return Rank.CHANGE if changes or needs_change or has_begun else Rank.BUILD
 
 
-def is_approved(s: Snapshot, release: str) -> bool:
+def is_approved(s: PartialInput, release: str) -> bool:
     """Whether a release that runs in the target, or is promoted there, has an approved change, and is still wanted."""
-    changes = (each for each in s.submitted_changes if Work(each.spec.release, each.spec.removes) == Work(release))
-    return release not in s.given_up and any(map(_is_approved, changes))
+    changes = (
+        each for each in s.objects.submitted_changes if Work(each.spec.release, each.spec.removes) == Work(release)
+    )
+    return release not in s.objects.given_up and any(map(_is_approved, changes))
 
 
 def _is_approved(change: ChangeRequest) -> bool:
@@ -62,12 +64,14 @@ def _is_approved(change: ChangeRequest) -> bool:
     return approved is not None and approved.status == "True"
 
 
-def is_abandoned(s: Snapshot, peer: Promotion, now: datetime) -> bool:
+def is_abandoned(s: PartialInput, peer: Promotion, now: datetime) -> bool:
     """Whether it has yet to deploy a release that was given up. An incident keeps its rank even then."""
     is_unstarted = peer.spec.action is Action.DEPLOY and peer.status.execution is None
-    return is_unstarted and peer.spec.release_ref.name in s.given_up and rank_of(s, peer, now) is not Rank.INCIDENT
+    return (
+        is_unstarted and peer.spec.release_ref.name in s.objects.given_up and rank_of(s, peer, now) is not Rank.INCIDENT
+    )
 
 
-def open_incidents(s: Snapshot, now: datetime) -> Iterator[OpenIncident]:
+def open_incidents(s: PartialInput, now: datetime) -> Iterator[OpenIncident]:
     """The incidents of any service in the environment that hold back planned work at this time."""
-    return (each for each in s.incidents if each.since <= now < each.until)
+    return (each for each in s.objects.incidents if each.since <= now < each.until)

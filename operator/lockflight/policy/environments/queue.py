@@ -16,7 +16,7 @@ from lockflight.policy.environments.running import redeploys_current_release
 from lockflight.policy.environments.urgency import waives_metrics
 from lockflight.policy.environments.waves import is_between_clusters
 from lockflight.policy.live.manifest_comparison import Drift
-from lockflight.policy.snapshot import Snapshot, TargetPromotions
+from lockflight.policy.snapshot import GateInput, PartialInput, TargetPromotions
 from lockflight.policy.terms.internal_errors import internal_error_of
 from lockflight.policy.terms.plan import Plan
 from lockflight.policy.terms.request import Request
@@ -31,7 +31,7 @@ _TIME_REASONS: Final = (reasons.TICKET_NOT_DUE, reasons.TICKET_READING_DUE)
 _NEVER: Final = datetime.max.replace(tzinfo=UTC)
 
 
-def superseded_by(s: Snapshot) -> Promotion | None:
+def superseded_by(s: PartialInput) -> Promotion | None:
     """The promotion of a higher version that supersedes this one, if any.
 
     It must be of the same release type and of no later train, with gate Order open and no gate denied. A promotion is
@@ -39,16 +39,16 @@ def superseded_by(s: Snapshot) -> Promotion | None:
     """
     if (
         s.release is None
-        or s.changes
-        or (s.route_changes and (s.destinations or s.release.spec.type is ReleaseType.HOTFIX))
+        or s.objects.changes
+        or (s.objects.route_changes and (s.objects.destinations or s.release.spec.type is ReleaseType.HOTFIX))
         or s.request.change is not None
         or s.request.action is not Action.DEPLOY
         or removes_drift(s)
     ):
         return None
     own_version = version_order(s.release.spec.version)
-    for peer in sorted((p for p in s.other_promotions if _can_supersede(p, s.request)), key=creation_order):
-        release = s.releases_by_name.get(peer.spec.release_ref.name)
+    for peer in sorted((p for p in s.objects.other_promotions if _can_supersede(p, s.request)), key=creation_order):
+        release = s.objects.releases_by_name.get(peer.spec.release_ref.name)
         if release is None or release.spec.adopts or peer.spec.action is not Action.DEPLOY or peer.spec.abort:
             continue
         is_higher = _type(release) is _type(s.release) and version_order(release.spec.version) > own_version
@@ -57,7 +57,7 @@ def superseded_by(s: Snapshot) -> Promotion | None:
     return None
 
 
-def _leaves_us_our_place(s: Snapshot, peer: Promotion) -> bool:
+def _leaves_us_our_place(s: PartialInput, peer: Promotion) -> bool:
     """Whether a promotion that has not begun supersedes nothing yet.
 
     That goes for a release that was given up, for one that lacks the approval that ours has, and for an automatic
@@ -74,7 +74,7 @@ def _leaves_us_our_place(s: Snapshot, peer: Promotion) -> bool:
     return is_unasked and rank_of(s, peer, _NEVER) > rank_of(s, s.request, _NEVER)
 
 
-def next_to_be_tested(s: Snapshot, now: datetime) -> Promotion | None:
+def next_to_be_tested(s: GateInput, now: datetime) -> Promotion | None:
     """A promotion of a higher rank that has waited for nothing but the end of another release's test."""
     own = rank_of(s, s.request, now)
     for peer in _wanted_peers(s, now):
@@ -84,12 +84,12 @@ def next_to_be_tested(s: Snapshot, now: datetime) -> Promotion | None:
     return None
 
 
-def approved_and_waiting(s: Snapshot, now: datetime) -> Promotion | None:
+def approved_and_waiting(s: PartialInput, now: datetime) -> Promotion | None:
     """The promotion of an approved release that this one, which is not approved, would turn into a downgrade."""
     if s.release is None or is_approved(s, s.release.metadata.name):
         return None
     for peer in _wanted_peers(s, now):
-        other = s.releases_by_name.get(peer.spec.release_ref.name)
+        other = s.objects.releases_by_name.get(peer.spec.release_ref.name)
         if other is None or peer.spec.action is not Action.DEPLOY or peer.status.execution is not None:
             continue
         is_lower = version_order(other.spec.version) < version_order(s.release.spec.version)
@@ -98,26 +98,26 @@ def approved_and_waiting(s: Snapshot, now: datetime) -> Promotion | None:
     return None
 
 
-def yields_to_approval(s: Snapshot, name: str) -> bool:
+def yields_to_approval(s: PartialInput, name: str) -> bool:
     """Whether that release is an approved, lower candidate of the same train, whose place ours gets by its approval."""
-    own, other = s.release, s.releases_by_name.get(name)
-    if own is None or other is None or s.route_changes or other.status.route is not None:
+    own, other = s.release, s.objects.releases_by_name.get(name)
+    if own is None or other is None or s.objects.route_changes or other.status.route is not None:
         return False
     is_lower = version_order(other.spec.version) < version_order(own.spec.version)
     return is_lower and is_approved(s, name) and not _takes_later_train(s, own, other)
 
 
-def _wanted_peers(s: Snapshot, now: datetime) -> Iterator[Promotion]:
-    peers = TargetPromotions.of(s.other_promotions).open
+def _wanted_peers(s: PartialInput, now: datetime) -> Iterator[Promotion]:
+    peers = TargetPromotions.of(s.objects.other_promotions).open
     return (each for each in peers if not each.spec.abort and not is_abandoned(s, each, now))
 
 
-def removes_drift(s: Snapshot) -> bool:
+def removes_drift(s: PartialInput) -> bool:
     """Whether it deploys the running release over its drift. That must run first, because drift blocks all others."""
     return isinstance(s.observed.drift, Drift) and bool(s.observed.drift.digest) and redeploys_current_release(s)
 
 
-def promotion_instead(s: Snapshot) -> Promotion | None:
+def promotion_instead(s: PartialInput) -> Promotion | None:
     """For a promotion that follows a change: another one of its release, which a person has asked for.
 
     One under another change, such as an emergency, takes its place only by starting. One that follows another change
@@ -126,7 +126,7 @@ def promotion_instead(s: Snapshot) -> Promotion | None:
     own = s.request.promotion
     if own is None or own.spec.follows is None or own.status.execution is not None:
         return None
-    for peer in s.other_promotions:
+    for peer in s.objects.other_promotions:
         spec, status = peer.spec, peer.status
         if spec.follows is not None and spec.release_ref == own.spec.release_ref and spec.follows != own.spec.follows:
             if not spec.abort and creation_order(peer) > creation_order(own):
@@ -138,7 +138,7 @@ def promotion_instead(s: Snapshot) -> Promotion | None:
     return None
 
 
-def _takes_later_train(s: Snapshot, release: Release, other: Release) -> bool:
+def _takes_later_train(s: PartialInput, release: Release, other: Release) -> bool:
     """Without route Train, the environments below UAT know no trains."""
     knows_trains = s.enables(RouteKind.TRAIN) or (
         s.effective is not None and s.effective.spec.tier.rank >= Tier.UAT.rank
@@ -147,7 +147,7 @@ def _takes_later_train(s: Snapshot, release: Release, other: Release) -> bool:
     return knows_trains and any(each.production > times.get(each.calendar, _NEVER) for each in release.status.trains)
 
 
-def promotion_ahead(s: Snapshot, *, urgent: bool, overtakes: bool, now: datetime) -> Promotion | None:
+def promotion_ahead(s: GateInput, *, urgent: bool, overtakes: bool, now: datetime) -> Promotion | None:
     """The promotion that must run before this one: by rank, then the one scheduled earlier, then the older one.
 
     Only promotions that wait for nothing but time count. Otherwise a newer version could run first and turn an older,
@@ -158,7 +158,7 @@ def promotion_ahead(s: Snapshot, *, urgent: bool, overtakes: bool, now: datetime
     own_place, is_rollback = _queue_order(s, s.request), s.request.action is Action.ROLLBACK
     own_turn, has_begun = (rank_of(s, s.request, now), own_place), s.request.has_begun
     # What is verified in another cluster is not in this snapshot. It only gives way if nothing else is in the way.
-    passes_busy_cluster = urgent and s.environment is not None and len(s.environment.clusters) > 1
+    passes_busy_cluster = urgent and len(s.environment.clusters) > 1
     earlier = [
         p
         for p in _wanted_peers(s, now)
@@ -248,12 +248,12 @@ def _waits_only_for_time(peer: Promotion) -> bool:
     )
 
 
-def _queue_order(s: Snapshot, request: Request) -> tuple[datetime, datetime, str]:
+def _queue_order(s: GateInput, request: Request) -> tuple[datetime, datetime, str]:
     """Sort key: start of the schedule if there is one, then creation time and name."""
     age, ref = request.created_at or _NEVER, request.change
     starts = [
         change.spec.schedule.start
-        for change in s.environment_changes
+        for change in s.objects.environment_changes
         if change.spec.schedule is not None
         and (change.metadata.name == ref.name if ref else change.spec.release == request.release)
         and not (change.status.phase is not None and change.status.phase.ended)
@@ -276,7 +276,7 @@ class ExpectedDuration:
     explanation: str
 
 
-def expected_duration(s: Snapshot) -> ExpectedDuration:
+def expected_duration(s: PartialInput) -> ExpectedDuration:
     """The longest of the last five successful deployments of this application here, including verification.
 
     Without any, the environment's timeout for the rollout and for each hook with pods. At least what its canaries and
@@ -285,7 +285,7 @@ def expected_duration(s: Snapshot) -> ExpectedDuration:
     activity = s.change.spec.activity if s.change else None
     if activity is not None:
         return ExpectedDuration(parse_duration(activity.duration), f"spec.activity.duration is {activity.duration}")
-    latest = TargetPromotions.of(s.other_promotions).durations[:MAX_MEASURED]
+    latest = TargetPromotions.of(s.objects.other_promotions).durations[:MAX_MEASURED]
     estimate = _estimate(s, latest)
     measuring = measuring_duration(s)
     # Earlier deployments include the time for metrics, unless the rule is newer than they are.
@@ -295,14 +295,14 @@ def expected_duration(s: Snapshot) -> ExpectedDuration:
     return ExpectedDuration(estimate.duration + measuring, explanation)
 
 
-def measuring_duration(s: Snapshot) -> timedelta:
+def measuring_duration(s: PartialInput) -> timedelta:
     """How long the verifications by metrics take in each cluster. Only deployments are measured."""
     if s.effective is None or s.request.action is not Action.DEPLOY:
         return timedelta()
-    return verification_time(s.effective.spec, s.metrics_delay, is_urgent=waives_metrics(s))
+    return verification_time(s.effective.spec, s.settings.metrics_delay, is_urgent=waives_metrics(s))
 
 
-def _estimate(s: Snapshot, latest: tuple[timedelta, ...]) -> ExpectedDuration:
+def _estimate(s: PartialInput, latest: tuple[timedelta, ...]) -> ExpectedDuration:
     canaries = canary_duration(s)
     if latest and canaries > max(latest):
         return ExpectedDuration(canaries, f"its canary takes {format_duration(canaries)}")
@@ -319,7 +319,7 @@ def _estimate(s: Snapshot, latest: tuple[timedelta, ...]) -> ExpectedDuration:
     return ExpectedDuration(min(parse_duration(timeout) * (1 + hooks) + canaries, MAX_DURATION), explanation)
 
 
-def _hook_runs(s: Snapshot) -> int:
+def _hook_runs(s: PartialInput) -> int:
     """How often Helm waits for the Job or the pod of a hook."""
     action = "rollback" if s.request.action is Action.ROLLBACK else "upgrade" if s.observed.revisions else "install"
     parts = s.observed.plan.parts if isinstance(s.observed.plan, Plan) else ()
@@ -329,7 +329,7 @@ def _hook_runs(s: Snapshot) -> int:
     return sum(event.endswith(action) for hook in hooks if hook.kind in ("Job", "Pod") for event in hook.events)
 
 
-def canary_duration(s: Snapshot) -> timedelta:
+def canary_duration(s: PartialInput) -> timedelta:
     """How long the canaries of a promotion take at least. A first deployment and a rollback run none."""
     runs_them = s.request.action is Action.DEPLOY and bool(s.observed.revisions)
     return s.observed.plan.canary_duration if runs_them and isinstance(s.observed.plan, Plan) else timedelta()

@@ -10,14 +10,14 @@ from lockflight.api.release import Release
 from lockflight.api.removals import RemovalOptions
 from lockflight.policy.environments.running import TargetHistory
 from lockflight.policy.environments.way_back import deployments_under_change, way_back
-from lockflight.policy.snapshot import ApplicationReleases, Snapshot
+from lockflight.policy.snapshot import ApplicationReleases, PartialInput
 from lockflight.policy.terms.digests import canonical_digest
 from lockflight.policy.terms.helm_history import settled_revision
 from lockflight.policy.terms.plan import HelmStatus, Plan, PlanProblem, RemovedHelmRelease, Revision, short_digest
 from lockflight.policy.terms.verdicts import format_utc
 
 
-def rollback_revisions(s: Snapshot) -> Mapping[str, int]:
+def rollback_revisions(s: PartialInput) -> Mapping[str, int]:
     """The newest revision verified in this environment, by Helm release; 0 if there is none.
 
     Lockflight never rolls back to a revision that it did not verify here.
@@ -25,21 +25,21 @@ def rollback_revisions(s: Snapshot) -> Mapping[str, int]:
     return {name: each.revision if each else 0 for name, each in way_back(TargetHistory.of(s)).revisions.items()}
 
 
-def rollback_targets(s: Snapshot) -> Mapping[str, Revision | None]:
+def rollback_targets(s: PartialInput) -> Mapping[str, Revision | None]:
     """By Helm release, the revision that a rollback restores. It has none for those that its plan renders again."""
     way = s.observed.plan.rollback if isinstance(s.observed.plan, Plan) else None
     targets = {} if s.request.current_values else earlier_revisions(s)
     return {name: revision for name, revision in targets.items() if way is None or name not in way.rendered}
 
 
-def earlier_revisions(s: Snapshot) -> Mapping[str, Revision | None]:
+def earlier_revisions(s: PartialInput) -> Mapping[str, Revision | None]:
     """For a rollback: by Helm release, the newest revision of the wanted release that was verified here."""
     if s.request.action is not Action.ROLLBACK or s.release is None:
         return {}
     return way_back(TargetHistory.of(s), s.release, undoing=deployments_under_change(s)).revisions
 
 
-def revision_is_verified(s: Snapshot, revision: Revision) -> bool:
+def revision_is_verified(s: PartialInput, revision: Revision) -> bool:
     """Whether a revision was verified here, according to its promotion or, if that was deleted, its release."""
     return TargetHistory.of(s).is_verified(revision)
 

@@ -18,7 +18,7 @@ from lockflight.policy.environments.waves import current_cluster
 from lockflight.policy.environments.way_back import deployments_under_change, way_back
 from lockflight.policy.plans.definitions import goes_back
 from lockflight.policy.plans.difference import running_version
-from lockflight.policy.snapshot import Snapshot
+from lockflight.policy.snapshot import PartialInput
 from lockflight.policy.terms.helm_history import is_complete, revisions_since_complete, running_revision
 from lockflight.policy.terms.plan import HelmStatus, Revision
 from lockflight.policy.terms.request import Request
@@ -67,7 +67,7 @@ class RollbackOrder:
         return min((number for row in rows if row.helm_release == helm_release for number in row.numbers), default=None)
 
 
-def order_of_promotion(s: Snapshot) -> RollbackOrder | None:
+def order_of_promotion(s: PartialInput) -> RollbackOrder | None:
     """None unless it is a rollback that is planned from Helm's history."""
     if not follows_history(s.request) or s.environment is None:
         return None

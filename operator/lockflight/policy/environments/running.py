@@ -11,7 +11,7 @@ from lockflight.api.release import Passage, Release
 from lockflight.api.release_record import UNKNOWN, RecordedPromotion
 from lockflight.api.running import MAX_RUNNING, RunningComponent
 from lockflight.policy.observed import if_read
-from lockflight.policy.snapshot import ApplicationReleases, Snapshot, TargetPromotions
+from lockflight.policy.snapshot import ApplicationReleases, PartialInput, TargetPromotions
 from lockflight.policy.terms.digests import canonical_digest
 from lockflight.policy.terms.helm_history import is_complete, revisions_since_complete, running_revisions
 from lockflight.policy.terms.plan import Revision, short_digest
@@ -42,9 +42,9 @@ class TargetHistory:
     """What the audit trail says of the promotions that are not among ``promotions``: see ``only_on_record``."""
 
     @classmethod
-    def of(cls, s: Snapshot) -> TargetHistory:
+    def of(cls, s: PartialInput) -> TargetHistory:
         """The history of the target of a promotion, without that promotion."""
-        promotions = TargetPromotions.of(s.other_promotions)
+        promotions = TargetPromotions.of(s.objects.other_promotions)
         others = (
             each for each in if_read(s.observed.recorded_promotions, ()) if each.promotion_uid not in s.request.own_uids
         )
@@ -52,7 +52,7 @@ class TargetHistory:
             s.effective.name if s.effective else "",
             s.environment.metadata.uid if s.environment else "",
             promotions,
-            ApplicationReleases.of(s.releases_by_name),
+            ApplicationReleases.of(s.objects.releases_by_name),
             s.observed.revisions,
             recorded=only_on_record(others, promotions, s.environment) if s.environment else (),
         )
@@ -349,13 +349,13 @@ def _newest_of_each(revisions: Iterable[Revision]) -> tuple[Revision, ...]:
     return tuple({each.helm_release: each for each in in_order}.values())
 
 
-def redeploys_current_release(s: Snapshot) -> bool:
+def redeploys_current_release(s: PartialInput) -> bool:
     """Whether the promotion deploys the same release that was last promoted here. An adopted one takes a rollback."""
     if s.release is None or not s.release.status.digest:
         return False
     if s.request.action is not (Action.ROLLBACK if s.release.spec.adopts else Action.DEPLOY):
         return False
-    releases = ApplicationReleases.of(s.releases_by_name)
+    releases = ApplicationReleases.of(s.objects.releases_by_name)
     if deployed := [r for r in running_revisions(s.observed.revisions) if r.promotion_uid]:
         return all(releases.has_deployed(s.release, r) for r in deployed)
     target = s.environment.target_of(s.release.spec.application) if s.environment is not None else None

@@ -8,7 +8,7 @@ from lockflight.api.release import Release
 from lockflight.policy.environments.running import TargetHistory
 from lockflight.policy.environments.way_back import way_back
 from lockflight.policy.plans.adoption import withholds_secrets
-from lockflight.policy.snapshot import Snapshot
+from lockflight.policy.snapshot import PartialInput
 from lockflight.policy.terms.commands import create_release_command
 from lockflight.policy.terms.helm_history import running_revisions
 from lockflight.policy.terms.plan import PlanProblem, Revision, short_digest
@@ -59,7 +59,7 @@ def has_withheld_secrets(revisions: Sequence[Revision], releases: Mapping[str, R
     return runs_deleted_release or any(withholds.get(each.release_digest) for each in revisions)
 
 
-def lost_starting_point(s: Snapshot) -> PlanProblem | None:
+def lost_starting_point(s: PartialInput) -> PlanProblem | None:
     """Why there is no rollback to an adopted release. Its chart is never applied, because nobody has tested that."""
     release = s.release
     if release is None or release.spec.adopts is None or s.request.action is not Action.ROLLBACK:

@@ -8,7 +8,7 @@ from lockflight.api.changerequest import ChangePhase, ChangeRequest
 from lockflight.api.common import ChangeType, Tier
 from lockflight.api.promotion import Action, Outcome, Promotion
 from lockflight.policy.environments.settings import EmergencyTerms, emergency_terms
-from lockflight.policy.snapshot import Snapshot
+from lockflight.policy.snapshot import PartialInput
 from lockflight.policy.terms.internal_errors import internal_error_of
 
 _OPEN = (Outcome.PASSED, Outcome.NOT_APPLICABLE)
@@ -19,19 +19,19 @@ def is_emergency(change: ChangeRequest) -> bool:
     return change.spec.type is ChangeType.EMERGENCY and change.spec.unauthorized is None
 
 
-def has_emergency_ahead(s: Snapshot) -> bool:
+def has_emergency_ahead(s: PartialInput) -> bool:
     """Return whether the release has an emergency change that has yet to be carried out, here or further on."""
-    changes = (*s.changes, *s.route_changes)
+    changes = (*s.objects.changes, *s.objects.route_changes)
     return any(is_emergency(each) and each.status.phase is not ChangePhase.REVIEW for each in changes)
 
 
-def serves_emergency(s: Snapshot) -> bool:
+def serves_emergency(s: PartialInput) -> bool:
     """Return whether the promotion is on the way of an emergency.
 
     In production, only the promotion's own change counts, so that an emergency which is merely raised frees nothing.
     """
     if s.effective is not None and s.effective.spec.tier is Tier.PRODUCTION:
-        return any(map(is_emergency, s.changes))
+        return any(map(is_emergency, s.objects.changes))
     return has_emergency_ahead(s)
 
 
@@ -56,14 +56,14 @@ def may_skip_metrics(rule: EmergencyTerms) -> bool:
     return not rule.bypass.isdisjoint((Bypass.METRICS, Bypass.SOAK))
 
 
-def terms_of_promotion(s: Snapshot) -> EmergencyTerms | None:
+def terms_of_promotion(s: PartialInput) -> EmergencyTerms | None:
     """Return the rules under which the promotion is an emergency. It then starts only once that is approved."""
     if s.effective is None or s.change is None or not is_emergency(s.change):
         return None
     return emergency_terms(s.effective.spec.change_control)
 
 
-def waives_metrics(s: Snapshot) -> bool:
+def waives_metrics(s: PartialInput) -> bool:
     """Return whether the promotion is an emergency that may do without metrics."""
     terms = terms_of_promotion(s)
     return terms is not None and may_skip_metrics(terms)

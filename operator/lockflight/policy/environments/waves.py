@@ -24,7 +24,7 @@ from lockflight.policy.environments.revisions import revision_is_verified, rollb
 from lockflight.policy.environments.targets import target_statuses
 from lockflight.policy.live.manifest_comparison import Drift
 from lockflight.policy.plans.comparison import compare_objects, parts_to_apply
-from lockflight.policy.snapshot import Snapshot, TargetPromotions, with_observed
+from lockflight.policy.snapshot import PartialInput, TargetPromotions, with_observed
 from lockflight.policy.terms.digests import canonical_digest
 from lockflight.policy.terms.helm_history import revisions_from_status, settled_revision
 from lockflight.policy.terms.plan import Plan, PlanProblem, Revision, short_digest
@@ -244,7 +244,7 @@ def without_nothing_to_remove[T](found: Mapping[str, T], is_gone: Callable[[T], 
     return {cluster: each for cluster, each in needed.items() if not is_gone(each)} or needed or found
 
 
-def planned_waves(snapshots: Mapping[str, Snapshot]) -> tuple[WaveStatus, ...] | PlanProblem | None:
+def planned_waves(snapshots: Mapping[str, PartialInput]) -> tuple[WaveStatus, ...] | PlanProblem | None:
     """The clusters to deploy to, given a snapshot of each; None if a plan is still missing.
 
     A cluster in which an earlier promotion has already done all of this is not touched again, unless that is the case
@@ -319,7 +319,7 @@ def recorded_deployment(
     return RecordedDeployment(row, digest) if digest is not None else None
 
 
-def as_recorded(s: Snapshot) -> Snapshot:
+def as_recorded(s: PartialInput) -> PartialInput:
     """The snapshot of a cluster; if that does not answer, with what promotions have recorded of this release there.
 
     Nothing is deployed with it: it only shows that nothing has to be.
@@ -327,7 +327,7 @@ def as_recorded(s: Snapshot) -> Snapshot:
     lost = isinstance(s.observed.plan, PlanProblem) and s.observed.plan.reason == reasons.CLUSTER_NOT_READY
     if not lost or s.environment is None or s.release is None:
         return s
-    recorded = recorded_deployment(s.environment, s.release, s.other_promotions, s.releases_by_name)
+    recorded = recorded_deployment(s.environment, s.release, s.objects.other_promotions, s.objects.releases_by_name)
     if recorded is None:
         return s
     drift = s.environment.drift_of(s.release.spec.application)
@@ -357,7 +357,7 @@ def changed_plan(promotion: Promotion, cluster: str, digest: str) -> PlanProblem
     return PlanProblem(reasons.PLAN_CHANGED, message)
 
 
-def _is_done(s: Snapshot, digest: str) -> bool:
+def _is_done(s: PartialInput, digest: str) -> bool:
     """Whether the cluster runs what the promotion would deploy, verified and without drift."""
     if not isinstance(s.observed.plan, Plan) or s.release is None or s.request.action is Action.REMOVE:
         return False
@@ -380,11 +380,11 @@ def _is_done(s: Snapshot, digest: str) -> bool:
     )
 
 
-def _lacks_watch(s: Snapshot, revision: Revision) -> bool:
+def _lacks_watch(s: PartialInput, revision: Revision) -> bool:
     """Whether the cluster would have to be watched before others follow, but has not passed and is not watched now."""
     if s.effective is None or s.effective.spec.watch is None or s.request.action is not Action.DEPLOY:
         return False
-    promotion = TargetPromotions.of(s.other_promotions).by_uid.get(revision.promotion_uid)
+    promotion = TargetPromotions.of(s.objects.other_promotions).by_uid.get(revision.promotion_uid)
     if promotion is None or s.environment is None:
         return True
     watch, cluster = promotion.status.watch, s.environment.cluster
@@ -393,7 +393,7 @@ def _lacks_watch(s: Snapshot, revision: Revision) -> bool:
     return not any(wave.cluster == cluster and wave.watched_at for wave in promotion.status.waves)
 
 
-def _may_have_old_secrets(s: Snapshot, plan: Plan) -> bool:
+def _may_have_old_secrets(s: PartialInput, plan: Plan) -> bool:
     """Whether a value from a Secret may have changed since it was deployed, which the plan's digest does not show."""
     if not any(part.secret for part in plan.parts):
         return False

@@ -17,7 +17,7 @@ from lockflight.api.promotion import Action, Promotion
 from lockflight.api.release import Release, ReleaseType
 from lockflight.policy.analysis.subjects import previous_promotion, previous_release
 from lockflight.policy.environments.running import TargetHistory
-from lockflight.policy.snapshot import Snapshot, TargetPromotions
+from lockflight.policy.snapshot import PartialInput, TargetPromotions
 from lockflight.policy.terms.plan import Revision, short_digest
 from lockflight.policy.terms.progress import execution_start
 from lockflight.policy.terms.versions import is_version, version_order
@@ -258,13 +258,13 @@ def _lower_version(history: TargetHistory, to: Release, *, is_direct: bool) -> s
     return None if is_direct and any(each.spec.version == highest for each in hotfixes) else highest
 
 
-def deployments_under_change(s: Snapshot) -> frozenset[str]:
+def deployments_under_change(s: PartialInput) -> frozenset[str]:
     """The UIDs of the other promotions that have deployed to the environment under the promotion's change."""
     if s.change is None:
         return frozenset()
     uses = (use for use in s.change.status.used_by if use.environment == s.request.environment)
     # Earlier versions did not mark the uses of rollbacks.
-    rollbacks = TargetPromotions.of(s.other_promotions).rollbacks
+    rollbacks = TargetPromotions.of(s.objects.other_promotions).rollbacks
     return frozenset(use.promotion_uid for use in uses if not use.rollback) - rollbacks - s.request.own_uids
 
 

@@ -11,11 +11,11 @@ from lockflight.api.common import ChangeType
 from lockflight.policy.calendar.windows import FOREVER
 from lockflight.policy.gates import GATES
 from lockflight.policy.gates.assumed_change import with_status
-from lockflight.policy.snapshot import Snapshot
+from lockflight.policy.snapshot import PartialInput, with_objects
 from lockflight.policy.terms.verdicts import Verdict
 
 
-def assume_resolved(gate: str, s: Snapshot, verdict: Verdict, at: datetime, now: datetime) -> Snapshot | None:
+def assume_resolved(gate: str, s: PartialInput, verdict: Verdict, at: datetime, now: datetime) -> PartialInput | None:
     """Return the snapshot after people did at ``at`` what ``gate`` is waiting for at ``now``; None if they cannot."""
     assumption = GATES[gate].assume_done
     if assumption is None:
@@ -24,24 +24,25 @@ def assume_resolved(gate: str, s: Snapshot, verdict: Verdict, at: datetime, now:
     return None if changed == s else changed
 
 
-def without_change(s: Snapshot) -> Snapshot:
+def without_change(s: PartialInput) -> PartialInput:
     """Return the snapshot without its change, as if somebody were about to create a new one."""
 
-    def renewed(each: Snapshot) -> Snapshot:
+    def renewed(each: PartialInput) -> PartialInput:
         request = each.request
         if (own := request.promotion) is not None and own.spec.follows is not None:
             # The new change gets a promotion of its own.
             promotion = own.with_fields(spec=own.spec.with_fields(follows=None, change_request_ref=None))
             request = replace(request, promotion=promotion, change=None)
-        return replace(each, request=request, changes=(), bulk_change=None, standard_change=None, standard_uses=())
+        each = with_objects(each, changes=(), bulk_change=None, standard_change=None, standard_uses=())
+        return replace(each, request=request)
 
     return _in_all_clusters(s, renewed)
 
 
-def with_lasting_approvals(s: Snapshot) -> Snapshot | None:
+def with_lasting_approvals(s: PartialInput) -> PartialInput | None:
     """Return the snapshot as if a schedule kept the approvals of its change; None if it cannot get a first one."""
     change = s.change
-    if change is None or s.bulk_change is not None or change.spec.type is not ChangeType.NORMAL:
+    if change is None or s.objects.bulk_change is not None or change.spec.type is not ChangeType.NORMAL:
         return None
     has_ended = change.status.phase is not None and change.status.phase.ended
     if has_ended or change.status.used_by or change.spec.schedule is not None:
@@ -52,6 +53,6 @@ def with_lasting_approvals(s: Snapshot) -> Snapshot | None:
     return _in_all_clusters(s, lambda each: with_status(each, change, observed=lasting))
 
 
-def _in_all_clusters(s: Snapshot, change: Callable[[Snapshot], Snapshot]) -> Snapshot:
+def _in_all_clusters(s: PartialInput, change: Callable[[PartialInput], PartialInput]) -> PartialInput:
     """Return the snapshot with ``change`` applied to that of each cluster."""
     return replace(change(s), other_clusters=tuple(map(change, s.other_clusters)))

@@ -19,7 +19,7 @@ from lockflight.policy.changes.route import route_of
 from lockflight.policy.forecast.assumptions import assume_resolved, with_lasting_approvals, without_change
 from lockflight.policy.gates import evaluate_all, gates_where
 from lockflight.policy.gates.gate import Cause, Opening
-from lockflight.policy.snapshot import Snapshot
+from lockflight.policy.snapshot import PartialInput
 from lockflight.policy.terms.gate_steps import schedule_step
 from lockflight.policy.terms.verdicts import ANY_GATE, NamedVerdict, Verdict
 
@@ -67,7 +67,7 @@ class StartForecast:
     """The result of a forecast. Without a ``start``, ``blocked`` says why there is none."""
 
     start: datetime | None
-    assumed: Snapshot
+    assumed: PartialInput
     """The snapshot after people have done what is assumed."""
     resolved_gates: frozenset[str] = frozenset()
     """Gates that are simply assumed to open."""
@@ -82,7 +82,7 @@ class StartForecast:
 
 @dataclass(slots=True)
 class _Search:
-    s: Snapshot
+    s: PartialInput
     at: datetime
     given_at: datetime
     resolved_gates: set[str]
@@ -174,7 +174,7 @@ class _Search:
 
 
 def forecast_start(  # noqa: PLR0913
-    s: Snapshot,
+    s: PartialInput,
     now: datetime,
     *,
     given_at: datetime | None = None,
@@ -278,7 +278,7 @@ def waiting_for(step: NextStep) -> WaitingFor:
 
 
 def promotion_forecast(
-    s: Snapshot, verdicts: Sequence[NamedVerdict], now: datetime, listed_gates: Sequence[NamedVerdict] | None = None
+    s: PartialInput, verdicts: Sequence[NamedVerdict], now: datetime, listed_gates: Sequence[NamedVerdict] | None = None
 ) -> Forecast:
     """Return the forecast for the status of a promotion. ``listed_gates`` are the gates to list, by default all
     closed ones.

@@ -32,7 +32,7 @@ from lockflight.policy.live.manifest_comparison import Drift
 from lockflight.policy.observed import RelatedApplication
 from lockflight.policy.plans.plan import external_steps
 from lockflight.policy.scans.judgment import scan_rule
-from lockflight.policy.snapshot import Assumption, EffectiveEnvironment, Snapshot, with_observed
+from lockflight.policy.snapshot import Assumption, EffectiveEnvironment, PartialInput, with_objects, with_observed
 from lockflight.policy.terms.digests import canonical_digest
 from lockflight.policy.terms.plan import Plan, PlannedComponent, PlanProblem, Revision, deployer_user
 from lockflight.policy.terms.request import Request
@@ -62,7 +62,7 @@ class Target:
 class Outlook:
     """A snapshot, and what in it was not checked."""
 
-    snapshot: Snapshot
+    snapshot: PartialInput
     not_checked: Mapping[str, str] = field(default_factory=dict)
     """What was assumed to be fine, by gate. The verdicts of an open promotion take precedence."""
 
@@ -137,7 +137,7 @@ class Stack(Protocol):
         """Return the input for the gates. ``release`` may carry assumed proofs of passing."""
 
 
-def outlook(s: Snapshot, target: Target) -> Outlook:
+def outlook(s: PartialInput, target: Target) -> Outlook:
     """Complete ``s`` with what could be read about the target and what the operator wrote to status."""
     release, environment, effective = s.release, s.environment, s.effective
     if release is None or environment is None or effective is None:
@@ -162,7 +162,7 @@ def outlook(s: Snapshot, target: Target) -> Outlook:
         not_checked[reasons.RISK] = f"what would change in {namespace}: its risk is {source}"
         if change.spec.type is ChangeType.STANDARD:
             not_checked[reasons.STANDARD_PATTERN] = f"whether the pattern covers what would change in {namespace}"
-        s = replace(s, changes=(_as_recorded(change, name),))
+        s = with_objects(s, changes=(_as_recorded(change, name),))
     admission = _admission(environment)
     ladder = _ladder(environment, effective, release.spec.application, target)
     if admission is None:
@@ -212,7 +212,7 @@ def expected_namespace(environment: Environment, application: str) -> TargetName
     return TargetNamespace(environment.target_namespace(application), labels)
 
 
-def _plan(s: Snapshot, release: Release, environment: str, namespace: str) -> Plan:
+def _plan(s: PartialInput, release: Release, environment: str, namespace: str) -> Plan:
     """Return a stand-in for the plan, without images and objects, which are not known here."""
     digests = {row.name: row.chart_digest for row in release.status.components}
     components = tuple(

@@ -49,7 +49,7 @@ from lockflight.policy.forecast.forecast import (
 from lockflight.policy.forecast.outlook import Outlook, Stack
 from lockflight.policy.gates import evaluate_all
 from lockflight.policy.gates.way_ahead import expected_path
-from lockflight.policy.snapshot import EffectiveEnvironment, GateInput, Snapshot
+from lockflight.policy.snapshot import EffectiveEnvironment, GateInput, PartialInput, is_complete, with_objects
 from lockflight.policy.terms.request import Request
 from lockflight.policy.terms.verdicts import NamedVerdict, Verdict, waiting
 from lockflight.policy.upstream import find_passage, with_passage
@@ -67,7 +67,7 @@ class Note:
 
 
 def waypoints(
-    s: Snapshot, forecast: StartForecast, reached: datetime, start: datetime, now: datetime
+    s: PartialInput, forecast: StartForecast, reached: datetime, start: datetime, now: datetime
 ) -> tuple[Note, ...]:
     """Return the trains, windows, freezes, and meetings before the start, and when approvals become useful."""
     change = forecast.assumed.change
@@ -83,7 +83,7 @@ def waypoints(
     # The notes up to a fault in the calendar are kept.
     with suppress(InvalidTime, UnknownTrain):
         for notes_of_one_kind in _calendar_notes(
-            replace(s, changes=forecast.assumed.changes), raised or now, reached, start, now
+            with_objects(s, changes=forecast.assumed.objects.changes), raised or now, reached, start, now
         ):
             notes += notes_of_one_kind
     ordered = sorted(dict.fromkeys(notes), key=lambda note: note.at)
@@ -93,10 +93,10 @@ def waypoints(
 
 
 def _calendar_notes(
-    s: Snapshot, raised: datetime, reached: datetime, start: datetime, now: datetime
+    s: PartialInput, raised: datetime, reached: datetime, start: datetime, now: datetime
 ) -> Iterator[list[Note]]:
     """The meeting, the train, the window, and the freezes. Raises InvalidTime and UnknownTrain."""
-    effective, calendar = s.effective, s.calendar
+    effective, calendar = s.effective, s.objects.calendar
     if calendar is None or effective is None:
         return
     tier, is_controlled = effective.spec.tier, effective.spec.change_control is not None
@@ -128,11 +128,11 @@ def _calendar_notes(
 
 
 def _freezes_on_the_way(
-    s: Snapshot, calendar: ReleaseCalendar, effective: EffectiveEnvironment, period: Span
+    s: PartialInput, calendar: ReleaseCalendar, effective: EffectiveEnvironment, period: Span
 ) -> Iterator[FreezeTime]:
     """The freezes of this environment, and of no other tier, in ``period``."""
     target = target_in(effective, s.release or "")
-    for freeze in (*versions_in_force(s.freezes), *critical_freezes(calendar, period.start)):
+    for freeze in (*versions_in_force(s.objects.freezes), *critical_freezes(calendar, period.start)):
         if freeze_selects(freeze, target) and period.start < period.end:
             yield from freeze_times(freeze, period)
 
@@ -270,7 +270,7 @@ class _Forecaster:
             return Followed(self._now, ())
         if key not in self._followed:
             self._followed[key] = self.stages(other, environment)[-1]
-        stage, group = self._followed[key], inputs.snapshot.companions
+        stage, group = self._followed[key], inputs.objects.companions
         is_companion = group is not None and any(each.release.metadata.name == name for each in group.others)
         return Followed(stage.start if is_companion else stage.end, stage.steps)
 
@@ -286,7 +286,7 @@ def forecast_return(objects: Stack, release: Release, target: str, now: datetime
     passage = find_passage(s, target)
     if passage is None or not (passage.signed or release.spec.adopts):
         return None
-    own = (each for each in s.upstream_promotions if each.spec.environment_ref.name == target)
+    own = (each for each in s.objects.upstream_promotions if each.spec.environment_ref.name == target)
     waiting = next((each for each in own if _waits_to_deploy(each)), None)
     request = Request.of(waiting) if waiting else _under_unused_change(s, release)
     if request is None:
@@ -303,7 +303,7 @@ def _waits_to_deploy(promotion: Promotion) -> bool:
     return not has_ended and status.execution is None and promotion.spec.action is not Action.REMOVE
 
 
-def _under_unused_change(s: Snapshot, release: Release) -> Request | None:
+def _under_unused_change(s: PartialInput, release: Release) -> Request | None:
     """What somebody will ask for under an open change."""
     change = s.change
     if change is None or change.status.used_by or (change.status.phase is not None and change.status.phase.ended):
@@ -331,9 +331,9 @@ def _order(objects: Stack, release: Release, target: str, now: datetime) -> Iter
 def _before(objects: Stack, release: Release, name: str, now: datetime) -> Sequence[str]:
     """Return the environments that must be passed directly before ``name``. Its route may skip some."""
     s = objects.outlook(release, name).snapshot
-    if s.environment is None or s.effective is None or release.spec.adopts is not None:
+    if not is_complete(s) or release.spec.adopts is not None:
         return ()
-    return expected_path(GateInput(s, release, s.environment, s.effective), now).names
+    return expected_path(s, now).names
 
 
 def _stage(
@@ -368,12 +368,13 @@ def _coming_stage(
 ) -> tuple[PathStage, Release]:
     """Return the leg of a promotion that has yet to start, or to be created."""
     s = outlook.snapshot
-    name, effective, takes = s.request.environment, s.effective, expected_duration(s)
-    if s.environment is None or effective is None:
+    name, takes = s.request.environment, expected_duration(s)
+    if not is_complete(s):
         return PathStage(name, ""), release
+    effective = s.effective
     evaluated = evaluate_all(s, reached)
     tier, gates = effective.spec.tier.value, outlook.verdicts(reached, evaluated)
-    follow = partial(objects.follow, GateInput(s, release, s.environment, effective))
+    follow = partial(objects.follow, s)
     forecast = forecast_start(
         s, reached, given_at=now, resolved_gates=outlook.not_evaluated, verdicts=evaluated, follow=follow
     )
@@ -408,7 +409,13 @@ def _reached(
 
 
 def _running_stage(  # noqa: PLR0913
-    s: Snapshot, name: str, tier: str, promotion: Promotion, takes: ExpectedDuration, now: datetime, release: Release
+    s: PartialInput,
+    name: str,
+    tier: str,
+    promotion: Promotion,
+    takes: ExpectedDuration,
+    now: datetime,
+    release: Release,
 ) -> tuple[PathStage, Release]:
     """Return the leg of a promotion that has started: only verification and sign-offs are left."""
     status = promotion.status
@@ -424,11 +431,12 @@ def _running_stage(  # noqa: PLR0913
     return stage, with_passage(release, passage)
 
 
-def _passage(s: Snapshot, name: str, end: datetime) -> Passage:
+def _passage(s: PartialInput, name: str, end: datetime) -> Passage:
     digest = s.release.status.digest if s.release else None
+    uid = s.objects.environment_uids.get(name, "")
     return Passage(
-        name=name, environment_uid=s.upstream_uids.get(name, ""), digest=digest or "", deployed_at=end, verified_at=end,
-        signed_off_at=end, running_since=end,
+        name=name, environment_uid=uid, digest=digest or "", deployed_at=end, verified_at=end, signed_off_at=end,
+        running_since=end,
     )  # fmt: skip
 
 

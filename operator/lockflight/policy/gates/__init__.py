@@ -43,7 +43,7 @@ from lockflight.policy.gates.dependents_first import wait_for_dependents
 from lockflight.policy.gates.gate import Gate, PromotionKind
 from lockflight.policy.gates.several_clusters import merge_clusters
 from lockflight.policy.gates.values_order import with_values_in_order
-from lockflight.policy.snapshot import GateInput, Snapshot
+from lockflight.policy.snapshot import PartialInput, is_complete
 from lockflight.policy.terms.gate_steps import platform_repairs
 from lockflight.policy.terms.internal_errors import describe_exception
 from lockflight.policy.terms.missing import object_missing
@@ -87,17 +87,17 @@ def gates_where(has_trait: Callable[[Gate], bool]) -> tuple[str, ...]:
     return tuple(name for name, gate in GATES.items() if has_trait(gate))
 
 
-def evaluate_all(s: Snapshot, now: datetime) -> tuple[NamedVerdict, ...]:
+def evaluate_all(s: PartialInput, now: datetime) -> tuple[NamedVerdict, ...]:
     """Return every gate's verdict at ``now``, in display order, after applying what an emergency skips.
 
     A gate is open only if it is in all clusters of the environment.
     """
     verdicts = _evaluate_clusters(s, now, assume_approval=False)
-    is_alone = s.companions is None and s.request.action is Action.DEPLOY
+    is_alone = s.objects.companions is None and s.request.action is Action.DEPLOY
     return without_consequences(verdicts if is_alone else _in_turn(s, verdicts, now))
 
 
-def _in_turn(s: Snapshot, verdicts: tuple[NamedVerdict, ...], now: datetime) -> tuple[NamedVerdict, ...]:
+def _in_turn(s: PartialInput, verdicts: tuple[NamedVerdict, ...], now: datetime) -> tuple[NamedVerdict, ...]:
     """Gate Requires also makes a promotion that could start wait for its group, or for the rollbacks ahead of it."""
     by_gate = {each.gate: each.verdict for each in verdicts}
     try:
@@ -107,12 +107,12 @@ def _in_turn(s: Snapshot, verdicts: tuple[NamedVerdict, ...], now: datetime) -> 
     return tuple(replace(each, verdict=waits) if waits and each.gate == reasons.REQUIRES else each for each in verdicts)
 
 
-def evaluate_as_approved(s: Snapshot, now: datetime) -> tuple[NamedVerdict, ...]:
+def evaluate_as_approved(s: PartialInput, now: datetime) -> tuple[NamedVerdict, ...]:
     """Like ``evaluate_all``, but an emergency skips gates as if it were approved. Only for showing, never to decide."""
     return _evaluate_clusters(s, now, assume_approval=True)
 
 
-def _evaluate_clusters(s: Snapshot, now: datetime, *, assume_approval: bool) -> tuple[NamedVerdict, ...]:
+def _evaluate_clusters(s: PartialInput, now: datetime, *, assume_approval: bool) -> tuple[NamedVerdict, ...]:
     if not s.other_clusters:
         return _evaluate_cluster(s, now, assume_approval=assume_approval)
     return merge_clusters(
@@ -120,12 +120,12 @@ def _evaluate_clusters(s: Snapshot, now: datetime, *, assume_approval: bool) -> 
             each.environment.cluster if each.environment else "": _evaluate_cluster(
                 each, now, assume_approval=assume_approval
             )
-            for each in (s, *s.other_clusters)
+            for each in s.in_each_cluster
         }
     )
 
 
-def _evaluate_cluster(s: Snapshot, now: datetime, *, assume_approval: bool) -> tuple[NamedVerdict, ...]:
+def _evaluate_cluster(s: PartialInput, now: datetime, *, assume_approval: bool) -> tuple[NamedVerdict, ...]:
     verdicts = {row.gate: row.verdict for row in evaluate(GATES, s, now)}
     bypass = emergency_bypass(s, verdicts[reasons.CHANGE_CONTROL])
     if bypass is not None:
@@ -135,17 +135,17 @@ def _evaluate_cluster(s: Snapshot, now: datetime, *, assume_approval: bool) -> t
     return tuple(NamedVerdict(name, verdict) for name, verdict in verdicts.items())
 
 
-def may_read_secrets(s: Snapshot, now: datetime) -> bool:
+def may_read_secrets(s: PartialInput, now: datetime) -> bool:
     """Return whether the environment's Secrets may be read for the plan: only if Order is open or may be skipped."""
     return evaluate_one(reasons.ORDER, s, now).open or may_skip_order(s, now, evaluate_one)
 
 
-def evaluate(names: Iterable[str], s: Snapshot, now: datetime) -> tuple[NamedVerdict, ...]:
+def evaluate(names: Iterable[str], s: PartialInput, now: datetime) -> tuple[NamedVerdict, ...]:
     """Return the verdicts of the named gates at ``now``, without applying what an emergency skips."""
     return tuple(NamedVerdict(name, evaluate_one(name, s, now)) for name in names)
 
 
-def evaluate_one(name: str, s: Snapshot, now: datetime) -> Verdict:
+def evaluate_one(name: str, s: PartialInput, now: datetime) -> Verdict:
     """Return the verdict of one gate, without applying what an emergency skips.
 
     While the release or the environment is missing, every gate is closed without being asked.
@@ -153,16 +153,15 @@ def evaluate_one(name: str, s: Snapshot, now: datetime) -> Verdict:
     try:
         if (exempt := exemption(name, s, now)) is not None:
             return not_applicable(exempt)
-        if s.release is None:
-            return object_missing(s.request, "Release", s.unreadable.get("Release"))
-        if s.environment is None or s.effective is None:
-            return object_missing(s.request, "Environment", s.unreadable.get("Environment"))
-        return GATES[name].evaluate(GateInput(s, s.release, s.environment, s.effective), now)
+        if not is_complete(s):
+            kind: Final = "Release" if s.release is None else "Environment"
+            return object_missing(s.request, kind, s.objects.unreadable.get(kind))
+        return GATES[name].evaluate(s, now)
     except Exception as error:  # noqa: BLE001 - a gate that fails is closed, whatever the cause
         return _internal_error(s, error)
 
 
-def _internal_error(s: Snapshot, error: Exception) -> Verdict:
+def _internal_error(s: PartialInput, error: Exception) -> Verdict:
     message = f"this gate is closed because of an internal error ({describe_exception(error)})"
     return waiting(reasons.CANNOT_EVALUATE, message, platform_repairs(s.request, "report an error in Lockflight"))
 
@@ -175,7 +174,7 @@ def applies(gate: str, action: Action, tier: Tier) -> bool:
     return tier.rank >= GATES[gate].lowest_tier.rank and PromotionKind(action.value) in GATES[gate].kinds
 
 
-def exemption(gate: str, s: Snapshot, now: datetime) -> str | None:
+def exemption(gate: str, s: PartialInput, now: datetime) -> str | None:
     """Return why ``gate`` does not apply to this promotion; None if it applies, or without a release or environment."""
     if s.release is None or s.effective is None:
         return None

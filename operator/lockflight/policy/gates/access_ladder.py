@@ -35,10 +35,10 @@ _MAX_LISTED: Final = 8
 
 def evaluate(inputs: GateInput, now: datetime) -> Verdict:
     """See docs/gates/accessladder.md."""
-    tier, ladder, recheck_at = inputs.effective.spec.tier, inputs.snapshot.observed.ladder, now + RECHECK_INTERVAL
+    tier, ladder, recheck_at = inputs.effective.spec.tier, inputs.observed.ladder, now + RECHECK_INTERVAL
     if HIGHEST_LEVEL[tier] is AccessLevel.ADMIN and not inputs.effective.promotes_from:
         return not_applicable(f"tier {tier} does not limit access, and no environment is upstream")
-    if inputs.snapshot.removes_without_namespace and inputs.snapshot.observed.plan is not None:
+    if inputs.removes_without_namespace and inputs.observed.plan is not None:
         return not_applicable("the target namespace no longer exists")
     if ladder is None:
         return not_read(inputs, "access to the target namespace has not been read yet", retry_at=recheck_at)
@@ -51,7 +51,7 @@ def evaluate(inputs: GateInput, now: datetime) -> Verdict:
         return waiting(
             reasons.OPERATIONS_MAY_RELEASE,
             f"{_first_few(releasing_operators)} with purpose Operations may also create Releases in "
-            f"{inputs.snapshot.stack}, but those who operate an environment must not decide what runs there: remove "
+            f"{inputs.stack}, but those who operate an environment must not decide what runs there: remove "
             "purpose Operations from spec.access, or the right to create Releases; if that comes from cluster-admin, "
             "use purpose Administration",
             _repair(inputs, f"separate operating {name} from creating releases"),
@@ -66,9 +66,7 @@ def evaluate(inputs: GateInput, now: datetime) -> Verdict:
             retry_at=recheck_at,
         )
     holdings = tuple(restricted_holdings(ladder, namespace_in(namespace), operators))
-    above_limit = [
-        _describe(each, inputs.snapshot.stack) for each in holdings if each.level.rank > HIGHEST_LEVEL[tier].rank
-    ]
+    above_limit = [_describe(each, inputs.stack) for each in holdings if each.level.rank > HIGHEST_LEVEL[tier].rank]
     if above_limit:
         return waiting(
             ACCESS_ABOVE_CEILING,

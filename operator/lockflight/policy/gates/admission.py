@@ -23,7 +23,7 @@ _TESTING: Final = "the operator to test the admission policies"
 
 def evaluate(inputs: GateInput, now: datetime) -> Verdict:
     """See docs/gates/admission.md."""
-    self_test, recheck_at = inputs.snapshot.observed.admission, now + RECHECK_INTERVAL
+    self_test, recheck_at = inputs.observed.admission, now + RECHECK_INTERVAL
     if self_test is None:
         return waiting(
             reasons.SELF_TEST_PENDING,

@@ -51,7 +51,7 @@ CHART_NOT_PINNED = Reason("ChartNotPinned", "Chart not pinned")
 
 def evaluate(inputs: GateInput, now: datetime) -> Verdict:
     """See docs/gates/artifacts.md."""
-    plan, entry = inputs.snapshot.observed.plan, inputs.effective.spec.entry
+    plan, entry = inputs.observed.plan, inputs.effective.spec.entry
     if inputs.rollback and _is_in_helm_history(inputs):
         return not_applicable(f"rolls back to a revision that was {verified_or_adopted(inputs.release)} here")
     if isinstance(plan, PlanProblem):
@@ -150,14 +150,14 @@ def _untested_other_images(inputs: GateInput, plan: Plan, now: datetime) -> Verd
     What runs here already may stay if it has no text upstream to be compared with: the custom resource may exist only
     here, or the release has passed there before Lockflight recorded these images.
     """
-    s, upstream = inputs.snapshot, upstream_path(inputs, now)
+    upstream = upstream_path(inputs, now)
     is_first = not (upstream.names or upstream.skipped)
     if not plan.other_images or is_first:
         return None
     passages, entry = passed_environments(inputs, upstream), inputs.effective.spec.entry
     known = [image for passage in passages.values() for image in passage.other_images or ()]
-    if (not known or upstream.is_proven_here) and isinstance(s.observed.running_footprints, tuple):
-        known += [image for footprint in s.observed.running_footprints for image in footprint.other_images]
+    if (not known or upstream.is_proven_here) and isinstance(inputs.observed.running_footprints, tuple):
+        known += [image for footprint in inputs.observed.running_footprints for image in footprint.other_images]
     known += [image for passage in passages.values() for image in passage.images]
     known += entry.images.local if entry and entry.images else ()
     identities, registries = _image_identities(known), image_registries(inputs.effective.spec)
@@ -171,7 +171,7 @@ def _untested_other_images(inputs: GateInput, plan: Plan, now: datetime) -> Verd
         return None
     name, tested_in = inputs.effective.name, ", ".join(passages) or "any environment before"
     problem = f"a custom resource names {', '.join(untested)}, which is not known to have run in {tested_in}"
-    if serves_emergency(s):
+    if serves_emergency(inputs):
         return passed(f"an emergency does not wait for this: {problem}")
     again = f"promote {inputs.release.metadata.name} there again with that image"
     advice = f"remove it from the values of {name}, {again}, or add it to spec.entry.images.local"
@@ -189,7 +189,7 @@ def _new_version(inputs: GateInput, first: str = "") -> NextStep:
 
 def _is_in_helm_history(inputs: GateInput) -> bool:
     """Return whether Helm's history still has a verified revision of every component of the release."""
-    history = TargetHistory.of(inputs.snapshot)
+    history = TargetHistory.of(inputs)
     restorable = {
         r.helm_release
         for r in history.revisions
@@ -200,7 +200,7 @@ def _is_in_helm_history(inputs: GateInput) -> bool:
 
 def _same_images_as_before(inputs: GateInput, plan: Plan, rule: ImagePolicy) -> Verdict:
     """Check that a release that is applied again has the images that were verified here."""
-    passages = TargetHistory.of(inputs.snapshot).verified_passages(inputs.release)
+    passages = TargetHistory.of(inputs).verified_passages(inputs.release)
     verified_images = _image_identities(next((each.images for each in passages if each.images), ()))
     verified_images |= _copies(inputs, plan, verified_images)
     different = _images_where(plan, lambda image: not _is_among(image, verified_images, rule))
@@ -225,12 +225,11 @@ def _config_release_problem(inputs: GateInput, plan: Plan) -> Verdict | None:
     spec = inputs.release.spec
     if spec.type is not ReleaseType.CONFIG or spec.based_on is None:
         return None
-    base = inputs.snapshot.releases_by_name.get(spec.based_on.name)
+    base = inputs.objects.releases_by_name.get(spec.based_on.name)
     if base is None:
         return waiting(
             reasons.BASE_MISSING,
-            f"spec.basedOn: release {spec.based_on.name} of {spec.application} does not exist in "
-            f"{inputs.snapshot.stack}",
+            f"spec.basedOn: release {spec.based_on.name} of {spec.application} does not exist in {inputs.stack}",
             restore_base(inputs.request, spec.based_on.name),
         )
     if base.spec.adopts is not None:

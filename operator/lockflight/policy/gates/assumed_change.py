@@ -1,6 +1,6 @@
 """A change as it would be if people acted now, for the gates that judge it. Only forecasts use this."""
 
-from dataclasses import dataclass, field, replace
+from dataclasses import dataclass, field
 from datetime import datetime
 from typing import Final
 
@@ -20,7 +20,7 @@ from lockflight.policy.changes.answers import open_deferrals
 from lockflight.policy.changes.automatic import possible_rollback_plan
 from lockflight.policy.changes.expected_route import SOMEBODY, expected_change
 from lockflight.policy.changes.strategies import reversal_of
-from lockflight.policy.snapshot import Assumption, Snapshot, with_observed
+from lockflight.policy.snapshot import Assumption, PartialInput, with_objects, with_observed
 from lockflight.policy.terms.digests import canonical_digest, change_digest
 from lockflight.policy.terms.plan import Plan
 from lockflight.policy.terms.rights import ASSUMED_RIGHTS, Question, Rights
@@ -42,7 +42,7 @@ class _AssumedRights(Rights):
         return self.known.may(question)
 
 
-def assume_approved(s: Snapshot, verdict: Verdict, at: datetime, _now: datetime) -> Snapshot | None:
+def assume_approved(s: PartialInput, verdict: Verdict, at: datetime, _now: datetime) -> PartialInput | None:
     """The next missing step happens: the change is created, submitted, planned, or approved."""
     if verdict.reason == reasons.NO_MATCHING_CHANGE:
         return _new_change(s, at)
@@ -65,12 +65,12 @@ def assume_approved(s: Snapshot, verdict: Verdict, at: datetime, _now: datetime)
         answer = Submission(role="requester", by=f"{SOMEBODY} else", answers=tuple(range(len(change.status.approvals))))
         ended = with_status(s, change, submissions=(*change.status.submissions, answer), inherited_pauses=None)
         return with_observed(ended, adverse_events=())
-    if verdict.reason == reasons.APPROVALS_MISSING and s.bulk_change is None:
+    if verdict.reason == reasons.APPROVALS_MISSING and s.objects.bulk_change is None:
         return _approves(s, change, verdict)
     return None
 
 
-def _new_change(s: Snapshot, at: datetime) -> Snapshot | None:
+def _new_change(s: PartialInput, at: datetime) -> PartialInput | None:
     """Return the snapshot with a normal change that was created at ``at``; None if the environment accepts none."""
     control = s.effective.spec.change_control if s.effective else None
     release = s.release
@@ -79,10 +79,10 @@ def _new_change(s: Snapshot, at: datetime) -> Snapshot | None:
     plan = s.observed.plan if isinstance(s.observed.plan, Plan) else None
     irreversible = bool(plan and plan.irreversible)
     change = expected_change(release, s.effective.name, at, first=not s.observed.revisions, irreversible=irreversible)
-    return replace(s.assuming(Assumption.ROUTE), changes=(completed(change, s),), bulk_change=None)
+    return with_objects(s.assuming(Assumption.ROUTE), changes=(completed(change, s),), bulk_change=None)
 
 
-def _placeholder_plan(s: Snapshot, change: ChangeRequest) -> Plan:
+def _placeholder_plan(s: PartialInput, change: ChangeRequest) -> Plan:
     """Return a stand-in for a plan that is not known, with the digest that people have approved, if any."""
     environment = s.effective.name if s.effective else ""
     planned_digest = next((row.digest for row in change.status.plans if row.environment == environment), None)
@@ -93,7 +93,7 @@ def _placeholder_plan(s: Snapshot, change: ChangeRequest) -> Plan:
     )
 
 
-def _replans(s: Snapshot, change: ChangeRequest, plan: Plan) -> Snapshot:
+def _replans(s: PartialInput, change: ChangeRequest, plan: Plan) -> PartialInput:
     """The change gets the current plan."""
     environment = s.effective.name if s.effective else ""
     rows = (
@@ -103,7 +103,7 @@ def _replans(s: Snapshot, change: ChangeRequest, plan: Plan) -> Snapshot:
     return with_status(s, change, plans=rows, plan_digest=change_digest(rows))
 
 
-def _approves(s: Snapshot, change: ChangeRequest, verdict: Verdict) -> Snapshot | None:
+def _approves(s: PartialInput, change: ChangeRequest, verdict: Verdict) -> PartialInput | None:
     """Enough people approve the change in each role that lacks approvals."""
     roles = verdict.roles
     if not roles:
@@ -133,19 +133,19 @@ def _approves(s: Snapshot, change: ChangeRequest, verdict: Verdict) -> Snapshot 
     return with_observed(s, rights=_AssumedRights(known=s.observed.rights, persons=s.observed.rights.persons))
 
 
-def assume_complete(s: Snapshot, verdict: Verdict, _at: datetime, _now: datetime) -> Snapshot | None:
+def assume_complete(s: PartialInput, verdict: Verdict, _at: datetime, _now: datetime) -> PartialInput | None:
     """The requester adds what is missing, which voids earlier approvals."""
     change = s.change
     if change is None or verdict.reason in (reasons.NO_MATCHING_CHANGE, reasons.PLAN_MISSING, reasons.CANNOT_EVALUATE):
         return None
     if verdict.reason == reasons.ANALYSIS_SKIPPED:
         return None
-    return replace(s, changes=(completed(change, s),)) if s.bulk_change is None else None
+    return with_objects(s, changes=(completed(change, s),)) if s.objects.bulk_change is None else None
 
 
-def completed(change: ChangeRequest, s: Snapshot) -> ChangeRequest:
+def completed(change: ChangeRequest, s: PartialInput) -> ChangeRequest:
     """Return the change with a risk assessment and a rollback plan."""
-    reversals = [reversal_of(each) for each in (s, *s.other_clusters)]
+    reversals = [reversal_of(each) for each in s.in_each_cluster]
     rollback = possible_rollback_plan(s.release, reversals) if s.release else None
     if rollback is None or (change.spec.rollback_plan and change.spec.rollback_plan.strategy is rollback.strategy):
         # The usual plan is there already. If it is not possible, people roll back by hand.
@@ -160,6 +160,6 @@ def completed(change: ChangeRequest, s: Snapshot) -> ChangeRequest:
     return change.with_fields(spec=spec, metadata=meta)
 
 
-def with_status(s: Snapshot, change: ChangeRequest, **update: object) -> Snapshot:
+def with_status(s: PartialInput, change: ChangeRequest, **update: object) -> PartialInput:
     """Return the snapshot with these fields in the status of its change."""
-    return replace(s, changes=(change.with_fields(status=change.status.with_fields(**update)),))
+    return with_objects(s, changes=(change.with_fields(status=change.status.with_fields(**update)),))

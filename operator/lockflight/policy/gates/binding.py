@@ -50,28 +50,30 @@ IMMUTABLE_FIELD = Reason("ImmutableField", "Changes an immutable field")
 
 def evaluate(inputs: GateInput, now: datetime) -> Verdict:
     """See docs/gates/binding.md."""
-    s, recheck_at = inputs.snapshot, now + RECHECK_INTERVAL
+    recheck_at = now + RECHECK_INTERVAL
     target = inputs.environment.target_namespace(inputs.release.spec.application)
-    if isinstance(s.observed.plan, PlanProblem) and s.observed.plan.reason in (
+    if isinstance(inputs.observed.plan, PlanProblem) and inputs.observed.plan.reason in (
         *CLUSTER_PROBLEMS,
         reasons.CLUSTER_NOT_LISTED,
     ):
-        return closed_by(s.observed.plan, inputs, now, is_final=s.observed.plan.reason == reasons.CLUSTER_NOT_LISTED)
+        return closed_by(
+            inputs.observed.plan, inputs, now, is_final=inputs.observed.plan.reason == reasons.CLUSTER_NOT_LISTED
+        )
     closed = _check_place(inputs, target, recheck_at) or _check_absence(inputs, now) or _check_room(inputs, now)
-    if not (s.removes_without_namespace and s.observed.plan is not None):
+    if not (inputs.removes_without_namespace and inputs.observed.plan is not None):
         closed = (
             closed or _check_namespace(inputs, target, recheck_at) or _check_permissions(inputs, target, recheck_at)
         )
     if closed is not None:
         return closed
-    if isinstance(s.observed.plan, PlanProblem):
-        return closed_by(s.observed.plan, inputs, now, is_final=s.observed.plan.final)
-    if s.observed.plan is None:
+    if isinstance(inputs.observed.plan, PlanProblem):
+        return closed_by(inputs.observed.plan, inputs, now, is_final=inputs.observed.plan.final)
+    if inputs.observed.plan is None:
         message = "it is not known yet what would be applied: the operator is rendering the charts"
         return waiting(reasons.PLAN_MISSING, message, in_progress(inputs.request, PLANNING), retry_at=recheck_at)
     verdict = (
-        _check_deployer(inputs, s.observed.plan, now)
-        or _check_helm_releases(inputs, s.observed.plan, target, recheck_at)
+        _check_deployer(inputs, inputs.observed.plan, now)
+        or _check_helm_releases(inputs, inputs.observed.plan, target, recheck_at)
         or _check_existing_objects(inputs, target, now)
     )
     return with_tool_settings(with_values(verdict, inputs, now), inputs, now)
@@ -95,8 +97,8 @@ def _check_room(inputs: GateInput, now: datetime) -> Verdict | None:
 
 def _check_namespace(inputs: GateInput, target: str, recheck_at: datetime) -> Verdict | None:
     """The namespace exists, and its labels name this stack, environment, and tier."""
-    s, application = inputs.snapshot, inputs.release.spec.application
-    if s.observed.namespace is None or s.observed.namespace.name != target:
+    application = inputs.release.spec.application
+    if inputs.observed.namespace is None or inputs.observed.namespace.name != target:
         return waiting(
             NAMESPACE_MISSING,
             f"namespace {target} does not exist",
@@ -104,24 +106,24 @@ def _check_namespace(inputs: GateInput, target: str, recheck_at: datetime) -> Ve
                 inputs.request,
                 f"if the name of application {application} is correct, create the namespace with the stack's chart, "
                 "which needs each application of the stack",
-                f"lockflight stack init {s.stack} --application {application}",
+                f"lockflight stack init {inputs.stack} --application {application}",
             ),
             retry_at=recheck_at,
         )
-    if s.observed.namespace.terminating:
+    if inputs.observed.namespace.terminating:
         advice = "wait until it is gone" if inputs.removal else "wait, then create it again"
         deletion = in_progress(inputs.request, f"the deletion of namespace {target}")
         return waiting(NAMESPACE_TERMINATING, f"namespace {target} is being deleted: {advice}", deletion)
     required_labels = {
-        STACK_LABEL: s.stack,
+        STACK_LABEL: inputs.stack,
         ENVIRONMENT_LABEL: inputs.environment.metadata.name,
         TIER_LABEL: inputs.environment.spec.tier.value,
     }
-    differences = _label_differences(s.observed.namespace.labels, required_labels)
+    differences = _label_differences(inputs.observed.namespace.labels, required_labels)
     if not differences:
         return None
     name, message = inputs.environment.metadata.name, f"namespace {target} {'; '.join(differences)}"
-    if any(s.observed.namespace.labels.get(label, value) != value for label, value in required_labels.items()):
+    if any(inputs.observed.namespace.labels.get(label, value) != value for label, value in required_labels.items()):
         # It may be another team's, so no command takes it over.
         what = f"correct spec.target of {name}, or the labels of the namespace if they are wrong"
         return waiting(NAMESPACE_BOUND_ELSEWHERE, message, platform_repairs(inputs.request, what))
@@ -135,10 +137,10 @@ def _check_namespace(inputs: GateInput, target: str, recheck_at: datetime) -> Ve
 
 
 def _check_permissions(inputs: GateInput, target: str, recheck_at: datetime) -> Verdict | None:
-    if inputs.snapshot.observed.deployer_has_access is None:
+    if inputs.observed.deployer_has_access is None:
         message = f"could not check the permissions of {deployer_user(target)} in {target}"
         return not_read(inputs, message, retry_at=recheck_at)
-    if not inputs.snapshot.observed.deployer_has_access:
+    if not inputs.observed.deployer_has_access:
         advice = how_to_regain_access(inputs.environment, target)
         return waiting(
             reasons.DEPLOYER_LACKS_PERMISSIONS,
@@ -151,9 +153,9 @@ def _check_permissions(inputs: GateInput, target: str, recheck_at: datetime) -> 
 
 def _check_deployer(inputs: GateInput, plan: Plan, now: datetime) -> Verdict | None:
     """Helm, Argo CD, or Flux can carry out the plan as it is."""
-    if inputs.snapshot.adopts:
+    if inputs.adopts:
         return None
-    if (problem := if_read(inputs.snapshot.observed.tool_problem, None)) is not None:
+    if (problem := if_read(inputs.observed.tool_problem, None)) is not None:
         return closed_by(problem, inputs, now)
     if canary_problem := _canary_problem(inputs, plan):
         return waiting(CANARY_UNSUPPORTED, canary_problem, _new_version(inputs, "correct the chart or its values"))
@@ -170,7 +172,7 @@ def _check_deployer(inputs: GateInput, plan: Plan, now: datetime) -> Verdict | N
 def _check_helm_releases(inputs: GateInput, plan: Plan, target: str, recheck_at: datetime) -> Verdict | None:
     """No Helm release that belongs to somebody else is overwritten."""
     adopted = inputs.release.spec.adopted_helm_releases(inputs.effective.name)
-    unmanaged = _unmanaged_release(plan, inputs.snapshot.observed.revisions, adopted)
+    unmanaged = _unmanaged_release(plan, inputs.observed.revisions, adopted)
     if unmanaged is not None:
         return waiting(
             UNMANAGED,
@@ -181,7 +183,7 @@ def _check_helm_releases(inputs: GateInput, plan: Plan, target: str, recheck_at:
             retry_at=recheck_at,
         )
     touched = {*adopted, *(each.helm_release for each in plan.components), *(e.helm_release for e in plan.removes)}
-    for helm_release, owner in sorted(if_read(inputs.snapshot.observed.helm_release_owners, {}).items()):
+    for helm_release, owner in sorted(if_read(inputs.observed.helm_release_owners, {}).items()):
         if helm_release in touched:
             return _claimed(inputs, f"Helm release {helm_release} in {target}", owner, recheck_at)
     return None
@@ -208,24 +210,26 @@ def _claimed(inputs: GateInput, subject: str, owner: str, recheck_at: datetime) 
 
 def _check_place(inputs: GateInput, target: str, recheck_at: datetime) -> Verdict | None:
     """Only a deployment follows a target that has moved, and only one that somebody asks for ends a handover."""
-    s, application, name = inputs.snapshot, inputs.release.spec.application, inputs.effective.name
+    application, name = inputs.release.spec.application, inputs.effective.name
     if inputs.rollback and (row := inputs.environment.moving_from(application)) is not None:
         return waiting(
             reasons.TARGET_MOVED,
             f"{row.release} runs in {row.namespace}, but the target has moved to {target}, where a rollback would "
             "leave it running",
-            platform_repairs(inputs.request, f"restore spec.target of {name}", edit_environment_command(s.stack, name)),
+            platform_repairs(
+                inputs.request, f"restore spec.target of {name}", edit_environment_command(inputs.stack, name)
+            ),
         )
-    if s.request.left_in and not is_move_over(inputs.environment, application):
+    if inputs.request.left_in and not is_move_over(inputs.environment, application):
         message = f"{application} is not verified in its new place, so the copy in {target} may still be needed"
         moving = team_repairs(inputs.request, f"deploy {application} to its new place in {name}")
         return waiting(reasons.TARGET_MOVED, f"{message}: complete the move first", moving, retry_at=recheck_at)
     former = service_of(inputs.environment, inputs.release).handed_over_by
-    if s.adopts and former:
+    if inputs.adopts and former:
         message = f"it has run in {name} as {former[0]}, so it cannot get a starting point"
         return denied(reasons.NO_LONGER_MANAGED, message, _new_version(inputs))
     given_away = former if inputs.rollback or inputs.removal else ()
-    if (handover := handed_over_at(s)) is not None and not may_take_back(s, handover):
+    if (handover := handed_over_at(inputs)) is not None and not may_take_back(inputs, handover):
         given_away = (application,)
     if not given_away:
         return None
@@ -246,15 +250,15 @@ def _new_version(inputs: GateInput, first: str = "", options: str = "") -> NextS
 
 def _check_absence(inputs: GateInput, now: datetime) -> Verdict | None:
     """A removal ends the promotions that waited, and the operator's own do not bring the service back."""
-    s, name, service = inputs.snapshot, inputs.effective.name, service_in(inputs.snapshot)
+    name, service = inputs.effective.name, service_in(inputs)
     left = service.retirement if service is not None and not inputs.removal else None
     if left is None or _tests_emergency(inputs, now):
         return None
-    promotion = s.request.promotion
+    promotion = inputs.request.promotion
     # Where nothing stamps creators, people look like the operator, which rarely gets here.
-    is_by_operator = promotion is not None and promotion.metadata.creator is not None and is_automatic(s)
+    is_by_operator = promotion is not None and promotion.metadata.creator is not None and is_automatic(inputs)
     is_back = bool(inputs.environment.targets_of(inputs.release.spec.application))
-    if not is_from_before(s.request.promotion, left.left_at) and (is_back or not is_by_operator):
+    if not is_from_before(inputs.request.promotion, left.left_at) and (is_back or not is_by_operator):
         return None
     message = f"{describe_absence(left, name)}, and nobody has asked for it since"
     return denied(
@@ -265,19 +269,18 @@ def _check_absence(inputs: GateInput, now: datetime) -> Verdict | None:
 def _tests_emergency(inputs: GateInput, now: datetime) -> bool:
     """Whether an emergency has to pass here. During a rename, that takes a handover back to the name in production."""
     is_test = inputs.effective.spec.tier is not Tier.PRODUCTION
-    return is_test and route_of(inputs.snapshot, now).kind is RouteKind.EMERGENCY
+    return is_test and route_of(inputs, now).kind is RouteKind.EMERGENCY
 
 
 def _check_existing_objects(inputs: GateInput, target: str, now: datetime) -> Verdict:
     """The last check: data is deleted, and objects are replaced, only where the release allows it."""
-    s = inputs.snapshot
-    if isinstance(s.observed.plan, Plan) and s.observed.plan.is_gone:
+    if isinstance(inputs.observed.plan, Plan) and inputs.observed.plan.is_gone:
         return passed(f"nothing of it is installed in {target} anymore, so the removal only records that")
-    if isinstance(s.observed.claimed_objects, PlanProblem):
-        return closed_by(s.observed.claimed_objects, inputs, now)
-    if isinstance(s.observed.removals, PlanProblem):
-        return closed_by(s.observed.removals, inputs, now)
-    immutable, removals = if_read(s.observed.immutable, ()), if_read(s.observed.removals, ())
+    if isinstance(inputs.observed.claimed_objects, PlanProblem):
+        return closed_by(inputs.observed.claimed_objects, inputs, now)
+    if isinstance(inputs.observed.removals, PlanProblem):
+        return closed_by(inputs.observed.removals, inputs, now)
+    immutable, removals = if_read(inputs.observed.immutable, ()), if_read(inputs.observed.removals, ())
     obstacle, options, recheck_at = describe_obstacle(immutable), replace_options(immutable), now + RECHECK_INTERVAL
     if refusal := describe_refusal(removals):
         # Both need another release, so both are said at once. Whoever deletes data has to name it.
@@ -286,13 +289,13 @@ def _check_existing_objects(inputs: GateInput, target: str, now: datetime) -> Ve
     if obstacle is not None:
         step = _new_version(inputs, f"keep the fields{' or allow the replacement' if options else ''}", options)
         return waiting(IMMUTABLE_FIELD, obstacle, step, retry_at=recheck_at)
-    bound = f"namespace {target} belongs to environment {inputs.environment.metadata.name} of {s.stack}"
+    bound = f"namespace {target} belongs to environment {inputs.environment.metadata.name} of {inputs.stack}"
     return passed("; ".join(filter(None, (bound, *describe_outcomes(immutable), deleted_data(removals)))))
 
 
 def _canary_problem(inputs: GateInput, plan: Plan) -> str:
     """The first one. It never keeps people from going back, or from restoring what runs."""
-    if inputs.rollback or is_deployed(plan, inputs.snapshot.observed.revisions):
+    if inputs.rollback or is_deployed(plan, inputs.observed.revisions):
         return ""
     return next(unsupported_canaries(plan, inputs.effective.spec), "")
 
@@ -301,7 +304,7 @@ def _ignored_by_helm_program(inputs: GateInput, plan: Plan) -> list[str]:
     """The parts of the plan that only the Helm engine carries out. They never keep people from going back."""
     spec = inputs.effective.spec
     by_helm = tool_in(spec.deployer, cluster_of(plan.namespace)) is None
-    if not (inputs.snapshot.helm_program and by_helm) or inputs.rollback or inputs.removal:
+    if not (inputs.settings.helm_program and by_helm) or inputs.rollback or inputs.removal:
         return []
     ignored = [each.name for part in plan.components for each in part.canaries if each.name.startswith("Rollout/")]
     if spec.helm is not None and spec.helm.no_wait_for:

@@ -22,20 +22,20 @@ from lockflight.policy.environments.settings import EmergencyTerms, emergency_te
 from lockflight.policy.environments.urgency import is_emergency
 from lockflight.policy.gates.gate import Gate
 from lockflight.policy.scans.judgment import unscanned_images
-from lockflight.policy.snapshot import EffectiveEnvironment, GateInput, Snapshot
+from lockflight.policy.snapshot import EffectiveEnvironment, GateInput, PartialInput, is_complete, with_owed
 from lockflight.policy.source.judgment import replaced_commits, reviews_of
 from lockflight.policy.terms.steps import under_way
 from lockflight.policy.terms.verdicts import SkippedGate, Verdict, waiting
 from lockflight.policy.upstream import check_environment, find_passage, skipped_sign_offs
 
-Judge = Callable[[str, Snapshot, datetime], Verdict]
+Judge = Callable[[str, PartialInput, datetime], Verdict]
 
 
 @dataclass(frozen=True, slots=True)
 class EmergencyBypass:
     """What an emergency skips. Until it is ``approved``, the gates to skip stay closed."""
 
-    snapshot: Snapshot
+    snapshot: PartialInput
     change: ChangeRequest
     terms: EmergencyTerms
     approved: bool
@@ -83,13 +83,13 @@ class EmergencyBypass:
         return approvals or [under_way(f"the operator to count the approvals of change {change.metadata.name}", change)]
 
 
-def _unproven_since(s: Snapshot, gate: str) -> tuple[str, ...] | None:
+def _unproven_since(s: PartialInput, gate: str) -> tuple[str, ...] | None:
     """If the skipped gate lacks reviews, the commits that run: afterwards, the emergency itself does."""
     lacks_reviews = gate == reasons.EVIDENCE and any(each.has_open_gap or each.unreviewed for each in reviews_of(s))
     return replaced_commits(s) if lacks_reviews or gate == reasons.SOURCE else None
 
 
-def emergency_bypass(s: Snapshot, change_control: Verdict) -> EmergencyBypass | None:
+def emergency_bypass(s: PartialInput, change_control: Verdict) -> EmergencyBypass | None:
     """Return what the promotion's emergency skips, or None. ``change_control`` is the verdict of that gate."""
     change, effective = s.change, s.effective
     if effective is not None and effective.spec.change_control is None:
@@ -105,7 +105,7 @@ def emergency_bypass(s: Snapshot, change_control: Verdict) -> EmergencyBypass | 
     return EmergencyBypass(s, change, rule, approved=change_control.outcome is Outcome.PASSED)
 
 
-def _on_the_way_to_production(s: Snapshot) -> EmergencyBypass | None:
+def _on_the_way_to_production(s: PartialInput) -> EmergencyBypass | None:
     """What an emergency for production skips in an earlier environment that has no change control of its own."""
     if s.effective is None or s.effective.spec.change_control is not None:
         return None
@@ -148,7 +148,7 @@ def earlier_sign_offs(environments: Mapping[str, EffectiveEnvironment]) -> Itera
                 )
 
 
-def skips(s: Snapshot, gate: Gate, verdict: Verdict) -> bool:
+def skips(s: PartialInput, gate: Gate, verdict: Verdict) -> bool:
     """Return whether the change is an emergency that skips this closed gate once it is approved."""
     rule = emergency_terms(s.effective.spec.change_control) if s.effective is not None else None
     if rule is None or s.change is None or not is_emergency(s.change):
@@ -157,7 +157,7 @@ def skips(s: Snapshot, gate: Gate, verdict: Verdict) -> bool:
     return skip is not None and skip.owed_as in rule.bypass and verdict.reason in skip.reasons
 
 
-def may_skip_order(s: Snapshot, now: datetime, evaluate_one: Judge) -> bool:
+def may_skip_order(s: PartialInput, now: datetime, evaluate_one: Judge) -> bool:
     """Return whether the promotion's emergency, approved or not, may skip the environments that are missing."""
     rule = emergency_terms(s.effective.spec.change_control) if s.effective is not None else None
     if (ahead := _on_the_way_to_production(s)) is not None:
@@ -182,13 +182,13 @@ class _UpstreamProof:
     debts: tuple[SkippedGate, ...] = ()
 
 
-def _shorter_path(s: Snapshot, rule: EmergencyTerms) -> tuple[Snapshot, tuple[SkippedGate, ...]] | None:
+def _shorter_path(s: PartialInput, rule: EmergencyTerms) -> tuple[PartialInput, tuple[SkippedGate, ...]] | None:
     """Return a snapshot that requires only environments that were passed, and the debts; None if not allowed."""
-    release, environment, effective = s.release, s.environment, s.effective
-    if release is None or environment is None or effective is None:
+    if not is_complete(s):
         return None
-    unsigned = frozenset(s.upstream) if Bypass.SIGN_OFFS in rule.bypass else frozenset()
-    inputs = GateInput(replace(s, sign_offs_owed=unsigned), release, environment, effective)
+    effective = s.effective
+    unsigned = frozenset(s.objects.upstream) if Bypass.SIGN_OFFS in rule.bypass else frozenset()
+    inputs = with_owed(s, sign_offs=unsigned)
     proof = _proof_before(inputs, effective, rule, frozenset({effective.name}))
     if proof is None or not proof.debts:
         return None
@@ -198,7 +198,7 @@ def _shorter_path(s: Snapshot, rule: EmergencyTerms) -> tuple[Snapshot, tuple[Sk
         spec=effective.spec.with_fields(require=Require.ALL),
     )
     owed = frozenset(row.upstream for row in proof.debts if row.gate == Bypass.SIGN_OFFS)
-    return replace(s, effective=shortened, sign_offs_owed=owed), proof.debts
+    return with_owed(replace(s, effective=shortened), sign_offs=owed), proof.debts
 
 
 def _proof_before(
@@ -223,15 +223,15 @@ def _proof_of(inputs: GateInput, name: str, rule: EmergencyTerms, visited: froze
     """Return the proof for one environment, or for those before it if the emergency may skip it."""
     verdict = check_environment(inputs, name)
     if verdict.open:
-        s, release = inputs.snapshot, inputs.release.metadata.name
-        passages = filter(None, (find_passage(s, each) for each in (name, *skipped_sign_offs(s, name))))
+        release = inputs.release.metadata.name
+        passages = filter(None, (find_passage(inputs, each) for each in (name, *skipped_sign_offs(inputs, name))))
         debts = (
             SkippedGate(Bypass.SIGN_OFFS, f"{release} is not signed off in {each.name} yet", each.name)
             for each in passages
             if each.signed_off_at is None
         )
         return _UpstreamProof((name,), tuple(debts))
-    environment = inputs.snapshot.upstream.get(name)
+    environment = inputs.objects.upstream.get(name)
     if (
         verdict.reason != reasons.UPSTREAM_NOT_PASSED
         or environment is None

@@ -40,7 +40,7 @@ _TIERS_WITH_TRAINS: Final = (Tier.UAT, Tier.PRODUCTION)
 
 def evaluate(inputs: GateInput, now: datetime) -> Verdict:
     """See docs/gates/cadence.md."""
-    ref, calendar = inputs.effective.spec.calendar_ref, inputs.snapshot.calendar
+    ref, calendar = inputs.effective.spec.calendar_ref, inputs.objects.calendar
     if ref is None:
         return not_applicable("this environment has no release calendar")
     if calendar is None:
@@ -56,8 +56,8 @@ def evaluate(inputs: GateInput, now: datetime) -> Verdict:
             platform_repairs(inputs.request, "create the calendar, or correct calendarRef", edit),
         )
     try:
-        schedule, route = trains(calendar), route_of(inputs.snapshot, now)
-        return unless_route_is_granted(_evaluate(inputs, calendar, schedule, route, now), inputs.snapshot, route)
+        schedule, route = trains(calendar), route_of(inputs, now)
+        return unless_route_is_granted(_evaluate(inputs, calendar, schedule, route, now), inputs, route)
     except InvalidTime as error:
         message = f"calendar {calendar_key(calendar)}: {error}"
         return waiting(reasons.CALENDAR_INVALID, message, calendar_step(calendar, "correct"))
@@ -73,11 +73,11 @@ def _evaluate(inputs: GateInput, calendar: ReleaseCalendar, schedule: Trains, ro
         message = f"calendar {calendar_key(calendar)} exempts hotfixes from trains: {route.authority}"
         return passed(message, retry_at=route.until)
     too_early = _lead_time(inputs, calendar, schedule, now) if route.needs_lead_time else None
-    if inputs.snapshot.change is not None and inputs.snapshot.change.spec.activity is not None:
+    if inputs.change is not None and inputs.change.spec.activity is not None:
         return too_early or not_applicable("trains do not apply to activities")
     if inputs.removal:
         return too_early or not_applicable("trains do not apply to removals")
-    if inputs.snapshot.adopts:
+    if inputs.adopts:
         return too_early or not_applicable("trains do not apply to adoptions")
     if inputs.effective.spec.tier not in _TIERS_WITH_TRAINS:
         return too_early or not_applicable("trains apply only to tiers UAT and Production")
@@ -87,7 +87,7 @@ def _evaluate(inputs: GateInput, calendar: ReleaseCalendar, schedule: Trains, ro
         return too_early or not_applicable(f"{inputs.release.metadata.name} {route}")
     if (replaced := _replaced(inputs, route)) is not None:
         return replaced
-    place = place_in(inputs.snapshot, inputs.release, calendar, route.replaces, now)
+    place = place_in(inputs, inputs.release, calendar, route.replaces, now)
     dropped = _dropped(inputs, route, place)
     # While people have yet to settle when the train leaves, nobody can tell whether the lead time matters.
     if dropped is None and (unsettled := _unsettled(inputs, route, place)) is not None:
@@ -105,7 +105,7 @@ def _evaluate(inputs: GateInput, calendar: ReleaseCalendar, schedule: Trains, ro
 def _replaced(inputs: GateInput, route: Route) -> Verdict | None:
     """Return a verdict if another release has taken this one's place on its train."""
     is_candidate = not route.is_emergency and not inputs.rollback
-    successor = replaced_by(inputs.snapshot, inputs.release) if is_candidate else None
+    successor = replaced_by(inputs, inputs.release) if is_candidate else None
     if successor is None or successor.status.route is None:
         return None
     # The message stays in what it ends, even if the successor loses the place again.
@@ -139,7 +139,7 @@ def _train(inputs: GateInput, route: Route, place: Place, schedule: Trains, now:
     row, production = assigned.row, inputs.effective.spec.tier is Tier.PRODUCTION
     opens = row.production if production else row.candidate
     assignment = f"{inputs.release.metadata.name} is on train {place.train_name}"
-    is_repeated = inputs.rollback or is_live(inputs.release, inputs.snapshot.production_environments)
+    is_repeated = inputs.rollback or is_live(inputs.release, inputs.objects.production_environments)
     if route.replaces is not None:
         assignment = f"{inputs.release.metadata.name} {route}"
     elif row.missed and is_repeated:
@@ -160,10 +160,10 @@ def _train(inputs: GateInput, route: Route, place: Place, schedule: Trains, now:
         return passed(f"{assignment}, until {until}", retry_at=row.production_until)
     times = f"{local_and_utc(opens, schedule.zone)} until {until}"
     message = f"{assignment}: it may enter tier {inputs.effective.spec.tier} from {times}{route.note}"
-    shortcut = how_to_raise(inputs.snapshot, now)
+    shortcut = how_to_raise(inputs, now)
     if shortcut is None and assigned.late_for is not None and not inputs.rollback:
-        shortcut = how_to_replace(inputs.snapshot, now)
-    shortcut = shortcut or how_to_go_as_standard(inputs.snapshot)
+        shortcut = how_to_replace(inputs, now)
+    shortcut = shortcut or how_to_go_as_standard(inputs)
     message += f"; {shortcut}" if shortcut else ""
     has_missed, request = row.missed and not is_repeated, inputs.request
     wait = wait_until(request, f"the train of {request.release} to {request.environment}", opens)
@@ -172,7 +172,7 @@ def _train(inputs: GateInput, route: Route, place: Place, schedule: Trains, now:
 
 def _lead_time(inputs: GateInput, calendar: ReleaseCalendar, schedule: Trains, now: datetime) -> Verdict | None:
     """Return a verdict if the change was created too recently."""
-    change = inputs.snapshot.change
+    change = inputs.change
     if inputs.effective.spec.change_control is None or change is None or calendar.spec.cab is None:
         return None
     created, earliest = change.metadata.creation_timestamp, end_of_lead_time(calendar, change)

@@ -48,7 +48,7 @@ from lockflight.policy.environments.urgency import is_emergency
 from lockflight.policy.gates.assumed_change import assume_approved
 from lockflight.policy.gates.gate import Cause, Gate, Opening
 from lockflight.policy.gates.unknown import plan_missing
-from lockflight.policy.snapshot import GateInput, Snapshot
+from lockflight.policy.snapshot import GateInput, PartialInput
 from lockflight.policy.terms.digests import change_digest
 from lockflight.policy.terms.gate_steps import platform_repairs, raise_change
 from lockflight.policy.terms.plan import Plan, PlanProblem
@@ -71,7 +71,7 @@ def evaluate(inputs: GateInput, now: datetime) -> Verdict:
 
 def _has_only_debts(inputs: GateInput) -> Verdict | None:
     """Also where no change is required, because a change can exempt from a freeze there."""
-    change = inputs.snapshot.change
+    change = inputs.change
     if change is None or change.debts_only is None:
         return None
     return _refused(inputs, reasons.APPROVAL_USED, f"change {change.metadata.name} was only restored for what it owes")
@@ -84,21 +84,25 @@ def _refused(inputs: GateInput, reason: str, problem: str, advice: str = "create
 
 def _raising(inputs: GateInput) -> NextStep:
     """Raising a change: for this environment, or for that of the change which a promotion to a test follows."""
-    s, request = inputs.snapshot, inputs.request
+    request = inputs.request
     if inputs.effective.spec.change_control is None:
-        named = s.followed_change.spec.environments if s.followed_change else sorted(s.production_environments)
+        named = (
+            inputs.objects.followed_change.spec.environments
+            if inputs.objects.followed_change
+            else sorted(inputs.objects.production_environments)
+        )
         request = replace(request, environment=next(iter(named), "ENVIRONMENT"))
     raising = raise_change(request, inputs.release.spec.application)
     if inputs.removal:
         return raising
     # Each cluster is judged alone, and without a plan, Helm's history may not have been read.
     is_here = request.environment == inputs.effective.name
-    is_known = is_here and not inputs.environment.clusters and isinstance(s.observed.plan, Plan)
-    strategy = advised_strategy([reversal_of(s)]) if is_known else None
+    is_known = is_here and not inputs.environment.clusters and isinstance(inputs.observed.plan, Plan)
+    strategy = advised_strategy([reversal_of(inputs)]) if is_known else None
     return raising.with_fields(command=change_command(inputs.release, request.environment, strategy))
 
 
-def not_covered(s: Snapshot, cover: BackOut) -> Verdict:
+def not_covered(s: PartialInput, cover: BackOut) -> Verdict:
     """The verdict on a way back that the change of the deployment does not cover."""
     request, application = s.request, s.release.spec.application if s.release else "APPLICATION"
     if request.action is Action.REMOVE or request.change is None:
@@ -123,22 +127,20 @@ def _under_change(inputs: GateInput, now: datetime) -> Verdict:
     control = inputs.effective.spec.change_control
     if control is None:
         return not_applicable("this environment does not require a change")
-    changes = inputs.snapshot.changes
+    changes = inputs.objects.changes
     if not changes:
         return _no_change(inputs)
     if len(changes) > 1:
         return _ambiguous(inputs.request, changes)
     change = changes[0]
-    if not inputs.removal and (
-        left := why_change_has_ended(change, service_in(inputs.snapshot), inputs.effective.name)
-    ):
+    if not inputs.removal and (left := why_change_has_ended(change, service_in(inputs), inputs.effective.name)):
         return _refused(inputs, CHANGE_ENDED, left, "to bring it back, create another change")
-    rollback = back_out(inputs.snapshot, now)
+    rollback = back_out(inputs, now)
     if rollback is not None and rollback.covered:
         return passed(rollback.message, reasons.BACK_OUT, rollback.until)
     wrong_change = _wrong_change(inputs, change, control)
     if wrong_change is not None and rollback is not None:
-        return not_covered(inputs.snapshot, rollback)
+        return not_covered(inputs, rollback)
     if wrong_change is not None:
         is_foreign = wrong_change.reason == CHANGE_FOR_ANOTHER_RELEASE and _is_only_tried(inputs, change)
         return _no_change(inputs) if is_foreign else wrong_change
@@ -166,7 +168,7 @@ def _under_change(inputs: GateInput, now: datetime) -> Verdict:
 def _with_its_pauses(inputs: GateInput, change: ChangeRequest) -> ChangeRequest:
     if not _is_planned_work(inputs, change):
         return without_inherited_pauses(change)
-    return as_it_stops(change, inputs.snapshot.stack, inputs.effective.name, inputs.snapshot.observed.adverse_events)
+    return as_it_stops(change, inputs.stack, inputs.effective.name, inputs.observed.adverse_events)
 
 
 def _is_planned_work(inputs: GateInput, change: ChangeRequest) -> bool:
@@ -182,10 +184,9 @@ def _is_only_tried(inputs: GateInput, change: ChangeRequest) -> bool:
 
 def _followed_change_ended(inputs: GateInput) -> Verdict | None:
     """A promotion to a test environment that nobody has asked for ends with the change that set it off."""
-    s = inputs.snapshot
-    promotion, change = s.request.promotion, s.followed_change
-    follows = promotion.spec.follows if promotion and s.request.only_follows else None
-    if follows is None or s.request.change or s.request.has_begun:
+    promotion, change = inputs.request.promotion, inputs.objects.followed_change
+    follows = promotion.spec.follows if promotion and inputs.request.only_follows else None
+    if follows is None or inputs.request.change or inputs.request.has_begun:
         return None
     if change is None or change.spec.cancel is not None or change.metadata.deletion_timestamp is not None:
         problem = f"it follows change {follows.change}, which was canceled or deleted"
@@ -247,7 +248,7 @@ def _wrong_change(inputs: GateInput, change: ChangeRequest, control: ChangeContr
     if environment not in spec.environments:
         return _for_other_environments(inputs, change)
     is_ordinary = spec.type is ChangeType.NORMAL and spec.hotfix is None and spec.replaces is None
-    if inputs.snapshot.adopts and not is_ordinary:
+    if inputs.adopts and not is_ordinary:
         problem = f"an adoption needs an ordinary normal change, which {name} is not"
         return _refused(inputs, reasons.CHANGE_TYPE_NOT_ALLOWED, problem)
     accepted = accepted_change_types(control)
@@ -270,7 +271,7 @@ def _wrong_change(inputs: GateInput, change: ChangeRequest, control: ChangeContr
         )
         what = "install the admission policies, after which the change is raised again"
         return waiting(reasons.CREATOR_UNKNOWN, message, platform_repairs(inputs.request, what))
-    if lacks_submission(change, inputs.snapshot.observed.rights.persons):
+    if lacks_submission(change, inputs.observed.rights.persons):
         # Also required for standard changes: a person has to be responsible.
         message = (
             f"change {name} was created by {change.metadata.creator}, which may be a program: a person has to submit it"
@@ -293,8 +294,8 @@ def _for_other_environments(inputs: GateInput, change: ChangeRequest) -> Verdict
 def _pre_approved(inputs: GateInput, change: ChangeRequest, now: datetime) -> Verdict:
     """Accept a standard change unless somebody objects. Gate StandardPattern checks it against its pattern."""
     name = change.metadata.name
-    ballot = change_approvals_for_target(inputs.snapshot, change, (), change.status.plan_digest)
-    count = ballot.count(inputs.snapshot.observed.rights, now)
+    ballot = change_approvals_for_target(inputs, change, (), change.status.plan_digest)
+    count = ballot.count(inputs.observed.rights, now)
     if count.rejected_by:
         return _rejected(inputs, change, count.rejected_by)
     if (paused := _paused(inputs, change, count)) is not None:
@@ -355,7 +356,7 @@ def _ended(inputs: GateInput, change: ChangeRequest) -> Verdict | None:
 
 def _used_up(inputs: GateInput, change: ChangeRequest, attempts: int) -> Verdict | None:
     environment, own = inputs.effective.name, inputs.request.own_uids
-    uses = current_uses(change, inputs.snapshot.upstream_promotions)
+    uses = current_uses(change, inputs.objects.upstream_promotions)
     other_uses = [u for u in uses if u.environment == environment and u.promotion_uid not in own]
     name = change.metadata.name
     if any(use.finished for use in other_uses):
@@ -377,12 +378,10 @@ def _approved(
     now: datetime,
     emergency: EmergencyTerms | None,
 ) -> Verdict:
-    name, status, plan = change.metadata.name, change.status, inputs.snapshot.observed.plan
+    name, status, plan = change.metadata.name, change.status, inputs.observed.plan
     environment = inputs.effective.name
     needs_risk = emergency is None and inputs.request.action is not Action.REMOVE
-    if not isinstance(plan, Plan) or (
-        needs_risk and isinstance(inputs.snapshot.observed.running_footprints, PlanProblem)
-    ):
+    if not isinstance(plan, Plan) or (needs_risk and isinstance(inputs.observed.running_footprints, PlanProblem)):
         unknown, cause = "it is not known what runs there, so the risk is unknown", reasons.RISK
         if not isinstance(plan, Plan):
             unknown, cause = "there is no plan that people could approve", reasons.BINDING
@@ -393,9 +392,9 @@ def _approved(
         change = change.with_fields(status=status.with_fields(observed=observed_approvals(change, now)))
     # Approvals count only if the plan that people saw is what would be applied now.
     plans = {each.environment: each for each in status.plans}
-    whole_change = inputs.snapshot.bulk_change or change
+    whole_change = inputs.objects.bulk_change or change
     is_whole = status.plan_digest == change_digest(whole_change.status.plans)
-    is_current = is_whole and _is_current(plans.get(environment), plan, inputs.snapshot)
+    is_current = is_whole and _is_current(plans.get(environment), plan, inputs)
     count = _count_approvals(inputs, change, rule, emergency, status.plan_digest if is_current else None, now)
     if count.rejected_by:
         return _rejected(inputs, change, count.rejected_by)
@@ -404,7 +403,7 @@ def _approved(
     lacking = _lacks_approvals(inputs, change, count) or _lacks_approvals_elsewhere(inputs, change)
     if (closed := lacking or _paused(inputs, change, count)) is not None:
         return closed
-    until = f", until {local_or_utc(count.until, zone_name(inputs.snapshot.calendar))}" if count.until else ""
+    until = f", until {local_or_utc(count.until, zone_name(inputs.objects.calendar))}" if count.until else ""
     verdict = passed(f"change {name} is approved by {', '.join(count.people)}{until}", retry_at=count.until)
     return replace(verdict, approvals=count.counted, conditions=count.conditions)
 
@@ -465,20 +464,20 @@ def _count_approvals(
     normal = merge_role_counts(
         [
             normal_change_approvals(rule, risk),
-            hotfix_approvals(change, [inputs.snapshot.calendar]),
+            hotfix_approvals(change, [inputs.objects.calendar]),
             replacement_approvals(change, [inputs.effective]),
         ]
     )
     ballot = change_approvals_for_target(
-        inputs.snapshot,
+        inputs,
         change,
         emergency.approvals if emergency is not None else normal,
         plan_digest,
         risk=risk,
-        base=change_base(change.status.plans, {} if already_used else {environment: running_base(inputs.snapshot)}),
+        base=change_base(change.status.plans, {} if already_used else {environment: running_base(inputs)}),
         now=now,
     )
-    return count_without_ratifiers(change, ballot, inputs.snapshot.observed.rights, now)
+    return count_without_ratifiers(change, ballot, inputs.observed.rights, now)
 
 
 def _not_counted(count: Count) -> str:
@@ -509,7 +508,7 @@ def _lacks_approvals(inputs: GateInput, change: ChangeRequest, count: Count) -> 
     if count.complete:
         return None
     message = f"change {name} {count.shortfall}{why_ticket_falls_short(change, count.lacking)}"
-    closed = _until_approved(inputs.snapshot.bulk_change or change, message, count.missing_counts())
+    closed = _until_approved(inputs.objects.bulk_change or change, message, count.missing_counts())
     return replace(closed, roles=tuple(need.role for need in count.lacking))
 
 
@@ -520,7 +519,7 @@ def _until_approved(change: ChangeRequest, message: str, missing: Sequence[RoleC
 
 def _lacks_approvals_elsewhere(inputs: GateInput, change: ChangeRequest) -> Verdict | None:
     """A change for several stacks or environments is approved for all of them, or for none."""
-    name, bulk_change = change.metadata.name, inputs.snapshot.bulk_change
+    name, bulk_change = change.metadata.name, inputs.objects.bulk_change
     if bulk_change is not None:
         scope = f"bulk change {name} is not approved for all its stacks"
     elif len(change.spec.environments) > 1:
@@ -532,13 +531,13 @@ def _lacks_approvals_elsewhere(inputs: GateInput, change: ChangeRequest) -> Verd
     return _until_approved(whole, f"{scope}: {cause}", whole.status.roles_asked) if cause is not None else None
 
 
-def _is_current(approved: ChangePlan | None, plan: Plan, s: Snapshot) -> bool:
+def _is_current(approved: ChangePlan | None, plan: Plan, s: GateInput) -> bool:
     """Whether the change shows this plan, in its current context."""
     if approved is None or approved.digest != plan.digest:
         return False
     # A deployment that an earlier version began does not wait until its change has a context.
     began_without = approved.context is None and s.request.has_begun
-    return began_without or s.context in (None, approved.context)
+    return began_without or s.observed.context in (None, approved.context)
 
 
 GATE: Final = Gate(

@@ -1,7 +1,6 @@
 """Gate ChangeWindow: the change may start at this time, according to its schedule and the calendar's change windows."""
 
 from collections.abc import Mapping
-from dataclasses import replace
 from datetime import datetime, timedelta
 from typing import Final
 
@@ -19,7 +18,7 @@ from lockflight.policy.environments.pause import time_until_last_cluster
 from lockflight.policy.environments.queue import canary_duration
 from lockflight.policy.gates.gate import UNLESS_BACK_OUT, Cause, Gate, Opening, Skip
 from lockflight.policy.gates.without_change import no_change_yet, unless_for_another_release
-from lockflight.policy.snapshot import GateInput, Snapshot
+from lockflight.policy.snapshot import GateInput, PartialInput, with_objects
 from lockflight.policy.terms.gate_steps import edit_change, platform_repairs, raise_change, wait_until
 from lockflight.policy.terms.verdicts import Verdict, denied, not_applicable, passed, waiting
 
@@ -34,7 +33,7 @@ def evaluate(inputs: GateInput, now: datetime) -> Verdict:
     control = inputs.effective.spec.change_control
     if control is None and not _required(inputs):
         return not_applicable("this environment requires neither a change nor a change window")
-    change = inputs.snapshot.change
+    change = inputs.change
     if control is not None and change is None:
         return no_change_yet(inputs, "there is no change yet, and it contains the schedule")
     try:
@@ -46,7 +45,7 @@ def evaluate(inputs: GateInput, now: datetime) -> Verdict:
 
 
 def _calendar_step(inputs: GateInput, what: str) -> NextStep:
-    request, calendar = inputs.request, inputs.snapshot.calendar
+    request, calendar = inputs.request, inputs.objects.calendar
     if calendar is None:
         what = f"give {request.environment} a release calendar with change windows"
         return platform_repairs(request, what, f"kubectl -n {request.stack} edit lfenv {request.environment}")
@@ -109,7 +108,7 @@ def _not_started(inputs: GateInput, change: str, message: str, start: datetime) 
 
 def _scheduled_by_train(inputs: GateInput, change: ChangeRequest | None, now: datetime) -> Verdict | None:
     """Return a verdict if the time of its train is the schedule of the change."""
-    train = train_window_of_target(inputs.snapshot, change, now) if change is not None else None
+    train = train_window_of_target(inputs, change, now) if change is not None else None
     if change is None or train is None or not train.keeps_approvals:
         return None
     if now < train.start:
@@ -136,7 +135,7 @@ def _check_time_left(
 ) -> Verdict:
     """Whether the deployment fits into the periods that are open now. ``ends`` has their ends by name."""
     periods = "; ".join(f"within {period}, until {_local_time(inputs, end)}" for period, end in ends.items())
-    takes, further = canary_duration(inputs.snapshot), time_until_last_cluster(inputs.snapshot)
+    takes, further = canary_duration(inputs), time_until_last_cluster(inputs)
     first_end = min(ends.values())
     latest_start = first_end - takes
     if schedule_end is not None and further:
@@ -156,7 +155,7 @@ def _check_time_left(
 
 
 def _too_short(inputs: GateInput, problem: str, end: datetime, *, is_schedule: bool) -> Verdict:
-    change = inputs.snapshot.change
+    change = inputs.change
     if is_schedule and change is not None and change.spec.schedule is not None:
         extending = _moving_step(change, "extend the schedule", change.spec.schedule.start)
         return until_edited(change, reasons.WINDOW_TOO_SHORT, f"{problem}: extend the schedule", extending, end)
@@ -197,22 +196,22 @@ def _period(inputs: GateInput, window: OpenWindow) -> str:
 
 
 def _windows(inputs: GateInput, kind: ChangeType, now: datetime) -> ChangeWindows | None:
-    calendar = inputs.snapshot.calendar
+    calendar = inputs.objects.calendar
     return windows_for(calendar, kind, now) if calendar is not None else None
 
 
 def _local_time(inputs: GateInput, when: datetime) -> str:
-    return local_or_utc(when, zone_name(inputs.snapshot.calendar))
+    return local_or_utc(when, zone_name(inputs.objects.calendar))
 
 
-def _assume_done(s: Snapshot, verdict: Verdict, at: datetime, _now: datetime) -> Snapshot | None:
+def _assume_done(s: PartialInput, verdict: Verdict, at: datetime, _now: datetime) -> PartialInput | None:
     """If there is no window for it, the change gets a schedule of its own, which voids approvals."""
     change = s.change
-    if verdict.reason != WINDOW_MISSING or change is None or change.spec.schedule is not None or s.bulk_change:
+    if verdict.reason != WINDOW_MISSING or change is None or change.spec.schedule is not None or s.objects.bulk_change:
         return None
     spec = change.spec.with_fields(schedule=Schedule(start=at, end=at + _LONG_SCHEDULE))
     meta = change.metadata.with_fields(generation=change.metadata.generation + 1)
-    return replace(s, changes=(change.with_fields(spec=spec, metadata=meta),))
+    return with_objects(s, changes=(change.with_fields(spec=spec, metadata=meta),))
 
 
 GATE: Final = Gate(

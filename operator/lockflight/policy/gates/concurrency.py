@@ -26,7 +26,7 @@ from lockflight.policy.environments.replaced import is_undone
 from lockflight.policy.environments.revisions import describe_helm_lock, newest_revision, unlock_command
 from lockflight.policy.environments.urgency import is_emergency
 from lockflight.policy.gates.gate import Bearing, Gate, Skip
-from lockflight.policy.snapshot import Assumption, GateInput, Snapshot, TargetPromotions
+from lockflight.policy.snapshot import Assumption, GateInput, PartialInput, TargetPromotions
 from lockflight.policy.terms.gate_steps import ask_again, in_progress, new_version, platform_repairs, wait_until
 from lockflight.policy.terms.plan import HelmStatus, Revision
 from lockflight.policy.terms.progress import clusters_with_release, execution_start, start_order
@@ -39,8 +39,7 @@ HELM_LOCKED = Reason("HelmLocked", "Helm release is locked")
 
 def evaluate(inputs: GateInput, now: datetime) -> Verdict:
     """See docs/gates/concurrency.md."""
-    s = inputs.snapshot
-    fix = _deployment_since_failed_watch(s)
+    fix = _deployment_since_failed_watch(inputs)
     if fix is not None:
         return denied(
             reasons.OVERTAKEN,
@@ -62,7 +61,7 @@ def evaluate(inputs: GateInput, now: datetime) -> Verdict:
     busy = next(
         (
             p
-            for p in TargetPromotions.of(s.other_promotions).open
+            for p in TargetPromotions.of(inputs.objects.other_promotions).open
             if p.status.phase is not None and p.status.phase.executing
         ),
         None,
@@ -70,11 +69,11 @@ def evaluate(inputs: GateInput, now: datetime) -> Verdict:
     if busy is not None:
         return waiting(
             reasons.TARGET_BUSY,
-            f"promotion {busy.metadata.name} is {busy.status.phase} here: wait, or lockflight -n {s.stack} abort "
+            f"promotion {busy.metadata.name} is {busy.status.phase} here: wait, or lockflight -n {inputs.stack} abort "
             f"{busy.metadata.name}",
-            _after(s, busy),
+            _after(inputs, busy),
         ).behind(busy)
-    later = _later_deployment(s)
+    later = _later_deployment(inputs)
     if later is not None:
         return denied(
             reasons.OVERTAKEN,
@@ -82,15 +81,15 @@ def evaluate(inputs: GateInput, now: datetime) -> Verdict:
             f"this one does not continue in {inputs.environment.cluster}",
             _again(inputs, "ask for it again, if it is still wanted"),
         )
-    if may_skip_pause(s):
+    if may_skip_pause(inputs):
         # The emergency skips the verdict on the pause, so that one must not hide any other.
-        waits = _watch_of_cluster(inputs, now) or _queued(s, now) or _locked(s, now) or _pause(inputs, now)
+        waits = _watch_of_cluster(inputs, now) or _queued(inputs, now) or _locked(inputs, now) or _pause(inputs, now)
     else:
-        waits = _pause(inputs, now) or _watch_of_cluster(inputs, now) or _queued(s, now) or _locked(s, now)
-    if (closed := waits_for_incident(s, now) or waits) is not None:
+        waits = _pause(inputs, now) or _watch_of_cluster(inputs, now) or _queued(inputs, now) or _locked(inputs, now)
+    if (closed := waits_for_incident(inputs, now) or waits) is not None:
         return closed
-    if (closed := gives_way(s, now)) is not None:
-        return unless_route_is_granted(closed, s, route_of(s, now))
+    if (closed := gives_way(inputs, now)) is not None:
+        return unless_route_is_granted(closed, inputs, route_of(inputs, now))
     return passed("nothing else is being deployed here")
 
 
@@ -102,15 +101,15 @@ def _roll_back_again(inputs: GateInput) -> NextStep:
 
 
 def _again(inputs: GateInput, what: str) -> NextStep:
-    has_change = inputs.snapshot.change is not None
+    has_change = inputs.change is not None
     return ask_again(inputs.request, inputs.release.spec.application, what, has_change=has_change)
 
 
-def _after(s: Snapshot, first: Promotion) -> NextStep:
+def _after(s: GateInput, first: Promotion) -> NextStep:
     return in_progress(s.request, f"promotion {first.metadata.name}, which goes first in {s.request.environment}")
 
 
-def _locked(s: Snapshot, now: datetime) -> Verdict | None:
+def _locked(s: GateInput, now: datetime) -> Verdict | None:
     """Return a verdict while somebody else runs Helm."""
     lock = _foreign_lock(s)
     if lock is None:
@@ -121,7 +120,7 @@ def _locked(s: Snapshot, now: datetime) -> Verdict | None:
     return waiting(HELM_LOCKED, describe_helm_lock(lock, namespace), unlock, retry_at=now + RECHECK_INTERVAL)
 
 
-def _queued(s: Snapshot, now: datetime) -> Verdict | None:
+def _queued(s: GateInput, now: datetime) -> Verdict | None:
     """Return a verdict if another promotion goes first."""
     route = route_of(s, now)
     overtakes = _overtakes(s, route) or undoes_installation(s, now)
@@ -146,7 +145,7 @@ def _queued(s: Snapshot, now: datetime) -> Verdict | None:
 
 def _bad_watch(inputs: GateInput) -> Verdict | None:
     """Return a verdict if the release was not shown to be healthy in the cluster before."""
-    watch = watch_before_next_cluster(inputs.snapshot)
+    watch = watch_before_next_cluster(inputs)
     if watch is None or watch is not inputs.request.status.watch:
         return None
     stopped = f"so {inputs.environment.cluster} does not follow"
@@ -167,28 +166,28 @@ def _bad_watch(inputs: GateInput) -> Verdict | None:
 
 def _pause(inputs: GateInput, now: datetime) -> Verdict | None:
     """Return a verdict while the pause after the cluster before lasts, or its watch period."""
-    s, watch = inputs.snapshot, watch_before_next_cluster(inputs.snapshot)
-    until = max(filter(None, (next_cluster_starts_at(s), watch.until if watch else None)), default=None)
+    watch = watch_before_next_cluster(inputs)
+    until = max(filter(None, (next_cluster_starts_at(inputs), watch.until if watch else None)), default=None)
     if until is None or until <= now:
         return None
     message = f"{_what_follows(inputs)} after a pause until {format_utc(until)}"
-    if not may_skip_pause(s):
-        message += f"{', if it stays healthy' if watch is not None else ''}: {_wait_or_abort(s)}"
+    if not may_skip_pause(inputs):
+        message += f"{', if it stays healthy' if watch is not None else ''}: {_wait_or_abort(inputs)}"
     return waiting(reasons.PAUSE_BETWEEN_CLUSTERS, message, _pausing(inputs, until), retry_at=until)
 
 
 def _watch_of_cluster(inputs: GateInput, now: datetime) -> Verdict | None:
     """Return a verdict while the cluster before is being watched."""
-    s, watch = inputs.snapshot, watch_before_next_cluster(inputs.snapshot)
+    watch = watch_before_next_cluster(inputs)
     if watch is None or not is_watching(watch):
         return None
     if watch.until > now:
-        message = f"{_what_follows(inputs)} at {format_utc(watch.until)}, if it stays healthy: {_wait_or_abort(s)}"
+        message = f"{_what_follows(inputs)} at {format_utc(watch.until)}, if it stays healthy: {_wait_or_abort(inputs)}"
         verdict = waiting(reasons.MEASURING, message, _pausing(inputs, watch.until), retry_at=watch.until)
         return replace(verdict, opens_at=watch.until)
-    if Assumption.HEALTHY_SOAK in s.assumed:
+    if Assumption.HEALTHY_SOAK in inputs.assumed:
         return None
-    message = f"{_what_follows(inputs)} when the last measurements there are known: {_wait_or_abort(s)}"
+    message = f"{_what_follows(inputs)} when the last measurements there are known: {_wait_or_abort(inputs)}"
     return waiting(reasons.MEASURING, message, in_progress(inputs.request, f"the last measurements in {watch.cluster}"))
 
 
@@ -197,38 +196,38 @@ def _pausing(inputs: GateInput, until: datetime) -> NextStep:
 
 
 def _what_follows(inputs: GateInput) -> str:
-    done = clusters_with_release(inputs.snapshot.observed.waves or inputs.request.status.waves)
+    done = clusters_with_release(inputs.observed.waves or inputs.request.status.waves)
     return f"{', '.join(done)} is done, and {inputs.environment.cluster} follows"
 
 
-def _wait_or_abort(s: Snapshot) -> str:
+def _wait_or_abort(s: GateInput) -> str:
     return f"wait, or lockflight -n {s.stack} abort {s.request.name}"
 
 
-def _overtakes(s: Snapshot, route: Route) -> bool:
+def _overtakes(s: GateInput, route: Route) -> bool:
     """Whether its route lets it pass those that cannot start now. Where it may displace them, it need not wait."""
-    is_for_tests = s.effective is not None and s.effective.spec.tier is not Tier.PRODUCTION
+    is_for_tests = s.effective.spec.tier is not Tier.PRODUCTION
     is_pressing = route.kind in (RouteKind.EMERGENCY, RouteKind.HOTFIX, RouteKind.ROLLBACK)
     return s.enables(route.kind) and (is_pressing or (is_for_tests and route.may_displace))
 
 
-def _is_urgent(s: Snapshot, route: Route) -> bool:
+def _is_urgent(s: GateInput, route: Route) -> bool:
     """Whether it may go ahead of a promotion that pauses between two clusters: what that one brought may be the
     problem."""
     # Only where a change is required does the promotion wait until the emergency is approved.
-    is_controlled = s.effective is not None and s.effective.spec.change_control is not None
+    is_controlled = s.effective.spec.change_control is not None
     emergency = is_controlled and s.change is not None and is_emergency(s.change)
     return s.request.action is not Action.DEPLOY or emergency or route.is_confirmed_hotfix
 
 
-def _later_deployment(s: Snapshot) -> Promotion | None:
+def _later_deployment(s: GateInput) -> Promotion | None:
     """Return a promotion that changed the environment while this one was between two clusters."""
     promotion, status = s.request.promotion, s.request.status
     if promotion is None or status.execution is None or not status.waves:
         return None
     cluster = status.waves[0].cluster
     own = _rollout_order(promotion, cluster)
-    begun = [p for p in s.other_promotions if p.status.execution and _rollout_order(p, cluster) > own]
+    begun = [p for p in s.objects.other_promotions if p.status.execution and _rollout_order(p, cluster) > own]
     return max(begun, key=start_order, default=None)
 
 
@@ -240,19 +239,18 @@ def _rollout_order(promotion: Promotion, cluster: str) -> tuple[datetime, int]:
     return execution_start(promotion), max(found, default=0)
 
 
-def _deployment_since_failed_watch(s: Snapshot) -> Promotion | None:
+def _deployment_since_failed_watch(s: GateInput) -> Promotion | None:
     """For an automatic rollback that still waits, return a promotion that has replaced the unhealthy release."""
-    unhealthy = cause_of_rollback(s.request.promotion, s.other_promotions) if s.request.promotion else None
-    return _begun_after(s.other_promotions, execution_start(unhealthy)) if unhealthy is not None else None
+    unhealthy = cause_of_rollback(s.request.promotion, s.objects.other_promotions) if s.request.promotion else None
+    return _begun_after(s.objects.other_promotions, execution_start(unhealthy)) if unhealthy is not None else None
 
 
 def _deployment_since_request(inputs: GateInput) -> Promotion | None:
     """For a rollback under change control, return a deployment that its requester could not know of."""
-    s = inputs.snapshot
-    first_seen = next((entry.at for entry in s.request.status.history), None)
+    first_seen = next((entry.at for entry in inputs.request.status.history), None)
     if not inputs.rollback or inputs.effective.spec.change_control is None or first_seen is None:
         return None
-    return _begun_after((p for p in s.other_promotions if p.spec.action is Action.DEPLOY), first_seen)
+    return _begun_after((p for p in inputs.objects.other_promotions if p.spec.action is Action.DEPLOY), first_seen)
 
 
 def _begun_after(promotions: Iterable[Promotion], since: datetime) -> Promotion | None:
@@ -260,7 +258,7 @@ def _begun_after(promotions: Iterable[Promotion], since: datetime) -> Promotion 
     return next((p for p in begun if not is_undone(p)), None)
 
 
-def _foreign_lock(s: Snapshot) -> Revision | None:
+def _foreign_lock(s: GateInput) -> Revision | None:
     latest = [
         newest_revision(s.observed.revisions, name) for name in sorted({r.helm_release for r in s.observed.revisions})
     ]
@@ -273,7 +271,7 @@ def _is_foreign(revision: Revision) -> bool:
     return not revision.promotion_uid or revision.status is HelmStatus.UNINSTALLING
 
 
-def _assume_done(s: Snapshot, verdict: Verdict, _at: datetime, _now: datetime) -> Snapshot | None:
+def _assume_done(s: PartialInput, verdict: Verdict, _at: datetime, _now: datetime) -> PartialInput | None:
     """The release is healthy in the cluster before."""
     return s.assuming(Assumption.HEALTHY_SOAK) if verdict.reason == reasons.MEASURING else None
 

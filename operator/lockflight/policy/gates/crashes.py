@@ -30,7 +30,7 @@ _LONG_AGO: Final = datetime.min.replace(tzinfo=UTC)
 
 def with_crashes(soaked: Verdict, inputs: GateInput, now: datetime) -> Verdict:
     """The verdict of gate Soak, given the open one about the time alone."""
-    s, change, roles = inputs.snapshot, inputs.snapshot.change, accepting_roles(inputs.effective)
+    change, roles = inputs.change, accepting_roles(inputs.effective)
     if inputs.effective.spec.tier is not Tier.PRODUCTION or (change is not None and is_emergency(change)):
         return soaked
     crashes = sorted(_crashes_upstream(inputs))
@@ -48,13 +48,13 @@ def with_crashes(soaked: Verdict, inputs: GateInput, now: datetime) -> Verdict:
     if change.spec.type is ChangeType.STANDARD:
         message = f"{problem}, which a standard change does not cover: {repair}, or create a normal change"
         return waiting(reasons.CRASHES_UNSEEN, message, normal_change_step(change, message))
-    ballot = change_approvals_for_target(s, change, (), change.status.plan_digest, now=now)
+    ballot = change_approvals_for_target(inputs, change, (), change.status.plan_digest, now=now)
     deciding = {*roles, *(need.role for need in change.status.required_approvals or ())}
-    if person := ballot.approver_since(since, "", deciding, s.observed.rights, now):
+    if person := ballot.approver_since(since, "", deciding, inputs.observed.rights, now):
         return passed(f"{soaked.message}; {problem}, and {person} has approved it since")
-    if not roles or not ballot.approver_since(_LONG_AGO, "", deciding, s.observed.rights, now):
+    if not roles or not ballot.approver_since(_LONG_AGO, "", deciding, inputs.observed.rights, now):
         return undecided
-    whole, role = s.bulk_change or change, roles[0]
+    whole, role = inputs.objects.bulk_change or change, roles[0]
     name = whole.metadata.name
     command = approve_command(whole, f"--role {role}")
     approval = step(
@@ -79,9 +79,11 @@ def _crashes_upstream(inputs: GateInput) -> Iterator[tuple[datetime, str]]:
 
     While it runs there, its proof only tells where to look, because that joins the interruptions of all clusters.
     """
-    s, release = inputs.snapshot, inputs.release.metadata.name
-    shared = {name: each.environment for name, each in s.upstream.items() if each.spec.tier is not Tier.LOCAL}
-    passages = list(filter(None, (find_passage(s, name) for name in shared)))
+    release = inputs.release.metadata.name
+    shared = {
+        name: each.environment for name, each in inputs.objects.upstream.items() if each.spec.tier is not Tier.LOCAL
+    }
+    passages = list(filter(None, (find_passage(inputs, name) for name in shared)))
     last_verified = max((each.verified_at for each in passages if each.verified_at), default=_LONG_AGO)
     for passage in passages:
         found: Iterable[datetime | None] = ()

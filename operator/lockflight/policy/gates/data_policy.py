@@ -32,7 +32,7 @@ class _Label(NamedTuple):
 
 def evaluate(inputs: GateInput, now: datetime) -> Verdict:
     """See docs/gates/datapolicy.md."""
-    s, allowed, environment = inputs.snapshot, allowed_classes(inputs.effective.spec.data), inputs.effective.name
+    allowed, environment = allowed_classes(inputs.effective.spec.data), inputs.effective.name
     declared = inputs.release.spec.data()
     forbidden = [
         f"spec.components[{component}].data[{each.name}] of release {inputs.release.metadata.name} is {each.class_}"
@@ -45,16 +45,16 @@ def evaluate(inputs: GateInput, now: datetime) -> Verdict:
             f"{_first_few(forbidden)}, but {environment} allows {class_names(allowed)}",
             new_version(inputs.request, inputs.release.spec.application, "bring data of an allowed class"),
         )
-    if not isinstance(s.observed.plan, Plan):
+    if not isinstance(inputs.observed.plan, Plan):
         return plan_missing(inputs, "it is not known yet which data the release uses: see gate Binding")
     recheck_at = now + RECHECK_INTERVAL
-    if s.observed.plan.data and s.observed.data_labels is None:
+    if inputs.observed.plan.data and inputs.observed.data_labels is None:
         message = "the data class labels in the target namespace have not been read yet"
         return not_read(inputs, message, retry_at=recheck_at)
-    if isinstance(s.observed.data_labels, PlanProblem):
+    if isinstance(inputs.observed.data_labels, PlanProblem):
         what = "cannot read the data class labels in the target namespace"
-        return unreadable(inputs, what, s.observed.data_labels, recheck_at)
-    labels = dict(_labels(inputs, s.observed.plan, s.observed.data_labels or {}))
+        return unreadable(inputs, what, inputs.observed.data_labels, recheck_at)
+    labels = dict(_labels(inputs, inputs.observed.plan, inputs.observed.data_labels or {}))
     if unknown := {obj: each for obj, each in labels.items() if parse_data_class(each.text) is None}:
         listed = _first_few([f"{obj} has {DATA_CLASS_LABEL}={each.text}" for obj, each in unknown.items()])
         return waiting(
@@ -64,7 +64,7 @@ def evaluate(inputs: GateInput, now: datetime) -> Verdict:
             retry_at=recheck_at,
         )
     contradictions = [
-        *_contradictions(inputs, s.observed.plan, s.observed.data_labels or {}),
+        *_contradictions(inputs, inputs.observed.plan, inputs.observed.data_labels or {}),
         *_above_namespace(inputs, labels),
     ]
     if contradictions:
@@ -94,7 +94,7 @@ def evaluate(inputs: GateInput, now: datetime) -> Verdict:
 
 def _labels(inputs: GateInput, plan: Plan, live_labels: Mapping[Ref, str]) -> Iterator[tuple[str, _Label]]:
     """Yield each labeled object, with the field that refers to it, and its label."""
-    namespace = inputs.snapshot.observed.namespace
+    namespace = inputs.observed.namespace
     if namespace is not None and DATA_CLASS_LABEL in namespace.labels:
         yield f"namespace {namespace.name}", _Label(namespace.labels[DATA_CLASS_LABEL], PLATFORM_TEAM)
     for use in plan.data:
@@ -126,7 +126,7 @@ def _contradictions(inputs: GateInput, plan: Plan, live_labels: Mapping[Ref, str
 
 def _above_namespace(inputs: GateInput, labels: Mapping[str, _Label]) -> Iterator[str]:
     """Describe the data that is more sensitive than the label of the namespace allows."""
-    namespace = inputs.snapshot.observed.namespace
+    namespace = inputs.observed.namespace
     limit = parse_data_class(namespace.labels.get(DATA_CLASS_LABEL, "")) if namespace else None
     if namespace is None or limit is None:
         return

@@ -7,7 +7,7 @@ from typing import Final
 from lockflight.api import reasons
 from lockflight.api.promotion import Outcome
 from lockflight.policy.environments.urgency import is_emergency
-from lockflight.policy.snapshot import Snapshot
+from lockflight.policy.snapshot import PartialInput
 from lockflight.policy.terms.steps import under_way
 from lockflight.policy.terms.verdicts import Verdict, format_utc, waiting
 
@@ -15,7 +15,7 @@ MAX_WAIT: Final = timedelta(minutes=15)
 """Three times Helm's usual timeout."""
 
 
-def wait_for_dependents(s: Snapshot, verdicts: Mapping[str, Verdict], now: datetime) -> Verdict | None:
+def wait_for_dependents(s: PartialInput, verdicts: Mapping[str, Verdict], now: datetime) -> Verdict | None:
     """The verdict of gate Requires if the rollback could start, but others go first. An emergency never waits."""
     ahead = [
         each.rollback_ahead for each in s.observed.related_applications.values() if each.rollback_ahead is not None

@@ -28,16 +28,16 @@ from lockflight.policy.terms.verdicts import RECHECK_INTERVAL, Verdict, not_appl
 
 def evaluate(inputs: GateInput, now: datetime) -> Verdict:
     """See docs/gates/drift.md."""
-    s, name = inputs.snapshot, inputs.effective.name
+    name = inputs.effective.name
     if drift_mode(inputs.effective.spec) is DriftMode.OFF:
         return not_applicable(f"drift detection is off in {name} (spec.drift.mode)")
-    left = service.retirement if (service := service_in(s)) is not None else None
-    if left is not None and not s.observed.revisions and is_from_before(s.request.promotion, left.left_at):
+    left = service.retirement if (service := service_in(inputs)) is not None else None
+    if left is not None and not inputs.observed.revisions and is_from_before(inputs.request.promotion, left.left_at):
         # The environment may still list what the removal has just uninstalled.
         return passed("not compared, because it was removed")
     if (replaced := _replaced_in_earlier_cluster(inputs, now)) is not None:
         return replaced
-    drift = s.observed.drift
+    drift = inputs.observed.drift
     if not isinstance(drift, Drift):
         problem = drift or PlanProblem(reasons.CANNOT_EVALUATE, "its namespace or Helm's storage has not been read yet")
         what = f"what runs in {name} could not be compared with what was last promoted"
@@ -47,7 +47,7 @@ def evaluate(inputs: GateInput, now: datetime) -> Verdict:
             return passed(f"not compared, because the last Helm action did not succeed: {', '.join(drift.unfinished)}")
         nothing = (
             "not compared, because it was handed over or left behind"
-            if is_unwatched(s)
+            if is_unwatched(inputs)
             else "nothing has been promoted here yet"
         )
         return passed("what runs is what was last promoted" if drift.revisions else nothing)
@@ -56,8 +56,8 @@ def evaluate(inputs: GateInput, now: datetime) -> Verdict:
 
 def _replaced_in_earlier_cluster(inputs: GateInput, now: datetime) -> Verdict | None:
     """Whoever has taken the release out of one cluster by hand does not expect it to go to the next."""
-    s, name, promotion = inputs.snapshot, inputs.effective.name, inputs.request.promotion
-    if promotion is None or s.request.action is not Action.DEPLOY or not is_between_clusters(promotion):
+    name, promotion = inputs.effective.name, inputs.request.promotion
+    if promotion is None or inputs.request.action is not Action.DEPLOY or not is_between_clusters(promotion):
         return None
     meta = promotion.metadata
     replacements = replacements_by_hand(inputs.environment, meta.uid)
@@ -71,20 +71,20 @@ def _replaced_in_earlier_cluster(inputs: GateInput, now: datetime) -> Verdict | 
     aborting = team_repairs(
         inputs.request,
         f"abort {meta.name} if that was meant, or else undo it with drift revert --env {name}",
-        f"lockflight -n {s.stack} abort {meta.name}",
+        f"lockflight -n {inputs.stack} abort {meta.name}",
     ).with_fields(kubectl=patch_spec(inputs.request.subject, {"abort": True}))
     return waiting(reasons.DRIFT_DETECTED, message, aborting, retry_at=now + RECHECK_INTERVAL)
 
 
 def _accepted(inputs: GateInput) -> list[str]:
     """The digests of the drift that the change accepts here."""
-    rows = (row for change in inputs.snapshot.changes for row in change.spec.accept_drift)
+    rows = (row for change in inputs.objects.changes for row in change.spec.accept_drift)
     return [row.drift for row in rows if row.environment == inputs.effective.name]
 
 
 def _drifted(inputs: GateInput, drift: Drift, now: datetime) -> Verdict:
     name, differences = inputs.effective.name, describe_differences(drift.differences, drift.count)
-    if redeploys_current_release(inputs.snapshot):
+    if redeploys_current_release(inputs):
         return passed(
             f"redeploys the release that is already running, which removes the drift: {differences}",
             reasons.REDEPLOY_REMOVES_DRIFT,
@@ -92,12 +92,12 @@ def _drifted(inputs: GateInput, drift: Drift, now: datetime) -> Verdict:
     accepted = _accepted(inputs)
     if drift.digest in accepted:
         return passed(f"the change accepts this drift: {differences}", reasons.DRIFT_ACCEPTED)
-    rollback = back_out(inputs.snapshot, now)
+    rollback = back_out(inputs, now)
     if rollback is not None and rollback.covered:
         return passed(
             f"a rollback that the original change covers replaces this drift: {differences}", reasons.BACK_OUT
         )
-    request, change, recheck_at = inputs.request, inputs.snapshot.change, now + RECHECK_INTERVAL
+    request, change, recheck_at = inputs.request, inputs.change, now + RECHECK_INTERVAL
     application = inputs.release.spec.application
     if inputs.environment.is_unknown(application):
         # The Environment does not list this drift, and there is nothing to revert it to.

@@ -39,17 +39,16 @@ def evaluate(inputs: GateInput, now: datetime) -> Verdict:
 
 def _evaluate_types(inputs: GateInput, now: datetime) -> Verdict:
     required = required_evidence(inputs.effective.spec)
-    s = inputs.snapshot
     # A deployment can be resumed before the release's status is written.
-    legacy = inputs.release.status.excused_evidence(filter(None, [s.request.promotion]))
+    legacy = inputs.release.status.excused_evidence(filter(None, [inputs.request.promotion]))
     release = inputs.release.with_fields(status=inputs.release.status.with_fields(legacy_evidence=legacy))
-    replaced = [describe_replacement(each) for each in replaced_failures(release, s.upstream_promotions)]
+    replaced = [describe_replacement(each) for each in replaced_failures(release, inputs.objects.upstream_promotions)]
     if not required:
         # Only gates that apply are shown, and whoever approves here has to see what failed earlier.
         message = "; ".join(("this environment requires no evidence", *replaced))
         return passed(message) if replaced else not_applicable(message)
     results = [
-        evidence_status(release, inputs.effective.spec, kind, s.observed.rights, s.observed.signatures, now)
+        evidence_status(release, inputs.effective.spec, kind, inputs.observed.rights, inputs.observed.signatures, now)
         for kind in required
     ]
     failed = [row for row in results if row.failed_by]

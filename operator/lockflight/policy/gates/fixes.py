@@ -15,7 +15,7 @@ from lockflight.api.next_steps import StepAction
 from lockflight.api.promotion import Phase
 from lockflight.policy.changes.fixes.acceptance import undone_fixes
 from lockflight.policy.environments.urgency import is_emergency
-from lockflight.policy.snapshot import GateInput, Snapshot
+from lockflight.policy.snapshot import GateInput
 from lockflight.policy.terms.gate_steps import (
     new_version,
     raise_change,
@@ -51,7 +51,7 @@ def with_fixes(otherwise: Verdict, inputs: GateInput, now: datetime) -> Verdict:
             "hotfix",
             team_repairs(inputs.request, f"create the Release of {version} again as it was"),
         )
-    undone = undone_fixes(inputs.snapshot, now)
+    undone = undone_fixes(inputs, now)
     if not undone:
         return otherwise
     message = describe_losses(undone)
@@ -59,8 +59,8 @@ def with_fixes(otherwise: Verdict, inputs: GateInput, now: datetime) -> Verdict:
         reason = otherwise.reason if all(each.is_rollback for each in undone) else reasons.FIX_UNDONE
         return passed("; ".join(map(describe_undone, undone))[:_MAX_MESSAGE], reason, otherwise.retry_at)
     if any(each.refused for each in undone):
-        closed = waiting if _outlasts_hotfix(inputs.snapshot) else denied
-        hotfixes = (inputs.snapshot.releases_by_name.get(each.fix) for each in undone if each.refused)
+        closed = waiting if _outlasts_hotfix(inputs) else denied
+        hotfixes = (inputs.objects.releases_by_name.get(each.fix) for each in undone if each.refused)
         merging = new_version(
             inputs.request, inputs.release.spec.application, "merge the hotfix", includes_options(undone)
         )
@@ -70,7 +70,7 @@ def with_fixes(otherwise: Verdict, inputs: GateInput, now: datetime) -> Verdict:
     return _awaiting_acceptance(inputs, undone, message)
 
 
-def _outlasts_hotfix(s: Snapshot) -> bool:
+def _outlasts_hotfix(s: GateInput) -> bool:
     """Whether the promotion was already waiting, and is still wanted if the hotfix is rolled back."""
     is_urgent = s.change is not None and is_emergency(s.change)
     status = s.request.status
@@ -79,14 +79,14 @@ def _outlasts_hotfix(s: Snapshot) -> bool:
 
 def unaccepted_losses(inputs: GateInput, now: datetime) -> Verdict | None:
     """For a rollback, which gate Version does not judge: a closed verdict if it is older than a fix that it undoes."""
-    undone = undone_fixes(inputs.snapshot, now)
+    undone = undone_fixes(inputs, now)
     message = describe_losses(undone)
     return _awaiting_acceptance(inputs, undone, message) if message else None
 
 
 def _awaiting_acceptance(inputs: GateInput, undone: Sequence[UndoneFix], losses: str) -> Verdict:
-    s, asked, reason = inputs.snapshot, [each for each in undone if each.roles], waiting_reason(undone)
-    if (change := s.bulk_change or s.change) is None:
+    asked, reason = [each for each in undone if each.roles], waiting_reason(undone)
+    if (change := inputs.objects.bulk_change or inputs.change) is None:
         raising = raise_change(inputs.request, inputs.release.spec.application)
         message = describe_blocking(inputs.release, undone, None)
         return waiting(reason, message, raising).consequence_of(reasons.CHANGE_CONTROL)
@@ -106,8 +106,8 @@ def _awaiting_acceptance(inputs: GateInput, undone: Sequence[UndoneFix], losses:
 def _running_without_release(inputs: GateInput) -> str | None:
     known = {
         (version_label(each.spec.version), short_digest(each.status.digest or ""))
-        for each in inputs.snapshot.observed.running_releases
+        for each in inputs.observed.running_releases
     }
-    labeled = (each for each in running_revisions(inputs.snapshot.replaced_revisions) if each.version)
+    labeled = (each for each in running_revisions(inputs.replaced_revisions) if each.version)
     unknown = (each.version for each in labeled if (each.version, each.release_digest) not in known)
     return next((version.replace("_", "+") for version in unknown), None)

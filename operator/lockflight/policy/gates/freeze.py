@@ -33,7 +33,7 @@ from lockflight.policy.environments.urgency import is_emergency
 from lockflight.policy.gates.gate import UNLESS_BACK_OUT, Gate, Opening
 from lockflight.policy.gates.train_moves import calendar_step
 from lockflight.policy.gates.unplaced import correction, describe_beside_step, describe_unplaced, lift_step
-from lockflight.policy.snapshot import GateInput, Snapshot
+from lockflight.policy.snapshot import GateInput, PartialInput, with_objects
 from lockflight.policy.terms.edits import rejection_of
 from lockflight.policy.terms.gate_steps import wait_until
 from lockflight.policy.terms.steps import patch_spec, step
@@ -55,23 +55,22 @@ class _UpcomingFreezes:
 
 def evaluate(inputs: GateInput, now: datetime) -> Verdict:
     """See docs/gates/freeze.md."""
-    s = inputs.snapshot
     target = target_in(inputs.effective, inputs.release)
     try:
-        freezes = freezes_for_promotion(s, target, now)
+        freezes = freezes_for_promotion(inputs, target, now)
     except InvalidTime as error:
-        calendars = [each for each in (s.calendar, *s.tier_calendars) if each is not None]
+        calendars = [each for each in (inputs.objects.calendar, *inputs.objects.tier_calendars) if each is not None]
         names = " or ".join(map(calendar_key, calendars))
         message = f"critical dates of the calendar {names}: {error}; until this is corrected, they apply"
         steps = (calendar_step(each, "correct the critical dates of") for each in calendars)
         return waiting(FREEZE_INVALID, message, *steps)
-    active = [occurrence for occurrence in freezes.active if not freeze_permits(s, occurrence.freeze, now)]
-    invalid = [b for b in freezes.invalid if not freeze_permits(s, b.freeze, now)]
-    expected = expected_duration(s)
-    upcoming = _UpcomingFreezes(freezes.upcoming, lambda freeze: not freeze_permits(s, freeze, now))
+    active = [occurrence for occurrence in freezes.active if not freeze_permits(inputs, occurrence.freeze, now)]
+    invalid = [b for b in freezes.invalid if not freeze_permits(inputs, b.freeze, now)]
+    expected = expected_duration(inputs)
+    upcoming = _UpcomingFreezes(freezes.upcoming, lambda freeze: not freeze_permits(inputs, freeze, now))
     if active or invalid:
         verdict = _frozen(inputs, active, invalid, upcoming, expected.duration, now)
-        return _with_mistakes(s, verdict, [*(each.freeze for each in active), *(each.freeze for each in invalid)])
+        return _with_mistakes(inputs, verdict, [*(each.freeze for each in active), *(each.freeze for each in invalid)])
     first = next(iter(upcoming), None)
     too_soon = first if first is not None and first.span.start < now + expected.duration else None
     if too_soon is not None:
@@ -83,13 +82,13 @@ def evaluate(inputs: GateInput, now: datetime) -> Verdict:
             retry_at=opens,
             freezes=(freeze_key(too_soon.freeze),),
         )
-        return _with_mistakes(s, _with_steps(inputs, verdict, [too_soon, *later_freezes], now), [too_soon.freeze])
+        return _with_mistakes(inputs, _with_steps(inputs, verdict, [too_soon, *later_freezes], now), [too_soon.freeze])
     exempt_from = [str(occurrence) for occurrence in freezes.active]
     message = f"exempt from {'; '.join(exempt_from)}" if exempt_from else "no freeze"
     return passed(message, retry_at=first.span.start - expected.duration if first is not None else None)
 
 
-def _with_mistakes(s: Snapshot, verdict: Verdict, closing: Sequence[FreezeWindow]) -> Verdict:
+def _with_mistakes(s: GateInput, verdict: Verdict, closing: Sequence[FreezeWindow]) -> Verdict:
     """Name the mistakes because of which freezes apply. If nothing else closes the gate, their correction opens it."""
     wrong = [each for each in unplaced_freezes(s) if each.mistakes and any(f in closing for f in each.stand_ins)]
     if not wrong:
@@ -114,7 +113,7 @@ def _frozen(
 ) -> Verdict:
     """Name all freezes that apply, and those that follow without a gap in which the deployment would fit."""
     freezes: list[ActiveFreeze | InvalidFreeze] = [*active, *invalid]
-    overrides = {id(each): freeze_override(inputs.snapshot, each.freeze, now) for each in freezes}
+    overrides = {id(each): freeze_override(inputs, each.freeze, now) for each in freezes}
 
     def describe(each: ActiveFreeze | InvalidFreeze) -> str:
         text = f"{each} until {each.local_time(each.span.end)}" if isinstance(each, ActiveFreeze) else str(each)
@@ -127,8 +126,8 @@ def _frozen(
         *(f"then {occurrence} until {occurrence.local_time(occurrence.span.end)}" for occurrence in later_freezes),
         *map(describe, invalid),
     ]
-    if active and all(active[0].freeze.metadata.uid != each.metadata.uid for each in inputs.snapshot.freezes):
-        parts.append(f"a critical date cannot be lifted, see lockflight -n {inputs.snapshot.stack} calendar")
+    if active and all(active[0].freeze.metadata.uid != each.metadata.uid for each in inputs.objects.freezes):
+        parts.append(f"a critical date cannot be lifted, see lockflight -n {inputs.stack} calendar")
     verdict = waiting(
         reasons.FREEZE_ACTIVE if active else FREEZE_INVALID,
         "; ".join(parts),
@@ -159,9 +158,9 @@ def _with_steps(
 
     An emergency should not wait for the end of a freeze that it can override.
     """
-    s, change, request = inputs.snapshot, inputs.snapshot.change, inputs.request
+    change, request = inputs.change, inputs.request
     rows = [
-        (each, blocking_freeze(s, each.freeze, each.span if isinstance(each, ActiveFreeze) else None, now))
+        (each, blocking_freeze(inputs, each.freeze, each.span if isinstance(each, ActiveFreeze) else None, now))
         for each in closing
     ]
     if verdict.retry_at is not None:
@@ -178,7 +177,7 @@ def _with_steps(
             why = f"{verdict.message}. It cannot be overridden. {next(ways_to_lift(change, firm))}"
             steps = [each.with_fields(why=why) for each in steps]
     verdict, uids = verdict.opened_by(*steps), {each.freeze.metadata.uid for each in closing}
-    if lifts := [each for each in s.freezes if each.metadata.uid in uids and _awaits_lift(each)]:
+    if lifts := [each for each in inputs.objects.freezes if each.metadata.uid in uids and _awaits_lift(each)]:
         return verdict.behind(*lifts)
     return verdict.behind(change) if change is not None and is_exempt else verdict
 
@@ -216,7 +215,7 @@ def _override_step(change: ChangeRequest, freezes: Sequence[BlockingFreeze]) -> 
     )
 
 
-def _assume_done(s: Snapshot, _verdict: Verdict, _at: datetime, now: datetime) -> Snapshot | None:
+def _assume_done(s: PartialInput, _verdict: Verdict, _at: datetime, now: datetime) -> PartialInput | None:
     """Freezes without an end, and invalid ones, are lifted. The others end by themselves."""
     target = promotion_target(s)
     if target is None:
@@ -227,7 +226,7 @@ def _assume_done(s: Snapshot, _verdict: Verdict, _at: datetime, now: datetime) -
         return None
     open_ended = [occurrence.freeze for occurrence in freezes.active if occurrence.span.end == FOREVER]
     lifted = {freeze.metadata.uid for freeze in (*open_ended, *(each.freeze for each in freezes.invalid))}
-    return replace(s, freezes=tuple(f for f in s.freezes if f.metadata.uid not in lifted))
+    return with_objects(s, freezes=tuple(f for f in s.objects.freezes if f.metadata.uid not in lifted))
 
 
 GATE: Final = Gate(

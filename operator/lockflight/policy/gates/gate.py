@@ -10,7 +10,7 @@ from lockflight.api.change_records import Bypass
 from lockflight.api.common import Tier
 from lockflight.api.promotion import GateStatus
 from lockflight.api.routes import RouteKind
-from lockflight.policy.snapshot import GateInput, Snapshot
+from lockflight.policy.snapshot import GateInput, PartialInput
 from lockflight.policy.terms.verdicts import Verdict
 
 
@@ -118,12 +118,12 @@ class Gate:
     """Whether a verdict says nothing once the release has been granted that route."""
     bearings: Mapping[str, Bearing] = frozendict()
     """By reason."""
-    once_due: Callable[[Snapshot, datetime], Verdict | None] | None = None
+    once_due: Callable[[PartialInput, datetime], Verdict | None] | None = None
     """For a gate that only closes when all others are open: its verdict then, so that people can act in time."""
     ends_early_if: str | None = None
     """What would end its wait before the time, in words that follow "unless"."""
     opens_by: Opening = Opening.PEOPLE
-    assume_done: Callable[[Snapshot, Verdict, datetime, datetime], Snapshot | None] | None = None
+    assume_done: Callable[[PartialInput, Verdict, datetime, datetime], PartialInput | None] | None = None
     """For forecasts, never to decide: the snapshot after people have taken the verdict's steps; None if they cannot.
 
     It gets the time at which they act, and that of the verdict. A gate needs none if no other gate sees its steps.

@@ -21,7 +21,7 @@ from lockflight.policy.gates.rejections import with_rejections
 from lockflight.policy.gates.values_order import environments_behind
 from lockflight.policy.gates.way_ahead import with_step_upstream
 from lockflight.policy.plans.adoption import adopted_elsewhere, verified_or_adopted
-from lockflight.policy.snapshot import GateInput, Snapshot
+from lockflight.policy.snapshot import GateInput, PartialInput
 from lockflight.policy.terms.build_steps import (
     with_steps_of,
 )
@@ -43,7 +43,7 @@ def evaluate(inputs: GateInput, now: datetime) -> Verdict:
         resolving = step_to_resolve(inputs.request, inputs.release)
         return waiting(reasons.RELEASE_NOT_READY, message, resolving).consequence_of(reasons.BINDING)
     if inputs.rollback:
-        if any(TargetHistory.of(inputs.snapshot).verified_passages(inputs.release)):
+        if any(TargetHistory.of(inputs).verified_passages(inputs.release)):
             return passed(f"{name} was {verified_or_adopted(inputs.release)} in {environment} before")
         return _never_verified(inputs)
     if inputs.release.spec.adopts:
@@ -53,7 +53,7 @@ def evaluate(inputs: GateInput, now: datetime) -> Verdict:
 
 def _check_adoption(inputs: GateInput) -> Verdict:
     release, environment = inputs.release, inputs.effective.name
-    history = TargetHistory.of(inputs.snapshot)
+    history = TargetHistory.of(inputs)
     refusal = adopted_elsewhere(release, environment) or refuse_adoption(history, release, inputs.request)
     if refusal is not None:
         return denied(refusal.reason, refusal.message, new_version(inputs.request, release.spec.application))
@@ -63,7 +63,7 @@ def _check_adoption(inputs: GateInput) -> Verdict:
 
 def _check_upstream(inputs: GateInput, now: datetime) -> Verdict:
     required = upstream_path(inputs, now)
-    route = route_of(inputs.snapshot, now)
+    route = route_of(inputs, now)
     shortcut = route.shorter_path
     skipped = f"; skipped {', '.join(required.skipped)} as a hotfix: {route.authority}" if required.skipped else ""
     skips_because_it_runs = required.is_proven_here and bool(required.skipped)
@@ -84,7 +84,7 @@ def _check_upstream(inputs: GateInput, now: datetime) -> Verdict:
     if has_passed_all or (required.any_of_them and passed_names):
         return passed(f"{inputs.release.metadata.name} passed {', '.join(passed_names)}{skipped}", retry_at=until)
     # Gate ChangeControl says what the promotion's own emergency lacks.
-    is_under_emergency = inputs.snapshot.change is not None and is_emergency(inputs.snapshot.change)
+    is_under_emergency = inputs.change is not None and is_emergency(inputs.change)
     note = route.note if inputs.release.spec.type is ReleaseType.HOTFIX and not is_under_emergency else ""
     closed = _not_passed(verdicts.values(), note, one_is_enough=required.any_of_them)
     return with_step_upstream(closed, inputs, now) if closed.reason == reasons.UPSTREAM_NOT_PASSED else closed
@@ -104,9 +104,9 @@ def _not_passed(verdicts: Collection[Verdict], note: str, *, one_is_enough: bool
 def _never_verified(inputs: GateInput) -> Verdict:
     """Why there is no rollback to this release, and where one can go."""
     name, environment = inputs.release.metadata.name, inputs.effective.name
-    history = TargetHistory.of(inputs.snapshot)
+    history = TargetHistory.of(inputs)
     problem = f"{name} was never verified in {environment}"
-    if inputs.snapshot.environment is not None and (origin := inputs.snapshot.environment.restored) is not None:
+    if (origin := inputs.environment.restored) is not None:
         problem = f"{name} was not verified in {environment} before backup {origin.backup} or after the restore"
     newest = history.newest()
     for release in history.verified_releases():
@@ -122,26 +122,32 @@ def _never_verified(inputs: GateInput) -> Verdict:
     return denied(reasons.NEVER_VERIFIED_IN_ENVIRONMENT, message, another)
 
 
-def _assume_done(s: Snapshot, _verdict: Verdict, at: datetime, _now: datetime) -> Snapshot | None:
+def _assume_done(s: PartialInput, _verdict: Verdict, at: datetime, _now: datetime) -> PartialInput | None:
     """The release passes everything upstream at ``at``."""
     release = s.release
     if release is None or release.status.digest is None:
         return None
     behind = environments_behind(s)
-    for name, effective in s.upstream.items():
+    for name, effective in s.objects.upstream.items():
         row = None if name in behind else find_passage(s, name)
         # A retired environment cannot be passed anymore.
         if not effective.spec.retired and (row is None or row.verified_at is None or not row.signed):
             release = (
-                with_passage(release, _completed_passage(s, name, row, at)) if name in s.upstream_uids else release
+                with_passage(release, _completed_passage(s, name, row, at))
+                if name in s.objects.environment_uids
+                else release
             )
     return replace(s, release=release)
 
 
-def _completed_passage(s: Snapshot, name: str, passage: Passage | None, at: datetime) -> Passage:
+def _completed_passage(s: PartialInput, name: str, passage: Passage | None, at: datetime) -> Passage:
     digest = s.release.status.digest if s.release else None
     row = passage or Passage(
-        name=name, environment_uid=s.upstream_uids[name], digest=digest or "", deployed_at=at, running_since=at
+        name=name,
+        environment_uid=s.objects.environment_uids[name],
+        digest=digest or "",
+        deployed_at=at,
+        running_since=at,
     )
     images = s.observed.plan.images if isinstance(s.observed.plan, Plan) else ()
     return row.with_fields(

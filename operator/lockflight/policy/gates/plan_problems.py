@@ -32,7 +32,7 @@ def closed_by(problem: PlanProblem, inputs: GateInput, now: datetime, *, is_fina
         # If the release is lost, its own steps also end its change.
         return verdict.behind(release) if step.action is StepAction.END else verdict.because_of(release)
     if is_final:
-        return denied_by(problem, request, release.spec.application, has_change=bool(inputs.snapshot.changes))
+        return denied_by(problem, request, release.spec.application, has_change=bool(inputs.objects.changes))
     step = _step_for(problem, request, release.spec.application)
     verdict = waiting(reason, problem.cause, step, retry_at=now + RECHECK_INTERVAL)
     return verdict.consequence_of(reasons.ORDER) if reason == reasons.SECRETS_NOT_READ else verdict

@@ -27,7 +27,7 @@ _MAX_SHOWN: Final = 5
 
 def evaluate(inputs: GateInput, now: datetime) -> Verdict:
     """See docs/gates/provenance.md."""
-    plan = inputs.snapshot.observed.plan
+    plan = inputs.observed.plan
     if not artifact_rules(inputs.effective):
         return not_applicable(_NO_RULES)
     if not isinstance(plan, Plan):
@@ -37,7 +37,7 @@ def evaluate(inputs: GateInput, now: datetime) -> Verdict:
 
 def evaluate_debt(inputs: GateInput, now: datetime) -> Verdict:
     """Return the verdict on what an emergency has deployed; closed while that is not known for all clusters."""
-    promotions = started_here(inputs.snapshot)
+    promotions = started_here(inputs)
     deployed = artifacts_of_promotions(promotions)
     is_under_way = any(wave.state == "Pending" for each in promotions for wave in each.status.waves)
     if not deployed or is_under_way:

@@ -29,7 +29,7 @@ def with_rejections(upstream: Verdict, inputs: GateInput) -> Verdict:
             return replace(upstream, message=with_ways_on(standing))
         return standing
     for each in _rejections_on_the_way(inputs) if upstream.open else ():
-        passage = find_passage(inputs.snapshot, each.environment)
+        passage = find_passage(inputs, each.environment)
         signed_off_at = passage.signed_off_at if passage and each.environment != inputs.effective.name else None
         if each.voids(signed_off_at):
             return to_pass_again(inputs, each.environment, f"{each} after it had passed there")
@@ -61,44 +61,44 @@ def with_ways_on(standing: Verdict) -> str:
 
 def _rejections_on_the_way(inputs: GateInput) -> list[SignOffRejection]:
     """Those given here or upstream. Production is stopped by all, also by one in an environment that a route skips."""
-    s, here = inputs.snapshot, inputs.effective
+    here = inputs.effective
     # For an emergency, a new test with anybody's sign-off is enough.
-    if not inputs.release.status.rejections or s.request.action is not Action.DEPLOY or serves_emergency(s):
+    if not inputs.release.status.rejections or inputs.request.action is not Action.DEPLOY or serves_emergency(inputs):
         return []
     return [
         each
         for each in inputs.release.status.rejections
-        if here.spec.tier is Tier.PRODUCTION or each.environment == here.name or each.environment in s.upstream
+        if here.spec.tier is Tier.PRODUCTION
+        or each.environment == here.name
+        or each.environment in inputs.objects.upstream
     ]
 
 
 def _taking_back(inputs: GateInput, rejections: Sequence[SignOffRejection]) -> Iterator[NextStep]:
     """If its promotion was deleted, the author withdraws in this one. The API server asks for a plan for that."""
-    s = inputs.snapshot
     for each in rejections:
-        is_here = each.environment == inputs.effective.name and isinstance(s.observed.plan, Plan)
-        can_stand_in = is_here and s.request.promotion is not None
+        is_here = each.environment == inputs.effective.name and isinstance(inputs.observed.plan, Plan)
+        can_stand_in = is_here and inputs.request.promotion is not None
         if each.by is None or (each.promotion_deleted and not can_stand_in):
             continue
-        name = s.request.name if each.promotion_deleted else each.promotion
-        promotion = StepObject(kind="Promotion", namespace=s.stack, name=name)
+        name = inputs.request.name if each.promotion_deleted else each.promotion
+        promotion = StepObject(kind="Promotion", namespace=inputs.stack, name=name)
         yield step(
             StepAction.REPAIR,
             each.role,
             f"have {each.by} take the rejection back, if it no longer holds",
             promotion,
             why=_describe(each),
-            command=f"lockflight -n {s.stack} sign-off {name} --role {each.role} --withdraw",
+            command=f"lockflight -n {inputs.stack} sign-off {name} --role {each.role} --withdraw",
             kubectl=append_command(promotion, "signOffs", {"role": each.role, "decision": "Withdrawn"}),
         )
 
 
 def _accepting(inputs: GateInput, rejections: Sequence[SignOffRejection]) -> Iterator[NextStep]:
     """Only if a change is ready for that approval."""
-    s = inputs.snapshot
-    for change in (*s.changes, *s.submitted_changes):
+    for change in (*inputs.objects.changes, *inputs.objects.submitted_changes):
         role = next(iter(roles_to_accept_rejections(change)), None)
-        is_own = change.spec.release == inputs.release.metadata.name and change.metadata.namespace == s.stack
+        is_own = change.spec.release == inputs.release.metadata.name and change.metadata.namespace == inputs.stack
         is_ready = change.status.plan_digest is not None and why_approval_is_useless(change) is None
         if role is None or not (is_own and is_ready):
             continue

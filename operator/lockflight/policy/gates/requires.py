@@ -52,7 +52,7 @@ class _Problem(NamedTuple):
 
 def evaluate(inputs: GateInput, now: datetime) -> Verdict:
     """See docs/gates/requires.md."""
-    neighbors = inputs.snapshot.observed.related_applications
+    neighbors = inputs.observed.related_applications
     unread = [row.application for row in inputs.release.spec.requires if row.application not in neighbors]
     if unread and not inputs.rollback and not inputs.removal:
         return waiting(
@@ -145,11 +145,17 @@ def _setback(release: Release, n: RelatedApplication) -> str | None:
 
 def _waiting_for_release(inputs: GateInput, needed: Release, reason: str, message: str, now: datetime) -> Verdict:
     """The verdict for a release that fits, and has no open promotion here. Nobody is asked to act against a drop."""
-    s, request, name = inputs.snapshot, inputs.request, needed.metadata.name
+    request, name = inputs.request, needed.metadata.name
     leaves_by_train = inputs.effective.spec.tier is Tier.PRODUCTION and takes_train(needed)
-    if leaves_by_train and s.calendar is not None and (train := current_train(needed, s.calendar, now)) is not None:
+    if (
+        leaves_by_train
+        and inputs.objects.calendar is not None
+        and (train := current_train(needed, inputs.objects.calendar, now)) is not None
+    ):
         try:
-            place = place_of(needed, s.calendar, now, s.freezes, inputs.effective.names_of(needed))
+            place = place_of(
+                needed, inputs.objects.calendar, now, inputs.objects.freezes, inputs.effective.names_of(needed)
+            )
             drop = place.drop_from(train)
         except InvalidTime, UnknownTrain:
             # Advice must not change the verdict. The other release's own gates report that.
@@ -188,15 +194,15 @@ def fix_other(request: Request, other: Release, fate: str) -> NextStep:
 
 def _is_on_the_older_line(inputs: GateInput, now: datetime) -> bool:
     """Whether the other applications in this test environment may be ahead of those that it will meet in production."""
-    s, route = inputs.snapshot, route_of(inputs.snapshot, now)
-    if not s.enables(route.kind) or right_to_displace(s, route, now) is None:
+    route = route_of(inputs, now)
+    if not inputs.enables(route.kind) or right_to_displace(inputs, route, now) is None:
         return False
-    return route.kind is not RouteKind.TRAIN or displaced_release(s) is not None
+    return route.kind is not RouteKind.TRAIN or displaced_release(inputs) is not None
 
 
 def _mismatches(inputs: GateInput) -> Iterator[str]:
     """The requirements between this release and its neighbors that do not hold, without advice."""
-    for neighbor in inputs.snapshot.observed.related_applications.values():
+    for neighbor in inputs.observed.related_applications.values():
         deploying = (release for name, release in neighbor.pending_releases if name == neighbor.executing_promotion)
         for other in filter(None, (neighbor.release, *deploying)):
             for requiring, required in ((inputs.release, other), (other, inputs.release)):
@@ -212,7 +218,7 @@ def _describe_met_requirements(inputs: GateInput) -> str:
     release = inputs.release
     met = [
         f"{neighbor.release.metadata.name} runs here and is {verified_or_adopted(neighbor.release)}"
-        for neighbor in inputs.snapshot.observed.related_applications.values()
+        for neighbor in inputs.observed.related_applications.values()
         if neighbor.release is not None and required_version(release, neighbor.application) is not None
     ]
     if met:
@@ -246,16 +252,16 @@ def _unmet_requirement(inputs: GateInput, n: RelatedApplication) -> _Problem | N
 
 def _check_removal(inputs: GateInput, now: datetime) -> Verdict:
     """The rollback of a first deployment is as urgent as any other, so its dependents are only reported."""
-    s, required = inputs.snapshot, _required_by_others(inputs, now)
+    required = _required_by_others(inputs, now)
     if required is None:
         return passed(f"no other application here requires {inputs.release.spec.application}")
-    return passed(required.message, reasons.REQUIREMENT_IGNORED) if undoes_installation(s, now) else required
+    return passed(required.message, reasons.REQUIREMENT_IGNORED) if undoes_installation(inputs, now) else required
 
 
 def _required_by_others(inputs: GateInput, now: datetime) -> Verdict | None:
     """Return a verdict if another application, running or on its way here, requires the one to remove."""
     application = inputs.release.spec.application
-    for n in inputs.snapshot.observed.related_applications.values():
+    for n in inputs.observed.related_applications.values():
         for release in (*([n.release] if n.release else []), *(release for _, release in n.pending_releases)):
             allowed = required_version(release, application)
             if allowed is not None:
@@ -304,7 +310,7 @@ def _untested_combination(inputs: GateInput) -> Verdict | None:
         return None
     untested = [
         n.release
-        for n in inputs.snapshot.observed.related_applications.values()
+        for n in inputs.observed.related_applications.values()
         if n.release is not None and not n.tested_together_in
     ]
     if not untested:
@@ -321,5 +327,5 @@ GATE: Final = Gate(
     reasons.REQUIRES,
     evaluate,
     bearings={reasons.COMPANION_NOT_READY: Bearing.STARTS_WITH_BLOCKERS},
-    once_due=lambda s, now: obstacle_in_group(s, s.companions, now) if s.companions else None,
+    once_due=lambda s, now: obstacle_in_group(s, s.objects.companions, now) if s.objects.companions else None,
 )

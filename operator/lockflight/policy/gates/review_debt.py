@@ -1,7 +1,6 @@
 """Gate ReviewDebt: no debt of an earlier emergency, and no review of an unauthorized change, is overdue here."""
 
 from collections.abc import Mapping, Sequence
-from dataclasses import replace
 from datetime import datetime
 from typing import Final
 
@@ -19,7 +18,7 @@ from lockflight.policy.changes.review import reviewing_role
 from lockflight.policy.environments.settings import emergency_terms
 from lockflight.policy.environments.urgency import is_emergency
 from lockflight.policy.gates.gate import UNLESS_BACK_OUT, Gate, Opening, Skip
-from lockflight.policy.snapshot import GateInput, Snapshot
+from lockflight.policy.snapshot import GateInput, PartialInput, with_objects
 from lockflight.policy.terms.debts import describe_debt, open_debts
 from lockflight.policy.terms.verdicts import Verdict, not_applicable, passed, waiting
 
@@ -28,18 +27,18 @@ DEBT_OVERDUE = Reason("DebtOverdue", "Follow-up overdue", Awaits.PEOPLE)
 
 def evaluate(inputs: GateInput, now: datetime) -> Verdict:
     """See docs/gates/reviewdebt.md."""
-    change, rule = inputs.snapshot.change, emergency_terms(inputs.effective.spec.change_control)
+    change, rule = inputs.change, emergency_terms(inputs.effective.spec.change_control)
     if change is not None and is_emergency(change) and rule is not None and Bypass.REVIEW_DEBT not in rule.bypass:
         return not_applicable("overdue reviews do not block emergency changes")
     other_changes = [
-        c for c in inputs.snapshot.changes_with_debts if change is None or c.metadata.uid != change.metadata.uid
+        c for c in inputs.objects.changes_with_debts if change is None or c.metadata.uid != change.metadata.uid
     ]
     # After a handover, no gate would ask for them, not even if the application goes on under another name.
     hands_over = inputs.request.hands_over
     due = {
         c.metadata.name: debts
         for c in other_changes
-        if (debts := open_debts(c) if hands_over else _blocking_debts(inputs.snapshot, c, now))
+        if (debts := open_debts(c) if hands_over else _blocking_debts(inputs, c, now))
     }
     if due:
         return _overdue(inputs, [c for c in other_changes if c.metadata.name in due], due, now)
@@ -53,7 +52,7 @@ def evaluate(inputs: GateInput, now: datetime) -> Verdict:
     return passed(message, retry_at=min(times, default=None))
 
 
-def _blocking_debts(s: Snapshot, change: ChangeRequest, now: datetime) -> tuple[Debt, ...]:
+def _blocking_debts(s: GateInput, change: ChangeRequest, now: datetime) -> tuple[Debt, ...]:
     """A debt ReviewDebt only stands for those of another change. If it blocked, two could wait for each other."""
     overdue = (debt for debt in overdue_debts(change, now) if debt.gate != Bypass.REVIEW_DEBT)
     return tuple(debt for debt in overdue if not is_step_to_settle(s, change, debt))
@@ -72,15 +71,13 @@ def _overdue(
         if owes_ratification(change):
             steps += (approval_step(change, need.role, need.count, ratifies=True) for need in change.status.roles_asked)
         accepted = [debt for debt in overdue[change.metadata.name] if not is_settled_by_decisions(debt)]
-        steps.append(
-            review_step(change, inputs.snapshot.releases_by_name.get(change.spec.release), role, accepted, now)
-        )
+        steps.append(review_step(change, inputs.objects.releases_by_name.get(change.spec.release), role, accepted, now))
     return waiting(DEBT_OVERDUE, owed, *steps).behind(*changes)
 
 
-def _assume_done(s: Snapshot, _verdict: Verdict, _at: datetime, now: datetime) -> Snapshot:
+def _assume_done(s: PartialInput, _verdict: Verdict, _at: datetime, now: datetime) -> PartialInput:
     """All overdue debts are settled."""
-    return replace(s, changes_with_debts=tuple(_without_debts(c, now) for c in s.changes_with_debts))
+    return with_objects(s, changes_with_debts=tuple(_without_debts(c, now) for c in s.objects.changes_with_debts))
 
 
 def _without_debts(change: ChangeRequest, now: datetime) -> ChangeRequest:

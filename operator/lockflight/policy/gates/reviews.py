@@ -41,7 +41,7 @@ def with_reviews(others: Verdict, inputs: GateInput, now: datetime) -> Verdict:
     if entry.repositories is None:
         listing = edit_rules(inputs.request, f"set entry.repositories of {inputs.effective.name}")
         own = waiting(reasons.REVIEWS_NOT_READ, unread, listing)
-    elif refusal := refuse_claims(inputs.request, inputs.release, inputs.snapshot.releases_by_name, entry):
+    elif refusal := refuse_claims(inputs.request, inputs.release, inputs.objects.releases_by_name, entry):
         own = waiting(reasons.REVIEWS_NOT_READ, unread, *refusal.steps).consequence_of(reasons.SOURCE)
     else:
         own = _judge(inputs, now)
@@ -62,7 +62,7 @@ def with_reviews(others: Verdict, inputs: GateInput, now: datetime) -> Verdict:
 
 
 def _judge(inputs: GateInput, now: datetime) -> Verdict:
-    ranges = reviews_of(inputs.snapshot)
+    ranges = reviews_of(inputs)
     gaps = {each.gap: each for each in ranges if each.has_open_gap}
     if judged := gaps.get(GapCause.DIVERGED):
         advice = "build a new version that contains it, or a Hotfix of what runs"
@@ -115,13 +115,13 @@ def _waivable(
     inputs: GateInput, judged: ReviewedRange, reason: str, message: str, now: datetime, *, or_else: str = ""
 ) -> Verdict:
     """The verdict with the steps to a waiver. ``or_else`` is how the team can do without one."""
-    s, spec, request = inputs.snapshot, inputs.effective.spec, inputs.request
+    spec, request = inputs.effective.spec, inputs.request
     commits = _commits_to_waive(judged)
     option = "" if commits is None else f" --commits {','.join(commits) or 'none'}"
     entry = {"type": PULL_REQUEST, "result": "NotApplicable", "role": "ROLE", "reason": "WHY", "since": judged.since}
     what = f"have somebody who is no author review the commits of {request.release}, and waive {PULL_REQUEST}"
     waiver = team_repairs(request, f"{or_else}, or {what}" if or_else else what).with_fields(
-        command=f"lockflight -n {s.stack} attest {request.release} --type {PULL_REQUEST} --result NotApplicable "
+        command=f"lockflight -n {inputs.stack} attest {request.release} --type {PULL_REQUEST} --result NotApplicable "
         f"--since {judged.since}{option} --role ROLE --reason WHY",
         kubectl=append_command(inputs.release, "evidence", entry if commits is None else {**entry, "commits": commits}),
     )
@@ -131,7 +131,7 @@ def _waivable(
         if not or_else:
             allowing = edit_rules(request, f"add {PULL_REQUEST} to entry.waivable of {inputs.effective.name}")
             steps = [allowing, waiver.with_fields(later=True)]
-    ignored = "; ".join(ignored_waivers(inputs.release, spec, PULL_REQUEST, s.observed.rights))
+    ignored = "; ".join(ignored_waivers(inputs.release, spec, PULL_REQUEST, inputs.observed.rights))
     return waiting(
         reason,
         message + (f"; not counted: {ignored}" if ignored else ""),

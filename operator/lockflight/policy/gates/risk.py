@@ -31,7 +31,7 @@ from lockflight.policy.terms.verdicts import Verdict, not_applicable, passed, wa
 
 def evaluate(inputs: GateInput, _now: datetime) -> Verdict:
     """See docs/gates/risk.md."""
-    change = inputs.snapshot.change
+    change = inputs.change
     if inputs.effective.spec.change_control is None or change is None:
         return not_applicable("applies only to changes")
     if inputs.effective.spec.tier is Tier.PRODUCTION and change.lacks_security_impact:
@@ -48,7 +48,7 @@ def evaluate(inputs: GateInput, _now: datetime) -> Verdict:
             f"{join_names(dropped, 5)}, and skipping an analysis needs an emergency: restore it in the chart or its "
             "values. To do without it for good, the platform team names the canary in "
             f"spec.helm.noWaitFor of {environment}. In an incident, abort this promotion and run lockflight -n "
-            f"{inputs.snapshot.stack} emergency deploy {release} --env {environment} --incident INCIDENT",
+            f"{inputs.stack} emergency deploy {release} --env {environment} --incident INCIDENT",
             team_repairs(inputs.request, f"restore the analysis, in the values for {environment} or in a new version"),
         )
     if change.spec.type is not ChangeType.NORMAL:
@@ -62,7 +62,7 @@ def evaluate(inputs: GateInput, _now: datetime) -> Verdict:
             "checked",
             field_step(change, "spec.risk.assessment"),
         )
-    if not isinstance(inputs.snapshot.observed.plan, Plan):
+    if not isinstance(inputs.observed.plan, Plan):
         return plan_missing(inputs)
     changes = target_difference(inputs)
     if isinstance(changes, str):
@@ -84,12 +84,15 @@ def evaluate(inputs: GateInput, _now: datetime) -> Verdict:
 
 def _dropped_analyses(inputs: GateInput) -> list[str]:
     """If it is unknown what runs, this gate or StandardPattern is closed for that reason."""
-    s = inputs.snapshot
-    if inputs.rollback or not isinstance(s.observed.plan, Plan) or not isinstance(s.observed.running_footprints, tuple):
+    if (
+        inputs.rollback
+        or not isinstance(inputs.observed.plan, Plan)
+        or not isinstance(inputs.observed.running_footprints, tuple)
+    ):
         return []
-    if is_deployed(s.observed.plan, s.observed.revisions):
+    if is_deployed(inputs.observed.plan, inputs.observed.revisions):
         return []
-    return list(dropped_analyses(s.observed.running_footprints, s.observed.plan, inputs.effective.spec))
+    return list(dropped_analyses(inputs.observed.running_footprints, inputs.observed.plan, inputs.effective.spec))
 
 
 GATE: Final = Gate(

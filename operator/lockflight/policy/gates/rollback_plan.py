@@ -37,22 +37,22 @@ def evaluate(inputs: GateInput, now: datetime) -> Verdict:
     """See docs/gates/rollbackplan.md."""
     if inputs.rollback:
         blocked = _blocked_rollback(inputs, now) or unaccepted_losses(inputs, now)
-        if blocked is not None or inputs.effective.spec.change_control is None or is_covered(inputs.snapshot, now):
+        if blocked is not None or inputs.effective.spec.change_control is None or is_covered(inputs, now):
             return blocked or passed("everything that was applied since then can be rolled back")
-    if inputs.removal and (permission := back_out(inputs.snapshot, now)) is not None:
+    if inputs.removal and (permission := back_out(inputs, now)) is not None:
         if permission.covered:
             return passed("it uninstalls only what its change has installed")
         return no_change_yet(inputs, "its change does not cover this removal")
     if inputs.effective.spec.change_control is None:
         return not_applicable("applies only under change control")
-    change = inputs.snapshot.change
+    change = inputs.change
     if change is None:
         return no_change_yet(inputs, "there is no change yet, and it contains the rollback plan")
     plan, field = change.spec.rollback_plan, f"spec.rollbackPlan of change {change.metadata.name}"
     if plan is None:
         message = f"{field} is missing: describe how to roll back"
         return until_edited(change, reasons.NO_ROLLBACK_PLAN, message, _strategy_step(inputs, change))
-    if not isinstance(inputs.snapshot.observed.plan, Plan):
+    if not isinstance(inputs.observed.plan, Plan):
         return plan_missing(inputs)
     return unless_for_another_release(_check_strategy(inputs, change, plan, field), inputs)
 
@@ -65,8 +65,8 @@ def _check_strategy(inputs: GateInput, change: ChangeRequest, plan: RollbackPlan
             change, "describe the steps of the rollback", "--step HOW", {"rollbackPlan": {"steps": ["HOW"]}}
         )
         return until_edited(change, STEPS_MISSING, message, edit)
-    others = map(reversal_of, inputs.snapshot.other_clusters)
-    if (refusal := refuse_strategy(plan.strategy, field, reversal_of(inputs.snapshot), others)) is not None:
+    others = map(reversal_of, inputs.other_clusters)
+    if (refusal := refuse_strategy(plan.strategy, field, reversal_of(inputs), others)) is not None:
         return until_edited(change, refusal.reason, refusal.message, _strategy_step(inputs, change))
     if plan.strategy is Strategy.HELM_ROLLBACK and (canaries := _irreversible_canaries(inputs)):
         message = (
@@ -80,31 +80,29 @@ def _check_strategy(inputs: GateInput, change: ChangeRequest, plan: RollbackPlan
 
 def _strategy_step(inputs: GateInput, change: ChangeRequest) -> NextStep:
     """The edit to a strategy that is possible. Of several clusters, only the first one knows the others."""
-    s = inputs.snapshot
-    if not isinstance(s.observed.plan, Plan):
+    if not isinstance(inputs.observed.plan, Plan):
         # Helm's history may not have been read.
         return field_step(change, "spec.rollbackPlan")
-    knows_all = len(inputs.environment.clusters) <= 1 + len(s.other_clusters)
+    knows_all = len(inputs.environment.clusters) <= 1 + len(inputs.other_clusters)
     strategy = (
-        advised_strategy([reversal_of(each) for each in (s, *s.other_clusters)]) if knows_all else Strategy.MANUAL
+        advised_strategy([reversal_of(each) for each in inputs.in_each_cluster]) if knows_all else Strategy.MANUAL
     )
     return field_step(change, "spec.rollbackPlan", strategy)
 
 
 def _irreversible_canaries(inputs: GateInput) -> list[str]:
-    s = inputs.snapshot
     if (
-        not isinstance(s.observed.plan, Plan)
-        or not isinstance(s.observed.running_footprints, tuple)
-        or serves_emergency(s)
+        not isinstance(inputs.observed.plan, Plan)
+        or not isinstance(inputs.observed.running_footprints, tuple)
+        or serves_emergency(inputs)
     ):
         return []
-    return irreversible_canaries(s.observed.running_footprints, s.observed.plan)
+    return irreversible_canaries(inputs.observed.running_footprints, inputs.observed.plan)
 
 
 def _blocked_rollback(inputs: GateInput, now: datetime) -> Verdict | None:
     """Return a verdict if the target may not return to the release."""
-    way, name = way_back(TargetHistory.of(inputs.snapshot), inputs.release), inputs.release.metadata.name
+    way, name = way_back(TargetHistory.of(inputs), inputs.release), inputs.release.metadata.name
     request, application = inputs.request, inputs.release.spec.application
     if way.irreversible is not None:
         forward = new_version(request, application, "undo the fault")
@@ -125,7 +123,7 @@ def _blocked_rollback(inputs: GateInput, now: datetime) -> Verdict | None:
         what = f"roll back to {name} with its own values"
         again = ask_again(replace(request, promotion=None), application, what, has_change=False)
         return denied(reasons.NO_ROLLBACK_TARGET, message, again)
-    found = (if_read(each.observed.cannot_return, None) for each in (inputs.snapshot, *inputs.snapshot.other_clusters))
+    found = (if_read(each.observed.cannot_return, None) for each in inputs.in_each_cluster)
     if obstacles := [each for each in found if each]:
         message = f"{name} cannot return, because {obstacles[0]}: install its CRD again, or deploy a new version"
         installing = platform_repairs(request, f"install the CRD that {name} needs in {request.environment} again")

@@ -32,7 +32,6 @@ from lockflight.policy.gates.gate import Cause, Gate
 from lockflight.policy.snapshot import (
     EffectiveEnvironment,
     GateInput,
-    Snapshot,
     once_per_snapshot,
 )
 from lockflight.policy.terms.approving import approve_command, how_to_approve
@@ -47,7 +46,7 @@ from lockflight.policy.terms.verdicts import RECHECK_INTERVAL, Verdict, denied, 
 def evaluate(inputs: GateInput, now: datetime) -> Verdict:
     """See docs/gates/rules.md."""
     closed = _invalid(inputs, None) or _unapproved_rule(inputs, None)
-    repair = repair_of(inputs.snapshot, now) if closed is not None else None
+    repair = repair_of(inputs, now) if closed is not None else None
     if repair is not None:
         closed = _invalid(inputs, repair) or _unapproved_rule(inputs, repair) or _unapproved_server(inputs, repair)
     if closed is not None:
@@ -58,14 +57,19 @@ def evaluate(inputs: GateInput, now: datetime) -> Verdict:
         ending = step(StepAction.END, DELIVERY_TEAM, what, request.subject, command=command)
         return denied(reasons.RETIRED, f"environment {inputs.effective.name} is retired (spec.retired)", ending)
     # What cannot be verified is not deployed. A rollback is not measured, and an emergency can do without.
-    invalid, change = invalid_queries(inputs.environment), inputs.snapshot.change
+    invalid, change = invalid_queries(inputs.environment), inputs.change
     if invalid and not (inputs.rollback or inputs.removal or (change is not None and is_emergency(change))):
         message = f"environment {inputs.effective.name}: {invalid}"
         return waiting(reasons.QUERY_INVALID, message, _correcting(inputs, "the query"))
-    s = inputs.snapshot
-    rules = (inputs.effective.baseline, s.environment, s.calendar, s.standard_change, s.change_system)
+    rules = (
+        inputs.effective.baseline,
+        inputs.environment,
+        inputs.objects.calendar,
+        inputs.objects.standard_change,
+        inputs.objects.change_system,
+    )
     changing = next((rule for rule in rules if rule is not None and _is_about_to_change(rule)), None)
-    if changing is not None and not s.request.has_begun:
+    if changing is not None and not inputs.request.has_begun:
         name = f"{changing.kind} {changing.metadata.namespace}/{changing.metadata.name}"
         message = f"the operator has yet to count the latest approvals of {name}"
         counting = in_progress(inputs.request, f"the operator to count the approvals of {name}")
@@ -302,15 +306,13 @@ def _text(value: object) -> str | None:
 
 
 @once_per_snapshot
-def rule_statuses(snapshot: Snapshot, repair: Repair | None = None) -> tuple[RuleStatus, ...]:
+def rule_statuses(snapshot: GateInput, repair: Repair | None = None) -> tuple[RuleStatus, ...]:
     """The rule objects that apply to a promotion, with their approvals; empty if none need approval."""
     effective = snapshot.effective
-    if effective is None:
-        return ()
     return tuple(rule_status(snapshot, effective, rule, repair) for rule in rules_needing_approval(snapshot))
 
 
-def rule_status(s: Snapshot, effective: EffectiveEnvironment, rule: RuleObject, repair: Repair | None) -> RuleStatus:
+def rule_status(s: GateInput, effective: EffectiveEnvironment, rule: RuleObject, repair: Repair | None) -> RuleStatus:
     """A rule with its approvals. For a repair, those that have put it in force are enough."""
     needs, digest = required_rule_approvals(effective), _digest_for(s, effective, rule, None)
     status = RuleStatus(rule, digest, rule_approvals(rule, needs, digest, s.stack).count(s.observed.rights))
@@ -321,7 +323,7 @@ def rule_status(s: Snapshot, effective: EffectiveEnvironment, rule: RuleObject, 
     return RuleStatus(rule, digest, count) if count.complete else status
 
 
-def _digest_for(s: Snapshot, effective: EffectiveEnvironment, rule: RuleObject, repair: Repair | None) -> str:
+def _digest_for(s: GateInput, effective: EffectiveEnvironment, rule: RuleObject, repair: Repair | None) -> str:
     if not isinstance(rule, Environment):
         return rule_digest(as_approved(rule))
     in_force, persons = rule.status.in_force, s.observed.rights.persons
@@ -335,7 +337,7 @@ def _digest_for(s: Snapshot, effective: EffectiveEnvironment, rule: RuleObject, 
 
 def _unapproved_rule(inputs: GateInput, repair: Repair | None) -> Verdict | None:
     """A verdict that blocks the promotion until each rule has an approved version; None if nothing is missing."""
-    lacking = [row for row in rule_statuses(inputs.snapshot, repair) if not row.approved]
+    lacking = [row for row in rule_statuses(inputs, repair) if not row.approved]
     if not lacking:
         return None
     rejected = any(row.count.rejected_by for row in lacking)

@@ -57,17 +57,19 @@ def with_scans(evidence: Verdict, inputs: GateInput, now: datetime) -> Verdict:
 
 
 def _evaluate(rule: ScanRule, inputs: GateInput, now: datetime) -> Verdict:
-    s, release = inputs.snapshot, inputs.release
-    images = s.observed.plan.images if isinstance(s.observed.plan, Plan) else s.owed_images
+    release = inputs.release
+    images = inputs.observed.plan.images if isinstance(inputs.observed.plan, Plan) else inputs.owed.images
     if images is None:
         return plan_missing(inputs, "it is not known yet which images need a scan: see gate Binding")
-    if problem := s.unreadable.get("AuditRecord"):
+    if problem := inputs.objects.unreadable.get("AuditRecord"):
         message = (
             f"the findings of an image are unknown, because {problem}: {UPGRADE_ADVICE}, or else build a new image"
         )
         what = "upgrade the operator, if a newer version has written the record; otherwise, the team builds a new image"
         return waiting(reasons.RECORD_UNREADABLE, message, platform_repairs(inputs.request, what))
-    judgment = judge(rule, images, release, s.releases_by_name, s.observed.rights, now, started_at(s.request))
+    judgment = judge(
+        rule, images, release, inputs.objects.releases_by_name, inputs.observed.rights, now, started_at(inputs.request)
+    )
     if judgment.blocking:
         return _blocked(judgment, inputs.request, release, now)
     if judgment.unscanned:

@@ -28,7 +28,7 @@ from lockflight.policy.snapshot import (
     Assumption,
     EffectiveEnvironment,
     GateInput,
-    Snapshot,
+    PartialInput,
 )
 from lockflight.policy.terms.build_steps import (
     after_ill_health,
@@ -162,7 +162,7 @@ def _soaked_and_healthy(
     note = _note_on_missing_values(current)
     if end > now:
         return _soaking(inputs, (too_short if soaked.open else soaked.message) + note, end)
-    if Assumption.HEALTHY_SOAK in inputs.snapshot.assumed:
+    if Assumption.HEALTHY_SOAK in inputs.assumed:
         return soaked
     names = ", ".join(check.rule.name for check in unfinished)
     measuring = in_progress(inputs.request, "the measurements of the soak time")
@@ -215,7 +215,7 @@ def _deployments(inputs: GateInput, passage: Passage) -> list[Promotion]:
     """The verified deployments of this release to the environment of ``passage``, the latest first."""
     found = [
         promotion
-        for promotion in inputs.snapshot.upstream_promotions
+        for promotion in inputs.objects.upstream_promotions
         if promotion.spec.environment_ref.name == passage.name
         and promotion.spec.action is Action.DEPLOY
         and promotion.status.release_digest == passage.digest
@@ -252,13 +252,13 @@ def _soaked(inputs: GateInput, name: str, rows: Mapping[str, Passage], required:
     return _soaking(inputs, message, end)
 
 
-def _assume_done(s: Snapshot, verdict: Verdict, at: datetime, _now: datetime) -> Snapshot | None:
+def _assume_done(s: PartialInput, verdict: Verdict, at: datetime, _now: datetime) -> PartialInput | None:
     """The release runs upstream again from ``at`` on, and its pods and metrics are healthy."""
     release, is_unmeasured = s.release, verdict.reason == reasons.SOAK_NOT_MEASURED
     needs_people = verdict.reason in (reasons.NOT_RUNNING_UPSTREAM, CRASHING_UPSTREAM, reasons.CRASHES_UNSEEN)
     if release is None or not (is_unmeasured or needs_people):
         return None
-    for row in filter(None, (find_passage(s, name) for name in s.upstream)):
+    for row in filter(None, (find_passage(s, name) for name in s.objects.upstream)):
         interruption = current_interruption(row)
         if interruption is not None and (needs_people or not interruption.cause.is_certain):
             release = with_passage(release, resumed(row, at))

@@ -38,7 +38,7 @@ def evaluate(inputs: GateInput, now: datetime) -> Verdict:
     entry, source = inputs.effective.spec.entry, inputs.release.spec.source or Source()
     if entry is None or not (entry.branches or entry.tagged_only or entry.repositories):
         return not_applicable("this environment accepts any branch and tag")
-    if refusal := refuse_claims(inputs.request, inputs.release, inputs.snapshot.releases_by_name, entry):
+    if refusal := refuse_claims(inputs.request, inputs.release, inputs.objects.releases_by_name, entry):
         return refusal
     # Before the server's answer, which an emergency may skip.
     if unconfirmed := _unconfirmed_fix(inputs, entry, now):
@@ -50,13 +50,13 @@ def evaluate(inputs: GateInput, now: datetime) -> Verdict:
 
 def _unconfirmed_fix(inputs: GateInput, entry: Entry, now: datetime) -> Verdict | None:
     """From UAT on, a branch for fixes needs a route that a change permits, unless production has had this code."""
-    s, release = inputs.snapshot, inputs.release
-    origin = origin_of(release, s.releases_by_name) or release
+    release = inputs.release
+    origin = origin_of(release, inputs.objects.releases_by_name) or release
     claimed = (each.spec.source.branch for each in (origin, release) if each.spec.source)
     branch = next((each for each in claimed if is_fix_branch(each, entry)), None)
-    if branch is None or inputs.effective.spec.tier.rank < Tier.UAT.rank or has_reached_production(s, origin):
+    if branch is None or inputs.effective.spec.tier.rank < Tier.UAT.rank or has_reached_production(inputs, origin):
         return None
-    route = route_of(s, now)
+    route = route_of(inputs, now)
     if route.change is not None:
         return None
     problem = f"branch {branch} is only for fixes"
@@ -68,12 +68,12 @@ def _unconfirmed_fix(inputs: GateInput, entry: Entry, now: datetime) -> Verdict 
         f"(docs/routes.md); or merge it into {' or '.join(entry.branches or ())}, then build a new version"
     )
     what = f"give {release.metadata.name} the route of a fix, or merge it and release a new version"
-    way_on = team_repairs(inputs.request, what, create_release_command(s.stack, release.spec.application))
+    way_on = team_repairs(inputs.request, what, create_release_command(inputs.stack, release.spec.application))
     return waiting(BRANCH_ONLY_FOR_FIXES, message, way_on)
 
 
 def _confirmed_by_server(inputs: GateInput, entry: Entry) -> Verdict:
-    release, releases = inputs.release, inputs.snapshot.releases_by_name
+    release, releases = inputs.release, inputs.objects.releases_by_name
     source, commit = source_of(release, releases) or Source(), claimed_commit(release, releases) or ""
     repository, stored = repository_name(source.repository or ""), release.status.source
     if stored is not None and (stored.repository, stored.revision) != (repository, commit):

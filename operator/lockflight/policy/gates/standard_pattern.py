@@ -26,32 +26,32 @@ def evaluate(inputs: GateInput, now: datetime) -> Verdict:
 
 
 def _judge(inputs: GateInput, now: datetime) -> Verdict:
-    change, control = inputs.snapshot.change, inputs.effective.spec.change_control
+    change, control = inputs.change, inputs.effective.spec.change_control
     if control is None or change is None or change.spec.type is not ChangeType.STANDARD:
         return not_applicable("applies only to standard changes")
     if inputs.removal:
         return needs_normal_change(
             change, reasons.PATTERN_EXCEEDED, "a standard change cannot permit a removal: create a normal change"
         )
-    ref, standard = change.spec.standard_change_ref, inputs.snapshot.standard_change
+    ref, standard = change.spec.standard_change_ref, inputs.objects.standard_change
     if ref is None or standard is None or control.standard is None:
         return needs_normal_change(
             change,
             reasons.STANDARD_CHANGE_MISSING,
             f"spec.standardChangeRef of change {change.metadata.name}: standard change {ref.name if ref else '?'} does "
-            f"not exist in {inputs.snapshot.stack} or in the operator's namespace: create it, or create a normal "
+            f"not exist in {inputs.stack} or in the operator's namespace: create it, or create a normal "
             "change",
         )
-    if rejected := if_read(inputs.snapshot.observed.rejected_changes, ()):
+    if rejected := if_read(inputs.observed.rejected_changes, ()):
         return needs_normal_change(
             change,
             reasons.PATTERN_EXCEEDED,
             f"change {rejected[0]} for this release was rejected, so people have to decide: create a normal change",
         )
-    if not isinstance(inputs.snapshot.observed.plan, Plan):
+    if not isinstance(inputs.observed.plan, Plan):
         return plan_missing(inputs)
     risk, difference = target_risk(inputs), target_difference(inputs)
-    running = inputs.snapshot.observed.running_footprints
+    running = inputs.observed.running_footprints
     target = PatternTarget(
         inputs.effective.name,
         inputs.release.spec.application,
@@ -60,21 +60,21 @@ def _judge(inputs: GateInput, now: datetime) -> Verdict:
         risk.unhealthy,
         risk.deleted_data,
         standard_objection(
-            inputs.snapshot.observed.adverse_events,
+            inputs.observed.adverse_events,
             inputs.release,
             inputs.effective,
             change,
-            inputs.snapshot.releases_by_name,
+            inputs.objects.releases_by_name,
         ),
-        chart_effects(running if isinstance(running, tuple) else (), inputs.snapshot.observed.plan),
+        chart_effects(running if isinstance(running, tuple) else (), inputs.observed.plan),
     )
-    approvals = pattern_approvals(standard, control.standard.catalog, inputs.snapshot.stack, inputs.effective)
+    approvals = pattern_approvals(standard, control.standard.catalog, inputs.stack, inputs.effective)
     return check_pattern(
         change,
         standard,
         control.standard,
-        approvals.count(inputs.snapshot.observed.rights),
-        inputs.snapshot.standard_uses,
+        approvals.count(inputs.observed.rights),
+        inputs.objects.standard_uses,
         target,
         now,
         asking=next(iter(inputs.request.own_uids), ""),

@@ -21,7 +21,7 @@ from lockflight.policy.changes.tickets import current_ticket, describe_ticket, f
 from lockflight.policy.gates.gate import UNLESS_BACK_OUT, Cause, Gate, Skip
 from lockflight.policy.gates.rules import rule_status
 from lockflight.policy.gates.without_change import no_change_yet
-from lockflight.policy.snapshot import Assumption, GateInput, Snapshot
+from lockflight.policy.snapshot import Assumption, GateInput, PartialInput
 from lockflight.policy.terms.gate_steps import in_progress, platform_repairs, raise_change, repair, wait_until
 from lockflight.policy.terms.request import Request
 from lockflight.policy.terms.verdicts import (
@@ -50,23 +50,23 @@ STOPPING_REASONS = (TICKET_REJECTED, TICKET_CANCELED, reasons.TICKET_ON_HOLD)
 
 def evaluate(inputs: GateInput, now: datetime) -> Verdict:
     """See docs/gates/ticket.md."""
-    s, system = inputs.snapshot, required_system(inputs.effective)
+    system = required_system(inputs.effective)
     if system is None:
         return not_applicable("this environment has no change system")
-    if s.change is None:
+    if inputs.change is None:
         return no_change_yet(inputs, "a ticket is opened for a change")
     request = inputs.request
-    verdict = last_reading(request, s.change, system, now)
+    verdict = last_reading(request, inputs.change, system, now)
     if verdict.reason in STOPPING_REASONS:
         return verdict
-    if unprovable := _unprovable(request, s.change, s.change_system):
+    if unprovable := _unprovable(request, inputs.change, inputs.objects.change_system):
         return unprovable
-    if Assumption.LAST_READING in s.assumed:
+    if Assumption.LAST_READING in inputs.assumed:
         return verdict
-    unusable, until = _why_unusable(inputs, system, now), reading_valid_until(s, now)
+    unusable, until = _why_unusable(inputs, system, now), reading_valid_until(inputs, now)
     if verdict.open and until is not None and unusable is None:
         return passed(verdict.message, retry_at=min(until, verdict.retry_at or until))
-    outage = unusable or _outage(request, s, system)
+    outage = unusable or _outage(request, inputs, system)
     if outage is not None and inputs.rollback:
         return passed(
             f"a rollback does not wait for its ticket while {outage.message}", reasons.ROLLBACK_WITHOUT_TICKET
@@ -80,15 +80,15 @@ def evaluate(inputs: GateInput, now: datetime) -> Verdict:
     return waiting(reasons.TICKET_READING_DUE, message, reading, retry_at=now + RECHECK_INTERVAL)
 
 
-def reading_valid_until(s: Snapshot, now: datetime) -> datetime | None:
+def reading_valid_until(s: PartialInput, now: datetime) -> datetime | None:
     """Until when the last reading counts; None if it is too old, or was made with another version of the system."""
-    ticket, system = current_ticket(s.change) if s.change else None, s.change_system
+    ticket, system = current_ticket(s.change) if s.change else None, s.objects.change_system
     if ticket is None or ticket.reading is None or system is None:
         return None
     return fresh_until(ticket, now) if ticket.reading.system_generation == generation_in_force(system) else None
 
 
-def needs_reading(s: Snapshot, now: datetime, until: datetime | None = None) -> bool:
+def needs_reading(s: PartialInput, now: datetime, until: datetime | None = None) -> bool:
     """Whether the ticket allowed a start when it was last read, but that no longer counts, or will not at ``until``."""
     system = required_system(s.effective) if s.effective else None
     if system is None or s.change is None or not last_reading(s.request, s.change, system, now).open:
@@ -225,7 +225,7 @@ def _within_dates(
 
 def _why_unusable(inputs: GateInput, name: str, now: datetime) -> Verdict | None:
     """The verdict if nothing counts that was read with the ChangeSystem as it is now."""
-    s, system = inputs.snapshot, inputs.snapshot.change_system
+    system = inputs.objects.change_system
     if system is None:
         message = (
             f"ChangeSystem {name} does not exist in the operator's namespace, or cannot be read: the platform team "
@@ -235,15 +235,15 @@ def _why_unusable(inputs: GateInput, name: str, now: datetime) -> Verdict | None
         return waiting(reasons.CHANGE_SYSTEM_UNAVAILABLE, message, creating)
     if not required_rule_approvals(inputs.effective):
         return None
-    status = rule_status(s, inputs.effective, system, repair_of(s, now))
+    status = rule_status(inputs, inputs.effective, system, repair_of(inputs, now))
     if status.approved:
         return None
     approving = platform_repairs(inputs.request, f"have ChangeSystem {name} approved")
     return waiting(reasons.CHANGE_SYSTEM_UNAVAILABLE, status.missing, approving).behind(system)
 
 
-def _outage(request: Request, s: Snapshot, name: str) -> Verdict | None:
-    system = s.change_system
+def _outage(request: Request, s: GateInput, name: str) -> Verdict | None:
+    system = s.objects.change_system
     failing = (find(system.status.conditions, kind) for kind in (reasons.READY, reasons.CONNECTED)) if system else ()
     cause = next((each for each in failing if each is not None and each.status == "False"), None)
     if system is None or cause is None:

@@ -15,7 +15,7 @@ from lockflight.policy.changes.replacement import current_train, replacement_of
 from lockflight.policy.environments.related_applications import required_version
 from lockflight.policy.gates.hold import unhold_step
 from lockflight.policy.gates.requires import fix_other, promote_other
-from lockflight.policy.snapshot import Snapshot
+from lockflight.policy.snapshot import PartialInput
 from lockflight.policy.terms.companions import (
     Companion,
     Companions,
@@ -32,19 +32,19 @@ from lockflight.policy.terms.verdicts import RECHECK_INTERVAL, Verdict, waiting
 from lockflight.policy.terms.versions import in_version_range
 
 
-def wait_for_companions(s: Snapshot, verdicts: Mapping[str, Verdict], now: datetime) -> Verdict | None:
+def wait_for_companions(s: PartialInput, verdicts: Mapping[str, Verdict], now: datetime) -> Verdict | None:
     """The verdict of gate Requires if the promotion could start, but has to wait for its group.
 
     As long as other gates are closed, it says nothing, so that people see what the release itself lacks.
     """
-    group, own = s.companions, verdicts[reasons.REQUIRES]
+    group, own = s.objects.companions, verdicts[reasons.REQUIRES]
     is_ready = all(each.open for gate, each in verdicts.items() if gate != reasons.REQUIRES)
     if group is None or s.release is None or not is_ready or own.reason == reasons.CANNOT_EVALUATE:
         return None
     return obstacle_in_group(s, group, now) or _turn(s.request, s.release, group, now)
 
 
-def obstacle_in_group(s: Snapshot, group: Companions, now: datetime) -> Verdict | None:
+def obstacle_in_group(s: PartialInput, group: Companions, now: datetime) -> Verdict | None:
     """What keeps another release of the group from starting; None if all of them may."""
     for name, change in group.unknown.items():
         message = f"it belongs together with {name}, which does not exist in {s.stack}"
@@ -60,7 +60,7 @@ def obstacle_in_group(s: Snapshot, group: Companions, now: datetime) -> Verdict 
     return None
 
 
-def _obstacle(s: Snapshot, companion: Companion, now: datetime) -> Verdict | None:
+def _obstacle(s: PartialInput, companion: Companion, now: datetime) -> Verdict | None:
     release, promotion, request = companion.release, companion.promotion, s.request
     name = release.metadata.name
 
@@ -72,7 +72,7 @@ def _obstacle(s: Snapshot, companion: Companion, now: datetime) -> Verdict | Non
     dropped = companion.release.spec.application if asked_for else name
     way_out = "to go without it, " + (
         f"run lockflight -n {s.stack} train drop {dropped} --train {place.train} --reason WHY"
-        if (place := asked_for or replacement_of(companion.release, s.calendar, now))
+        if (place := asked_for or replacement_of(companion.release, s.objects.calendar, now))
         else "take it out of spec.together in the changes of the others, and cancel its own"
     )
     if companion.progress is Progress.FAILED:
@@ -103,7 +103,7 @@ def _obstacle(s: Snapshot, companion: Companion, now: datetime) -> Verdict | Non
         return None
     which = f"which waits for {', '.join(each.name for each in closed)}: see {why}"
     start = promotion.status.forecast.earliest_start if promotion.status.forecast else None
-    train = current_train(s.release, s.calendar, now) if s.release else None
+    train = current_train(s.release, s.objects.calendar, now) if s.release else None
     if start is not None and train is not None and start >= train.production_until:
         which += f"; with that one, the whole group misses train {train.name}; {way_out}"
     times = [time for each in closed if (time := opening_time(each)) is not None and time > now]

@@ -28,7 +28,7 @@ _MAX_WARNINGS: Final = 3
 
 def with_tool_settings(verdict: Verdict, inputs: GateInput, now: datetime) -> Verdict:
     """The gate's verdict, closed or with warnings if the settings call for that."""
-    judgment = if_read(inputs.snapshot.observed.tool_settings, None)
+    judgment = if_read(inputs.observed.tool_settings, None)
     if judgment is None or not verdict.open:
         return verdict
     if flaws := judgment.stopping(_mildest_effect(inputs)):
@@ -43,7 +43,7 @@ def with_tool_settings(verdict: Verdict, inputs: GateInput, now: datetime) -> Ve
 def _mildest_effect(inputs: GateInput) -> Effect:
     if inputs.rollback:
         return Effect.STOPS_EVERYTHING
-    return Effect.STOPS_DEPLOYMENTS if terms_of_promotion(inputs.snapshot) else Effect.STOPS_ORDINARY_DEPLOYMENTS
+    return Effect.STOPS_DEPLOYMENTS if terms_of_promotion(inputs) else Effect.STOPS_ORDINARY_DEPLOYMENTS
 
 
 def _check_windows(inputs: GateInput, windows: Sequence[Windows], now: datetime) -> Verdict | None:
@@ -72,17 +72,16 @@ def _check_windows(inputs: GateInput, windows: Sequence[Windows], now: datetime)
 
 def _is_later_cluster(inputs: GateInput) -> bool:
     """Its windows are checked again when it is its turn. They may never be open together with those of the first."""
-    pending = [wave.cluster for wave in inputs.snapshot.observed.waves if wave.state == "Pending"]
+    pending = [wave.cluster for wave in inputs.observed.waves if wave.state == "Pending"]
     return inputs.environment.cluster in pending[1:]
 
 
 def _is_urgent(inputs: GateInput) -> bool:
-    return inputs.rollback or bool(terms_of_promotion(inputs.snapshot))
+    return inputs.rollback or bool(terms_of_promotion(inputs))
 
 
 def _time_needed(inputs: GateInput) -> timedelta:
     """A deployment that hangs is rolled back after its timeout. A rollback or an emergency takes any opening."""
-    s = inputs.snapshot
     if _is_urgent(inputs):
         return timedelta()
-    return expected_duration(s).duration + parse_duration(inputs.effective.spec.timeout or DEFAULT_TIMEOUT)
+    return expected_duration(inputs).duration + parse_duration(inputs.effective.spec.timeout or DEFAULT_TIMEOUT)

@@ -35,6 +35,6 @@ def not_read(
     Nobody is asked for anything while the whole cluster is down.
     """
     step = own or in_progress(inputs.request, READING_AGAIN)
-    verdict, plan = waiting(reasons.CANNOT_EVALUATE, message, step, retry_at=retry_at), inputs.snapshot.observed.plan
+    verdict, plan = waiting(reasons.CANNOT_EVALUATE, message, step, retry_at=retry_at), inputs.observed.plan
     is_down = isinstance(plan, PlanProblem) and plan.reason in CLUSTER_PROBLEMS
     return verdict.consequence_of(reasons.BINDING) if own is None or is_down else verdict

@@ -10,7 +10,7 @@ from lockflight.api.next_steps import NextStep, StepAction
 from lockflight.policy.changes.fixes.acceptance import judged_values
 from lockflight.policy.gates.plan_problems import closed_by
 from lockflight.policy.observed import if_read
-from lockflight.policy.snapshot import GateInput, Snapshot
+from lockflight.policy.snapshot import GateInput
 from lockflight.policy.terms.plan import PlanProblem
 from lockflight.policy.terms.steps import step
 from lockflight.policy.terms.undone_text import (
@@ -29,24 +29,23 @@ def with_values(otherwise: Verdict, inputs: GateInput, now: datetime) -> Verdict
     """The verdict of gate Binding, given the one about everything else."""
     if not otherwise.open:
         return otherwise
-    s = inputs.snapshot
-    if isinstance(s.observed.lost_values, PlanProblem):
-        return closed_by(s.observed.lost_values, inputs, now)
-    judged = judged_values(s, if_read(s.observed.lost_values, ()), now)
+    if isinstance(inputs.observed.lost_values, PlanProblem):
+        return closed_by(inputs.observed.lost_values, inputs, now)
+    judged = judged_values(inputs, if_read(inputs.observed.lost_values, ()), now)
     stopping = [each.lost for each in judged if each.stops]
     if not stopping:
         told = (otherwise.message, *(describe_undone(each.row) for each in judged))
         return replace(otherwise, message="; ".join(told)[:_MAX_MESSAGE])
     steps = [each.step.with_fields(why=each.problem) for each in stopping]
-    steps += _accepting(s, [each.row for each in judged if each.row.roles])
-    message = describe_values(stopping, s.bulk_change or s.change)[:_MAX_MESSAGE]
+    steps += _accepting(inputs, [each.row for each in judged if each.row.roles])
+    message = describe_values(stopping, inputs.objects.bulk_change or inputs.change)[:_MAX_MESSAGE]
     # No event tells of a ConfigMap or a Secret that was corrected.
     return waiting(stopping[0].reason, message, *steps, retry_at=now + RECHECK_INTERVAL)
 
 
-def _accepting(s: Snapshot, rows: Sequence[UndoneFix]) -> Iterator[NextStep]:
+def _accepting(s: GateInput, rows: Sequence[UndoneFix]) -> Iterator[NextStep]:
     """Only once a change has a plan that can be approved."""
-    change = s.bulk_change or s.change
+    change = s.objects.bulk_change or s.change
     if change is None or (patch := how_to_accept(change, rows)) is None:
         return
     role = next(role for each in rows for role in each.roles or ())

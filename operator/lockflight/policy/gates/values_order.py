@@ -11,7 +11,7 @@ from lockflight.api.environment import Require
 from lockflight.api.promotion import Action, Phase, Promotion
 from lockflight.policy.changes.leaving import cancel_step
 from lockflight.policy.environments.urgency import is_emergency
-from lockflight.policy.snapshot import Snapshot
+from lockflight.policy.snapshot import PartialInput
 from lockflight.policy.terms.build_steps import (
     promote_to,
 )
@@ -23,7 +23,7 @@ from lockflight.policy.terms.verdicts import Verdict, waiting
 from lockflight.policy.upstream import find_passage
 
 
-def with_values_in_order(order: Verdict, s: Snapshot) -> Verdict:
+def with_values_in_order(order: Verdict, s: PartialInput) -> Verdict:
     """The verdict of gate Order, closed while an earlier environment of the change has yet to pass with its values.
 
     This is no part of the gate's own function, because that one also decides whether Secrets may be read, and a change
@@ -48,20 +48,20 @@ def with_values_in_order(order: Verdict, s: Snapshot) -> Verdict:
     return waiting(reasons.VALUES_NOT_UPSTREAM, problem, promote_to(s.release, name))
 
 
-def environments_behind(s: Snapshot) -> list[str]:
+def environments_behind(s: PartialInput) -> list[str]:
     """The upstream environments of the promotion's change that it has to wait for, the earliest first."""
     change = s.change
     if change is None or s.effective is None or is_emergency(change) or s.request.action is not Action.DEPLOY:
         return []
-    upstream = [name for name in change.spec.environments if name in s.upstream]
+    upstream = [name for name in change.spec.environments if name in s.objects.upstream]
     behind = [name for name in upstream if not _has_its_values(s, change, name)]
     direct = set(upstream) & set(s.effective.promotes_from)
     if s.effective.spec.require is Require.ANY and direct - set(behind):
         return []
-    return sorted(behind, key=lambda name: any(each in behind for each in s.upstream[name].promotes_from))
+    return sorted(behind, key=lambda name: any(each in behind for each in s.objects.upstream[name].promotes_from))
 
 
-def _has_its_values(s: Snapshot, change: ChangeRequest, name: str) -> bool:
+def _has_its_values(s: PartialInput, change: ChangeRequest, name: str) -> bool:
     """Whether the release has passed the environment with what the change brings there, or it brings nothing."""
     passage = find_passage(s, name)
     if passage is None or passage.signed_off_at is None or not passage.promotion_uid:
@@ -76,11 +76,15 @@ def _has_its_values(s: Snapshot, change: ChangeRequest, name: str) -> bool:
     if started and max(started, key=start_order).status.phase is not Phase.SUCCEEDED:
         return False
     raised_at = change.metadata.creation_timestamp
-    if s.upstream[name].spec.change_control is None and raised_at is not None and passage.deployed_at >= raised_at:
+    if (
+        s.objects.upstream[name].spec.change_control is None
+        and raised_at is not None
+        and passage.deployed_at >= raised_at
+    ):
         return True
     # The plan is more recent, and the Environment also knows of values that change no object there.
     changes_objects = any(each.environment == name and each.changes for each in change.status.plans)
-    environment, application = s.upstream[name].environment, s.release.spec.application if s.release else ""
+    environment, application = s.objects.upstream[name].environment, s.release.spec.application if s.release else ""
     rows = environment.status.configuration if environment else ()
     is_pending = any(each.application == application and each.state is ConfigurationState.PENDING for each in rows)
     return not (changes_objects or is_pending)
@@ -92,5 +96,9 @@ def _is_undone(change: ChangeRequest, name: str) -> bool:
     return last is not None and bool(last.rollback or last.failed_later)
 
 
-def _deployments(s: Snapshot, name: str) -> list[Promotion]:
-    return [p for p in s.upstream_promotions if p.spec.environment_ref.name == name and p.spec.action is Action.DEPLOY]
+def _deployments(s: PartialInput, name: str) -> list[Promotion]:
+    return [
+        p
+        for p in s.objects.upstream_promotions
+        if p.spec.environment_ref.name == name and p.spec.action is Action.DEPLOY
+    ]

@@ -48,9 +48,9 @@ _NEW = "Lockflight has not deployed this application here yet"
 
 def evaluate(inputs: GateInput, now: datetime) -> Verdict:
     """See docs/gates/version.md."""
-    running = {r.version.replace("_", "+") for r in running_revisions(inputs.snapshot.replaced_revisions) if r.version}
-    irreversible = dict(TargetHistory.of(inputs.snapshot).irreversible_versions())
-    if (failed := inputs.snapshot.failed_migration) is not None:
+    running = {r.version.replace("_", "+") for r in running_revisions(inputs.replaced_revisions) if r.version}
+    irreversible = dict(TargetHistory.of(inputs).irreversible_versions())
+    if (failed := inputs.failed_migration) is not None:
         # It may have failed in another cluster.
         irreversible[failed.version] = True
     try:
@@ -67,7 +67,7 @@ def evaluate(inputs: GateInput, now: datetime) -> Verdict:
         if highest in running:
             return _downgrade(inputs, highest, now)
         return _crosses_irreversible(inputs, highest, is_certain=irreversible[highest])
-    service = service_in(inputs.snapshot)
+    service = service_in(inputs)
     absence = service.absence if service is not None else None
     if absence is not None and (verdict := _below_last_version(inputs, absence, now)) is not None:
         return verdict
@@ -80,7 +80,7 @@ def evaluate(inputs: GateInput, now: datetime) -> Verdict:
 
 def _passed(inputs: GateInput, message: str, until: datetime | None = None) -> Verdict:
     """An open gate, with a warning if older code is tested on what a higher version has migrated."""
-    migrated = later_migrations(inputs.snapshot)
+    migrated = later_migrations(inputs)
     if not migrated:
         return passed(message, retry_at=until)
     # Only the highest is named, because retention may delete the others.
@@ -92,24 +92,24 @@ def _passed(inputs: GateInput, message: str, until: datetime | None = None) -> V
 
 
 def _downgrade(inputs: GateInput, highest: str, now: datetime) -> Verdict:
-    s, release, environment = inputs.snapshot, inputs.release, inputs.effective.name
-    history, own = TargetHistory.of(s), version_order(release.spec.version)
-    is_on_its_way = inputs.effective.spec.tier is not Tier.PRODUCTION and not is_behind_production(s, release)
+    release, environment = inputs.release, inputs.effective.name
+    history, own = TargetHistory.of(inputs), version_order(release.spec.version)
+    is_on_its_way = inputs.effective.spec.tier is not Tier.PRODUCTION and not is_behind_production(inputs, release)
     ran_here = any(each.verified_at is not None for each in history.passages(release))
     can_return = ran_here and not any(version_order(each) > own for each in history.irreversible_versions())
     problem = f"version {release.spec.version} is lower than {highest}, which runs in {environment}"
-    if is_on_its_way and (production := destination_name(s)) is not None and lacks_only_a_change(s, now):
+    if is_on_its_way and (production := destination_name(inputs)) is not None and lacks_only_a_change(inputs, now):
         going_back = [_going_back(inputs)] if can_return else []
         return denied(reasons.DOWNGRADE, problem, raise_for_route(release, production), *going_back)
     if can_return:
-        late_fix = how_to_replace(s, now) if is_on_its_way else None
+        late_fix = how_to_replace(inputs, now) if is_on_its_way else None
         return denied(reasons.DOWNGRADE, f"{problem}: {late_fix}" if late_fix else problem, _going_back(inputs))
     higher = _higher_version(inputs, highest)
-    if is_on_its_way and (ways := "; ".join(ways_past_a_higher_version(s, release, now))):
+    if is_on_its_way and (ways := "; ".join(ways_past_a_higher_version(inputs, release, now))):
         return denied(
             reasons.DOWNGRADE, f"{problem}: {ways}; otherwise, create a release with a higher version", higher
         )
-    if is_on_its_way and not s.destinations:
+    if is_on_its_way and not inputs.objects.destinations:
         problem += "; for fixes, the platform team can enable routes (docs/routes.md)"
     return denied(reasons.DOWNGRADE, problem, higher)
 
@@ -134,7 +134,7 @@ def _higher_version(inputs: GateInput, than: str) -> NextStep:
 
 def _below_last_version(inputs: GateInput, absence: Departure, now: datetime) -> Verdict | None:
     """The data of a service outlasts its absence, so it returns with no lower version than it has left with."""
-    recorded = [each for each in if_read(inputs.snapshot.observed.recorded_promotions, ()) if each.left_changes]
+    recorded = [each for each in if_read(inputs.observed.recorded_promotions, ()) if each.left_changes]
     last = absence.version or _last_version([each for each in recorded if each.started_at <= absence.left_at])
     irreversible = {each.version for each in recorded if each.reversible is False}
     highest = max(filter(is_version, filter(None, (last, *irreversible))), key=version_order, default=None)
@@ -154,7 +154,7 @@ def _below_lost_version(inputs: GateInput) -> Verdict | None:
     """What went live after the backup may have been lost with the hub, but its data has outlasted it."""
     stayed = [
         each
-        for each in if_read(inputs.snapshot.observed.recorded_promotions, ())
+        for each in if_read(inputs.observed.recorded_promotions, ())
         if each.left_changes and not each.backed_out_at
     ]
     last = max(stayed, key=lambda each: (each.started_at, each.sequence), default=None)
@@ -196,11 +196,11 @@ def _displaces(inputs: GateInput, highest: str, now: datetime) -> Verdict | None
     """Return a verdict if the release has, or has asked for, a route on which it may displace a higher version."""
     if inputs.effective.spec.tier is Tier.PRODUCTION:
         return None
-    route = route_of(inputs.snapshot, now)
-    if (right := right_to_displace(inputs.snapshot, route, now)) is not None:
+    route = route_of(inputs, now)
+    if (right := right_to_displace(inputs, route, now)) is not None:
         return _passed(inputs, f"it may replace {highest}, which runs here, because {right}", route.until)
     request, is_hotfix = route.request, inputs.release.spec.type is ReleaseType.HOTFIX
-    if request is None or not (is_hotfix or inputs.snapshot.destinations):
+    if request is None or not (is_hotfix or inputs.objects.destinations):
         return None
     who = "a confirmed hotfix" if is_hotfix else "a release with an approved route"
     message = f"only {who} may replace {highest}, the higher version that runs here: {request.problem}"
@@ -211,7 +211,7 @@ def _displaces(inputs: GateInput, highest: str, now: datetime) -> Verdict | None
 def _reused(inputs: GateInput) -> Verdict | None:
     """Return a verdict if other content has reached UAT under this version. Adopted releases share their versions."""
     release = inputs.release
-    used = {each.digest: each.release for each in if_read(inputs.snapshot.observed.used_versions, ())}
+    used = {each.digest: each.release for each in if_read(inputs.observed.used_versions, ())}
     if not used or release.status.digest in (None, *used) or release.spec.adopts:
         return None
     return denied(
@@ -223,11 +223,11 @@ def _reused(inputs: GateInput) -> Verdict | None:
 
 def _based_on_older_code(inputs: GateInput, irreversible: Mapping[str, bool]) -> Verdict | None:
     """Return a verdict if a higher version would take production back across an irreversible release."""
-    s, release, failed = inputs.snapshot, inputs.release, inputs.snapshot.failed_migration
+    release, failed = inputs.release, inputs.failed_migration
     if release.spec.based_on is None or inputs.effective.spec.tier is not Tier.PRODUCTION:
         return None
     migrated = max((each for each, is_certain in irreversible.items() if is_certain), key=version_order, default=None)
-    base = base_older_than(migrated, release, s.releases_by_name) if migrated else None
+    base = base_older_than(migrated, release, inputs.objects.releases_by_name) if migrated else None
     # A lower version of its own is a downgrade.
     if migrated is None or base is None or base is release:
         return None
@@ -241,11 +241,11 @@ def _wrong_base(inputs: GateInput) -> Verdict | None:
     spec = inputs.release.spec
     if spec.type is not ReleaseType.HOTFIX or inputs.effective.spec.tier is not Tier.PRODUCTION:
         return None
-    if spec.based_on is None or spec.based_on.name not in inputs.snapshot.releases_by_name:
+    if spec.based_on is None or spec.based_on.name not in inputs.objects.releases_by_name:
         name = spec.based_on.name if spec.based_on else "?"
-        message = f"spec.basedOn: release {name} does not exist in {inputs.snapshot.stack}"
+        message = f"spec.basedOn: release {name} does not exist in {inputs.stack}"
         return waiting(reasons.BASE_MISSING, message, step_to_right_base(inputs))
-    problem = wrong_base(inputs.snapshot)
+    problem = wrong_base(inputs)
     return denied(reasons.BASE_NOT_RUNNING, problem, step_to_right_base(inputs)) if problem is not None else None
 
 

@@ -16,7 +16,7 @@ from lockflight.policy.environments.settings import EmergencyTerms, emergency_te
 from lockflight.policy.environments.urgency import is_emergency
 from lockflight.policy.gates import data_policy, evidence, source
 from lockflight.policy.gates.bypass import may_skip_environment
-from lockflight.policy.snapshot import GateInput, with_observed
+from lockflight.policy.snapshot import GateInput, with_objects, with_observed, with_owed
 from lockflight.policy.terms.build_steps import (
     environment_named,
     pass_first,
@@ -32,14 +32,14 @@ from lockflight.policy.upstream import UpstreamPath, check_environment, upstream
 
 def expected_path(inputs: GateInput, now: datetime) -> UpstreamPath:
     """Return what must be passed directly before the environment, once the release's change is approved."""
-    s, terms = inputs.snapshot, _emergency_terms(inputs)
-    path = upstream_path(replace(inputs, snapshot=with_expected_route(s, now)), now)
+    terms = _emergency_terms(inputs)
+    path = upstream_path(with_expected_route(inputs, now), now)
     if terms is None:
         return path
     names, skipped, remaining = list[str](), list(path.skipped), list(path.names)
     while remaining:
         name = remaining.pop(0)
-        environment = s.upstream.get(name)
+        environment = inputs.objects.upstream.get(name)
         if name in names or name in skipped:
             continue
         is_missing = check_environment(inputs, name).reason == reasons.UPSTREAM_NOT_PASSED
@@ -60,7 +60,7 @@ def with_step_upstream(closed: Verdict, inputs: GateInput, now: datetime) -> Ver
     path = expected_path(owing, now)
     name = next(_missing(owing, path, now, {inputs.effective.name}), None)
     if name is None:
-        asked = route_of(inputs.snapshot, now).request
+        asked = route_of(inputs, now).request
         return for_lack_of_route(closed.behind(), inputs, asked) if asked is not None else closed
     notes = [closed.message]
     if path.skipped:
@@ -76,12 +76,11 @@ def with_step_upstream(closed: Verdict, inputs: GateInput, now: datetime) -> Ver
 
 def environments_ahead(inputs: GateInput, now: datetime) -> tuple[str, ...]:
     """Return all environments that the release still needs before this one, the earliest first."""
-    s = inputs.snapshot
-    has_plan = s.change is not None and s.change.status.plan_digest is not None
+    has_plan = inputs.change is not None and inputs.change.status.plan_digest is not None
     if not has_plan and inputs.effective.spec.secrets(inputs.release.spec.application):
         # Its change can be approved only after the tests, and until then a hotfix has no shorter path.
         regular = inputs.release.with_fields(spec=inputs.release.spec.with_fields(type=None))
-        inputs = replace(inputs, release=regular, snapshot=replace(s, release=regular))
+        inputs = replace(inputs, release=regular)
     inputs = _with_sign_offs_owed(inputs)
     return tuple(_missing(inputs, expected_path(inputs, now), now, {inputs.effective.name}))
 
@@ -90,11 +89,11 @@ def _with_sign_offs_owed(inputs: GateInput) -> GateInput:
     terms = _emergency_terms(inputs)
     if terms is None or Bypass.SIGN_OFFS not in terms.bypass:
         return inputs
-    return replace(inputs, snapshot=replace(inputs.snapshot, sign_offs_owed=frozenset(inputs.snapshot.upstream)))
+    return with_owed(inputs, sign_offs=frozenset(inputs.objects.upstream))
 
 
 def _emergency_terms(inputs: GateInput) -> EmergencyTerms | None:
-    change = inputs.snapshot.change
+    change = inputs.change
     return emergency_terms(inputs.effective.spec.change_control) if change and is_emergency(change) else None
 
 
@@ -117,31 +116,34 @@ def _missing(inputs: GateInput, path: UpstreamPath, now: datetime, visited: set[
 
 def _seen_from(inputs: GateInput, name: str) -> GateInput:
     """Enough of the input for a promotion to an upstream environment to tell its route and its path."""
-    s, effective = inputs.snapshot, inputs.snapshot.upstream[name]
-    calendar = s.calendar if effective.spec.calendar_ref is not None else None
-    owed = s.sign_offs_owed if effective.spec.change_control is None else frozenset()
-    there = replace(s, effective=effective, calendar=calendar, changes=(), other_clusters=(), sign_offs_owed=owed)
-    return replace(inputs, snapshot=with_observed(there, plan=None), effective=effective)
+    effective = inputs.objects.upstream[name]
+    calendar = inputs.objects.calendar if effective.spec.calendar_ref is not None else None
+    owed = inputs.owed.sign_offs if effective.spec.change_control is None else frozenset()
+    there = with_objects(replace(inputs, effective=effective, other_clusters=()), calendar=calendar, changes=())
+    return with_observed(with_owed(there, sign_offs=owed), plan=None)
 
 
 def _step_in(inputs: GateInput, name: str, now: datetime) -> tuple[str | None, NextStep]:
     """What is in its way in an upstream environment, if anything, and the step that it needs there."""
-    s, release, request = inputs.snapshot, inputs.release, inputs.request
-    tried = [p for p in s.upstream_promotions if p.spec.environment_ref.name == name and p.spec.action is Action.DEPLOY]
+    release, request = inputs.release, inputs.request
+    tried = [
+        p
+        for p in inputs.objects.upstream_promotions
+        if p.spec.environment_ref.name == name and p.spec.action is Action.DEPLOY
+    ]
     for each in tried:
         if each.status.phase is None or not each.status.phase.final:
-            command = f"lockflight -n {s.stack} why {each.metadata.name}"
+            command = f"lockflight -n {inputs.stack} why {each.metadata.name}"
             passing = in_progress(request, f"promotion {each.metadata.name} to pass {name}")
             return "its promotion there is open", passing.with_fields(command=command)
     upstream = _seen_from(inputs, name)
-    there = upstream.snapshot
     for verdict in (gate.evaluate(upstream, now) for gate in (source, evidence, data_policy)):
         if verdict.outcome is Outcome.DENIED:
             return f"it cannot enter {name}: {verdict.message}", next(iter(verdict.steps), pass_first(request, name))
-    if (production := destination_name(there)) is not None and lacks_only_a_change(there, now):
+    if (production := destination_name(upstream)) is not None and lacks_only_a_change(upstream, now):
         return "its change comes first", raise_for_route(release, production)
-    environment = s.upstream[name].environment
-    if not s.route_changes and environment is not None and runs_higher_version(environment, release):
+    environment = inputs.objects.upstream[name].environment
+    if not inputs.objects.route_changes and environment is not None and runs_higher_version(environment, release):
         return "a higher version runs there", pass_first(request, name)
     promotion = promote_to(release, name, again=bool(tried))
     if tried and (last := max(tried, key=creation_order)).status.phase is Phase.SUPERSEDED:

@@ -15,7 +15,7 @@ def no_change_yet(inputs: GateInput, problem: str) -> Verdict:
 
 def unless_for_another_release(verdict: Verdict, inputs: GateInput) -> Verdict:
     """Nobody has to correct the change of another release, such as one that no longer covers its rollback."""
-    change = inputs.snapshot.change
+    change = inputs.change
     if verdict.open or change is None or change.spec.release in ("", inputs.release.metadata.name):
         return verdict
     return verdict.consequence_of(*verdict.follows_from, reasons.CHANGE_CONTROL)

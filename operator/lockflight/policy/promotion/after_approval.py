@@ -14,11 +14,11 @@ from lockflight.policy.changes.override import (
     promotion_target,
 )
 from lockflight.policy.gates import GATES, evaluate_as_approved
-from lockflight.policy.snapshot import Snapshot
+from lockflight.policy.snapshot import PartialInput
 from lockflight.policy.terms.verdicts import Verdict
 
 
-def closed_after_approval(s: Snapshot, now: datetime) -> tuple[ClosedGate, ...]:
+def closed_after_approval(s: PartialInput, now: datetime) -> tuple[ClosedGate, ...]:
     """The gates that stay closed for the promotion once its emergency has the approvals of the environment."""
     s = with_expected_route(s, now)
     return tuple(
@@ -33,7 +33,7 @@ def closed_after_approval(s: Snapshot, now: datetime) -> tuple[ClosedGate, ...]:
     )
 
 
-def _blocking_freezes(s: Snapshot, verdict: Verdict, now: datetime) -> Iterator[BlockingFreeze]:
+def _blocking_freezes(s: PartialInput, verdict: Verdict, now: datetime) -> Iterator[BlockingFreeze]:
     target = promotion_target(s)
     if target is None or not verdict.freezes:
         return

@@ -1,7 +1,6 @@
 """Decides what follows from a failed watch period: a rollback by another promotion, or a decision by people."""
 
 from collections.abc import Iterable, Sequence
-from dataclasses import replace
 from datetime import datetime
 
 from lockflight.api.analysis import WatchStatus
@@ -14,15 +13,15 @@ from lockflight.policy.analysis.watch import time_for_answers
 from lockflight.policy.changes.back_out import back_out_until, uses_with_setbacks
 from lockflight.policy.environments.running import TargetHistory
 from lockflight.policy.environments.way_back import way_back
-from lockflight.policy.snapshot import Snapshot
+from lockflight.policy.snapshot import PartialInput, with_objects
 from lockflight.policy.terms.progress import failed_watch, start_order
 from lockflight.policy.terms.verdicts import format_utc
 from lockflight.policy.upstream import updated_passages
 
 
-def with_remediation(watch: WatchStatus, s: Snapshot, later: Sequence[Promotion], now: datetime) -> WatchStatus:
+def with_remediation(watch: WatchStatus, s: PartialInput, later: Sequence[Promotion], now: datetime) -> WatchStatus:
     """The failed watch period with what is done about it. ``later`` are the promotions that have started since."""
-    target = previous_release(s.request.actual_promotion, s.other_promotions, s.releases_by_name)
+    target = previous_release(s.request.actual_promotion, s.objects.other_promotions, s.objects.releases_by_name)
     if later:
         outcome = f"promotion {later[0].metadata.name} has changed the environment since, so nothing is rolled back"
         return watch.with_fields(remediation="Hold", message=f"{watch.message}; {outcome}")
@@ -38,16 +37,16 @@ def with_remediation(watch: WatchStatus, s: Snapshot, later: Sequence[Promotion]
     return watch.with_fields(remediation="Hold", rollback_to=target, message=f"{watch.message}; {outcome}"[:2048])
 
 
-def _obstacle_in_release(s: Snapshot, target: str | None) -> str | None:
+def _obstacle_in_release(s: PartialInput, target: str | None) -> str | None:
     if s.release is None or s.effective is None:
         return "its release or its environment was deleted"
     if target is None:
         return "no verified release ran there before"
     if target == s.release.metadata.name:
         return "only its configuration has changed"
-    if target not in s.releases_by_name:
+    if target not in s.objects.releases_by_name:
         return f"release {target}, which ran before, was deleted"
-    if _was_unhealthy(s, s.releases_by_name[target]):
+    if _was_unhealthy(s, s.objects.releases_by_name[target]):
         return f"release {target}, which ran before, failed its own watch period"
     if s.release.spec.irreversible() or s.request.status.steps:
         return "it has irreversible components or external steps"
@@ -55,19 +54,21 @@ def _obstacle_in_release(s: Snapshot, target: str | None) -> str | None:
     return f"release {target} ran before, but {obstacle}" if obstacle else None
 
 
-def _obstacle_on_the_way(s: Snapshot, target: str | None) -> str | None:
+def _obstacle_on_the_way(s: PartialInput, target: str | None) -> str | None:
     """What would close gate RollbackPlan for the rollback."""
-    release = s.releases_by_name.get(target or "")
-    history = TargetHistory.of(replace(s, other_promotions=(*s.other_promotions, s.request.actual_promotion)))
+    release = s.objects.releases_by_name.get(target or "")
+    history = TargetHistory.of(
+        with_objects(s, other_promotions=(*s.objects.other_promotions, s.request.actual_promotion))
+    )
     installed = {each.helm_release for each in s.request.status.components}
     return way_back(history, release, installed=installed).obstacle if release is not None else None
 
 
-def _was_unhealthy(s: Snapshot, release: Release) -> bool:
+def _was_unhealthy(s: PartialInput, release: Release) -> bool:
     """Whether the release failed a watch period here. Its status may not show the last one yet."""
     deployments = [
         peer
-        for peer in s.other_promotions
+        for peer in s.objects.other_promotions
         if peer.spec.release_ref.name == release.metadata.name
         and peer.spec.action is Action.DEPLOY
         and peer.status.verified_at is not None
@@ -98,7 +99,7 @@ def is_recorded(
     return _has_failure(stored, name) or not _has_failure(updated, name)
 
 
-def _obstacle_in_plan(s: Snapshot, now: datetime) -> str | None:
+def _obstacle_in_plan(s: PartialInput, now: datetime) -> str | None:
     name, change = s.request.status.change, s.change
     if s.effective is None or s.effective.spec.change_control is None or name is None:
         holds = s.effective is not None and s.effective.spec.on_failure is OnFailure.HOLD

@@ -36,7 +36,7 @@ from lockflight.policy.changes.tickets import (
 from lockflight.policy.gates import evaluate_one, gates_where
 from lockflight.policy.gates.ticket import needs_reading, reading_valid_until
 from lockflight.policy.promotion.obstacles import check_authorized, why_replaced
-from lockflight.policy.snapshot import Assumption, EffectiveEnvironment, Snapshot
+from lockflight.policy.snapshot import Assumption, EffectiveEnvironment, PartialInput, with_objects
 from lockflight.policy.terms.rights import Rights
 from lockflight.policy.terms.verdicts import Verdict
 
@@ -70,7 +70,7 @@ class ChangeInputs:
     """The verdict on a standard change."""
     ratification: Ratification | None = None
     next_debt_check: datetime | None = None
-    targets: Sequence[Snapshot] | None = None
+    targets: Sequence[PartialInput] | None = None
     """The input of the gates in each target. None if the change has no condition Authorized."""
     self_tested: bool = False
     """Whether the targets have the result of the self-test of the admission policies."""
@@ -140,10 +140,10 @@ def decide_change(inputs: ChangeInputs, now: datetime) -> ChangeDecision:
 
 
 def decide_authorized(
-    change: ChangeRequest, targets: Sequence[Snapshot], now: datetime, *, self_tested: bool
+    change: ChangeRequest, targets: Sequence[PartialInput], now: datetime, *, self_tested: bool
 ) -> ChangeDecision:
     """Set the condition Authorized, for which pipelines wait, of a change whose status is otherwise current."""
-    targets, needs_self_test = [replace(s, changes=(change,)) for s in targets], False
+    targets, needs_self_test = [with_objects(s, changes=(change,)) for s in targets], False
     if change.spec.activity is None:
         verdict = check_authorized(change.status, [_with_watched_ticket(s, now) for s in targets], now)
     else:
@@ -163,19 +163,22 @@ def decide_authorized(
     return ChangeDecision(status, verdict.retry_at, needs_self_test)
 
 
-def _with_watched_ticket(s: Snapshot, now: datetime) -> Snapshot:
+def _with_watched_ticket(s: PartialInput, now: datetime) -> PartialInput:
     """The last reading counts while the connector watches the ticket: keeping all of them fresh would cost two writes
     for each approved change and minute. A promotion asks for a fresh one."""
-    if s.change_system is None or evaluate_one(reasons.TICKET, s, now).reason == reasons.CHANGE_SYSTEM_UNAVAILABLE:
+    if (
+        s.objects.change_system is None
+        or evaluate_one(reasons.TICKET, s, now).reason == reasons.CHANGE_SYSTEM_UNAVAILABLE
+    ):
         return s
     return s.assuming(Assumption.LAST_READING)
 
 
 def _keep_reading_fresh(
-    change: ChangeRequest, targets: Sequence[Snapshot], verdict: Verdict, now: datetime
+    change: ChangeRequest, targets: Sequence[PartialInput], verdict: Verdict, now: datetime
 ) -> tuple[ChangeRequest, Verdict]:
     """Ask for the next reading before the last one is too old: others may start an activity at any moment."""
-    if not any(s.change_system for s in targets):
+    if not any(s.objects.change_system for s in targets):
         return change, verdict
     other_gates = [gate for gate in ACTIVITY_GATES if gate != reasons.TICKET]
     if not check_authorized(change.status, targets, now, other_gates).open:
@@ -187,7 +190,7 @@ def _keep_reading_fresh(
     return change, replace(verdict, retry_at=min(filter(None, (verdict.retry_at, *renewals)), default=None))
 
 
-def check_activity(change: ChangeRequest, targets: Sequence[Snapshot], now: datetime) -> Verdict:
+def check_activity(change: ChangeRequest, targets: Sequence[PartialInput], now: datetime) -> Verdict:
     """Whether an activity may begin now. That takes a successful self-test of the policies that protect approvals."""
     verdict = check_authorized(change.status, targets, now, ACTIVITY_GATES)
     if verdict.open:

@@ -9,7 +9,7 @@ from lockflight.api.promotion import Outcome
 from lockflight.policy.changes.emergency import Ratification
 from lockflight.policy.changes.lapses import Departure, same_debts
 from lockflight.policy.changes.review import review_command_for
-from lockflight.policy.snapshot import Snapshot
+from lockflight.policy.snapshot import PartialInput
 from lockflight.policy.terms.approving import approve_command
 from lockflight.policy.terms.debts import SETTLED_BY_REVIEW
 from lockflight.policy.terms.verdicts import Verdict
@@ -37,7 +37,7 @@ def how_to_replace_lost_release(debt: Debt, change: ChangeRequest, digest: str) 
     return f"create {change.spec.release} again with digest {digest}, and test it, or accept the debt: {accept}"
 
 
-def how_to_make_up(verdict: Verdict, s: Snapshot) -> str | None:
+def how_to_make_up(verdict: Verdict, s: PartialInput) -> str | None:
     """Return what the release lacks to pass the skipped gate, which has that closed verdict; None if it cannot."""
     if verdict.outcome is Outcome.DENIED or s.release is None or s.environment is None or s.effective is None:
         return None

@@ -17,7 +17,7 @@ from lockflight.policy.environments.way_back import WayBack
 from lockflight.policy.forecast.forecast import promotion_forecast
 from lockflight.policy.gates import GATES, gates_where
 from lockflight.policy.gates.unknown import PLANNING
-from lockflight.policy.snapshot import EffectiveEnvironment, Snapshot
+from lockflight.policy.snapshot import EffectiveEnvironment, PartialInput
 from lockflight.policy.terms.gate_steps import in_progress
 from lockflight.policy.terms.plan import Plan
 from lockflight.policy.terms.rights import Rights
@@ -94,7 +94,7 @@ _WATCH_NOT_PASSED: Final = (reasons.UNHEALTHY, reasons.METRICS_UNAVAILABLE)
 _TOO_LATE: Final = (reasons.APPROVAL_EXPIRED, reasons.SCHEDULE_ENDED)
 
 
-def decide(s: Snapshot, verdicts: Sequence[NamedVerdict], now: datetime) -> Decision:
+def decide(s: PartialInput, verdicts: Sequence[NamedVerdict], now: datetime) -> Decision:
     """Start only if all gates were evaluated and are open. An abort, a newer version, or a denial ends it."""
     if s.request.promotion is not None and s.request.promotion.spec.abort:
         words = "aborted between two clusters" if s.request.status.waves else "aborted before it started"
@@ -137,7 +137,7 @@ def _refused(denied: Sequence[NamedVerdict]) -> Finish:
     return Finish(Phase.REJECTED if rejections else Phase.EXPIRED, main.verdict.reason, message)
 
 
-def _wait(s: Snapshot, verdicts: Sequence[NamedVerdict], closed: Sequence[NamedVerdict], now: datetime) -> Wait:
+def _wait(s: PartialInput, verdicts: Sequence[NamedVerdict], closed: Sequence[NamedVerdict], now: datetime) -> Wait:
     # A gate that cannot be evaluated is closed, but that does not mean that somebody has put the promotion on hold.
     on_hold = [v for v in closed if v.gate in _ON_HOLD and v.verdict.reason not in _UNKNOWN]
     # Open gates count as well, because they may close, for example when an approval expires.

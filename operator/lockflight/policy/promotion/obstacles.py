@@ -25,7 +25,7 @@ from lockflight.policy.gates.bypass import skips
 from lockflight.policy.observed import Observed
 from lockflight.policy.plans.canary_problems import unsupported_canaries
 from lockflight.policy.plans.values import missing_overlay
-from lockflight.policy.snapshot import EffectiveEnvironment, GateInput, Snapshot
+from lockflight.policy.snapshot import EffectiveEnvironment, GateInput, PartialInput
 from lockflight.policy.terms.plan import Plan, PlanProblem
 from lockflight.policy.terms.request import Request
 from lockflight.policy.terms.rights import Rights
@@ -81,7 +81,7 @@ def find_obstacles(
             # It may be due to the values of this environment, so it says nothing about the others.
             problems.append(_Problem(reasons.BINDING, plan.message, waits=not plan.final))
         s = snapshot_ahead(release, environments[name], effective_environments[name], plan)
-        problems += _permanent_problems(GateInput(s, release, environments[name], effective_environments[name]), now)
+        problems += _permanent_problems(s, now)
         problems += _evidence_that_does_not_count(release, effective_environments[name], rights, now)
         for problem in problems:
             obstacles.setdefault(problem._replace(message=problem.message[:_MAX_MESSAGE_LENGTH]), []).append(name)
@@ -107,13 +107,12 @@ def _later_environments(effective_environments: Mapping[str, EffectiveEnvironmen
 
 def _permanent_problems(inputs: GateInput, now: datetime) -> Iterator[_Problem]:
     """Yield what only a new version can avoid, and images without a known digest."""
-    s = inputs.snapshot
-    if isinstance(s.observed.plan, PlanProblem) and s.observed.plan.final:
-        yield _Problem(reasons.BINDING, s.observed.plan.message, waits=False)
-    if isinstance(s.observed.plan, Plan):
-        for cause in islice(unsupported_canaries(s.observed.plan, inputs.effective.spec), 1):
+    if isinstance(inputs.observed.plan, PlanProblem) and inputs.observed.plan.final:
+        yield _Problem(reasons.BINDING, inputs.observed.plan.message, waits=False)
+    if isinstance(inputs.observed.plan, Plan):
+        for cause in islice(unsupported_canaries(inputs.observed.plan, inputs.effective.spec), 1):
             yield _Problem(reasons.BINDING, cause, waits=True)
-    if isinstance(s.observed.plan, Plan):
+    if isinstance(inputs.observed.plan, Plan):
         images = artifacts.evaluate(inputs, now)
         if images.reason in (reasons.IMAGE_NOT_PINNED, reasons.IMAGE_NOT_RESOLVED):
             yield _Problem(reasons.ARTIFACTS, images.with_command, waits=images.outcome is not Outcome.DENIED)
@@ -122,7 +121,7 @@ def _permanent_problems(inputs: GateInput, now: datetime) -> Iterator[_Problem]:
         yield _Problem(reasons.SOURCE, verdict.with_command, waits=False)
 
 
-def provenance_obstacles(s: Snapshot, now: datetime) -> tuple[Obstacle, ...]:
+def provenance_obstacles(s: PartialInput, now: datetime) -> tuple[Obstacle, ...]:
     """Return what gate Provenance will refuse. Signatures that are merely missing yet are no obstacle."""
     verdict = evaluate_one(reasons.PROVENANCE, s, now)
     is_denied = verdict.outcome is Outcome.DENIED
@@ -150,13 +149,11 @@ def _evidence_that_does_not_count(
 
 def snapshot_ahead(
     release: Release, environment: Environment, effective: EffectiveEnvironment, plan: Plan | PlanProblem | None
-) -> Snapshot:
+) -> GateInput:
     """Return the input of the gates for a promotion that does not exist yet."""
     meta = release.metadata
     request = Request(stack=meta.namespace, release=meta.name, environment=environment.metadata.name)
-    return Snapshot(
-        request, release=release, environment=environment, effective=effective, observed=Observed(plan=plan)
-    )
+    return GateInput(request, release, environment, effective, observed=Observed(plan=plan))
 
 
 def describe_obstacles(obstacles: Sequence[Obstacle]) -> str:
@@ -175,7 +172,7 @@ _CARRIED_OUT: Final = (ChangePhase.SCHEDULED, ChangePhase.IMPLEMENT)
 
 def check_authorized(
     status: ChangeRequestStatus,
-    targets: Sequence[Snapshot],
+    targets: Sequence[PartialInput],
     now: datetime,
     gates: Sequence[str] = AUTHORIZED_GATES,
 ) -> Verdict:
@@ -204,7 +201,7 @@ def check_authorized(
     if closed:
         message = "; ".join(dict.fromkeys(f"{environment}: {row}" for environment, row in closed))
         return _unauthorized(closed[0][1].verdict.reason, message, retry_at=next_check)
-    for promotion in (each for s in targets for each in s.upstream_promotions if _is_under_change(each, s)):
+    for promotion in (each for s in targets for each in s.objects.upstream_promotions if _is_under_change(each, s)):
         if waits_for := gates_closed_despite_approval(promotion):
             meta, names = promotion.metadata, ", ".join(gate for gate, _ in waits_for)
             message = f"promotion {meta.name} waits for {names}: lockflight -n {meta.namespace} why {meta.name}"
@@ -227,7 +224,7 @@ def _paused(change: ChangeRequest | None) -> Verdict | None:
     return _unauthorized(paused.reason, paused.with_command) if paused is not None else None
 
 
-def why_replaced(change: ChangeRequest, targets: Sequence[Snapshot], now: datetime) -> str | None:
+def why_replaced(change: ChangeRequest, targets: Sequence[PartialInput], now: datetime) -> str | None:
     """Return which release has taken the place for which a normal change was raised; None if none has."""
     if change.spec.type is not ChangeType.NORMAL or not any(replaced_by(s, s.release) for s in targets if s.release):
         return None
@@ -235,11 +232,13 @@ def why_replaced(change: ChangeRequest, targets: Sequence[Snapshot], now: dateti
     return verdicts[0].message if all(each.reason == reasons.CANDIDATE_REPLACED for each in verdicts) else None
 
 
-def _still_asked(gates: Sequence[str], s: Snapshot) -> Sequence[str]:
+def _still_asked(gates: Sequence[str], s: PartialInput) -> Sequence[str]:
     """The train only says when a deployment may begin."""
     used = {use.promotion_uid for use in s.change.status.used_by} if s.change is not None else set()
     phases = (
-        each.status.phase for each in s.upstream_promotions if each.metadata.uid in used and _is_under_change(each, s)
+        each.status.phase
+        for each in s.objects.upstream_promotions
+        if each.metadata.uid in used and _is_under_change(each, s)
     )
     is_under_way = any(
         phase is not None and not phase.final and phase not in (Phase.WAITING, Phase.ON_HOLD) for phase in phases
@@ -247,7 +246,7 @@ def _still_asked(gates: Sequence[str], s: Snapshot) -> Sequence[str]:
     return [gate for gate in gates if not (is_under_way and gate == reasons.CADENCE)]
 
 
-def _is_under_change(promotion: Promotion, s: Snapshot) -> bool:
+def _is_under_change(promotion: Promotion, s: PartialInput) -> bool:
     """Whether a promotion of its release would use the change of ``s``. One that names none uses the only open one."""
     spec, own = promotion.spec, s.request
     does_the_same = (spec.action is Action.REMOVE) == (own.action is Action.REMOVE)

@@ -30,7 +30,7 @@ from lockflight.policy.gates.plan_problems import denied_by
 from lockflight.policy.plans.difference import PlanDifference, VersionChange, running_version, version_step
 from lockflight.policy.plans.values import missing_overlay
 from lockflight.policy.promotion.obstacles import snapshot_ahead
-from lockflight.policy.snapshot import EffectiveEnvironment, Snapshot, TargetPromotions, with_observed
+from lockflight.policy.snapshot import EffectiveEnvironment, PartialInput, TargetPromotions, with_observed
 from lockflight.policy.terms.request import Request
 from lockflight.policy.terms.verdicts import NamedVerdict, Verdict
 
@@ -51,9 +51,9 @@ OF_CHANGE: Final = tuple(
 _AT_REST: Final = (Phase.AWAITING_VERIFICATION, Phase.AWAITING_SIGN_OFF)
 
 
-def release_refusal(s: Snapshot, now: datetime) -> NamedVerdict | None:
+def release_refusal(s: PartialInput, now: datetime) -> NamedVerdict | None:
     """Why the promotion would be rejected under any change. ``s`` is the snapshot of an ``Outlook``."""
-    return next((refusal for each in (s, *s.other_clusters) for refusal in _release_refusals(each, now)), None)
+    return next((refusal for each in s.in_each_cluster for refusal in _release_refusals(each, now)), None)
 
 
 def content_refusal(
@@ -64,13 +64,13 @@ def content_refusal(
     return _without_overlay(release, effective) or next(_denials(_OF_CONTENT, s, now), None)
 
 
-def change_refusal(s: Snapshot, now: datetime) -> NamedVerdict | None:
+def change_refusal(s: PartialInput, now: datetime) -> NamedVerdict | None:
     """Why the promotion would never start under the change of ``s``, the snapshot of an ``Outlook``."""
     if s.change is None:
         return None
     if (cover := back_out(s, now)) is not None:
         # Whether it covers the way back, only Helm's storage tells. Whether it still may, the change does.
-        until = back_out_until(s.change, TargetPromotions.of(s.other_promotions).rollbacks)
+        until = back_out_until(s.change, TargetPromotions.of(s.objects.other_promotions).rollbacks)
         has_ended = s.change.status.phase is not None and s.change.status.phase.ended
         if until is not None and now < until and not has_ended:
             return None
@@ -87,7 +87,7 @@ def only_waits(refusal: NamedVerdict) -> bool:
     return refusal.gate == reasons.STANDARD_PATTERN
 
 
-def _release_refusals(s: Snapshot, now: datetime) -> Iterator[NamedVerdict]:
+def _release_refusals(s: PartialInput, now: datetime) -> Iterator[NamedVerdict]:
     if s.release is None or s.effective is None:
         return
     action = s.request.action
@@ -117,33 +117,37 @@ def _without_overlay(release: Release, effective: EffectiveEnvironment) -> Named
     return NamedVerdict(reasons.BINDING, denied_by(missing, request, release.spec.application))
 
 
-def _denials(gates: tuple[str, ...], s: Snapshot, now: datetime, reason: str | None = None) -> Iterator[NamedVerdict]:
+def _denials(
+    gates: tuple[str, ...], s: PartialInput, now: datetime, reason: str | None = None
+) -> Iterator[NamedVerdict]:
     """With a ``reason``, only those for that reason."""
     denials = (each for each in evaluate(gates, s, now) if each.verdict.outcome is Outcome.DENIED)
     return (each for each in denials if reason in (None, each.verdict.reason))
 
 
-def _has_succeeded_here(s: Snapshot) -> bool:
+def _has_succeeded_here(s: PartialInput) -> bool:
     """Then the release's status may be about to say so."""
     name = s.request.release
-    return any(p.spec.release_ref.name == name and p.status.phase is Phase.SUCCEEDED for p in s.other_promotions)
+    return any(
+        p.spec.release_ref.name == name and p.status.phase is Phase.SUCCEEDED for p in s.objects.other_promotions
+    )
 
 
-def _is_target_known(s: Snapshot) -> bool:
+def _is_target_known(s: PartialInput) -> bool:
     """Whether the status tells what runs: nothing is being deployed, was changed by hand, or lost in a restore."""
     if s.release is None or s.environment is None or s.environment.is_unknown(s.release.spec.application):
         return False
-    started = (p for p in TargetPromotions.of(s.other_promotions).open if p.status.execution is not None)
+    started = (p for p in TargetPromotions.of(s.objects.other_promotions).open if p.status.execution is not None)
     drifts = (each for each in s.environment.status.drift if each.application == s.release.spec.application)
     return all(p.status.phase in _AT_REST for p in started) and not any(each.digest for each in drifts)
 
 
-def _pattern_misfit(s: Snapshot, change: ChangeRequest, now: datetime) -> Verdict | None:
+def _pattern_misfit(s: PartialInput, change: ChangeRequest, now: datetime) -> Verdict | None:
     """Why gate StandardPattern would stay closed. What the charts change, only the operator knows."""
     verdict = evaluate_one(reasons.STANDARD_PATTERN, with_observed(s, plan=None), now)
     if verdict.reason != reasons.PLAN_MISSING:
         return None if verdict.open or verdict.reason == reasons.CANNOT_EVALUATE else verdict
-    release, effective, standard = s.release, s.effective, s.standard_change
+    release, effective, standard = s.release, s.effective, s.objects.standard_change
     control = effective.spec.change_control if effective is not None else None
     if release is None or effective is None or standard is None or control is None or control.standard is None:
         return None
@@ -161,18 +165,18 @@ def _pattern_misfit(s: Snapshot, change: ChangeRequest, now: datetime) -> Verdic
         failed_watch_in(effective.name, release),
     )
     approvals = pattern_approvals(standard, control.standard.catalog, s.stack, effective).count(s.observed.rights)
-    verdict = check_pattern(change, standard, control.standard, approvals, s.standard_uses, target, now)
+    verdict = check_pattern(change, standard, control.standard, approvals, s.objects.standard_uses, target, now)
     if not verdict.open:
         return verdict
     return exceeded_by_plan(change) if is_next else None
 
 
-def _is_next_in_line(s: Snapshot, release: str) -> bool:
-    others = (p for p in TargetPromotions.of(s.other_promotions).open if p.status.phase not in _AT_REST)
+def _is_next_in_line(s: PartialInput, release: str) -> bool:
+    others = (p for p in TargetPromotions.of(s.objects.other_promotions).open if p.status.phase not in _AT_REST)
     return _is_target_known(s) and all(p.spec.release_ref.name == release for p in others)
 
 
-def _runs_there(s: Snapshot, application: str) -> bool:
+def _runs_there(s: PartialInput, application: str) -> bool:
     return bool(s.observed.revisions or (s.environment is not None and s.environment.targets_of(application)))
 
 

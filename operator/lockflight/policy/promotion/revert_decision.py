@@ -1,7 +1,6 @@
 """Decides when drift is reverted, and when to stop because somebody else keeps changing the same field."""
 
 from collections.abc import Mapping, Sequence
-from dataclasses import replace
 from datetime import datetime, timedelta
 from typing import Any, Final
 
@@ -17,7 +16,7 @@ from lockflight.policy.environments.settings import hold_in_force
 from lockflight.policy.gates import evaluate, gates_where
 from lockflight.policy.live.manifest_comparison import Drift
 from lockflight.policy.records import audit_subject
-from lockflight.policy.snapshot import Snapshot
+from lockflight.policy.snapshot import PartialInput, with_objects
 from lockflight.policy.terms.commands import close_guard_command, promote_command
 from lockflight.policy.terms.helm_history import revisions_from_status
 
@@ -72,7 +71,7 @@ def why_not_reverted(  # noqa: PLR0913
     return "" if now - last_revert.last_at < interval else None
 
 
-def why_not_restorable(s: Snapshot, target: TargetStatus, drift: Drift) -> str | None:
+def why_not_restorable(s: PartialInput, target: TargetStatus, drift: Drift) -> str | None:
     """Return why a revert would bring back a release that was not verified; None if it would not.
 
     A back-out leaves a component alone that somebody has changed by hand, so its last revision is the failed one. The
@@ -112,9 +111,9 @@ def tries_may_reset(row: DriftStatus, interval: timedelta, now: datetime) -> boo
     return row.revert is not None and now - row.revert.last_at >= QUIET_INTERVALS * interval
 
 
-def closed_gates(s: Snapshot, now: datetime) -> Sequence[str]:
+def closed_gates(s: PartialInput, now: datetime) -> Sequence[str]:
     """Return the messages of closed gates. Approvals and overrides of the original change no longer count."""
-    rows = evaluate(GATES, replace(s, changes=(), bulk_change=None), now)
+    rows = evaluate(GATES, with_objects(s, changes=(), bulk_change=None), now)
     hold = hold_in_force(s.effective, s.release or "") if s.effective is not None else None
     # Only a hold on the environment counts. A release on hold may stay where it runs.
     on_hold = [f"{reasons.HOLD}: {s.request.environment} is on hold: {hold.reason}"] if hold else []

@@ -9,12 +9,12 @@ from lockflight.api.promotion import Action, Phase
 from lockflight.policy.changes.back_out import is_covered
 from lockflight.policy.environments.waves import environment_targets
 from lockflight.policy.promotion.decision import Decision, Start, Wait
-from lockflight.policy.snapshot import Snapshot
+from lockflight.policy.snapshot import PartialInput
 from lockflight.policy.terms.services import service_of
 from lockflight.policy.terms.status_text import join_names
 
 
-def with_spacing(decision: Decision, s: Snapshot, now: datetime) -> Decision:
+def with_spacing(decision: Decision, s: PartialInput, now: datetime) -> Decision:
     """The decision, except that a start waits for the next second if it follows another promotion too closely."""
     if not isinstance(decision, Start):
         return decision
@@ -48,20 +48,20 @@ def describe_queue(own: Sequence[str], other_stacks: Sequence[str]) -> str:
     )
 
 
-def _removes_unlisted_deployment(s: Snapshot) -> bool:
+def _removes_unlisted_deployment(s: PartialInput) -> bool:
     """An environment takes the last version of a removed service from the targets that it has listed."""
     is_new_removal = s.request.action is Action.REMOVE and not s.request.has_begun
     if not is_new_removal or s.environment is None or s.release is None:
         return False
-    in_use = {each.metadata.uid for each in s.other_promotions if each.status.in_use}
+    in_use = {each.metadata.uid for each in s.objects.other_promotions if each.status.in_use}
     address = s.environment.target_namespace(s.release.spec.application)
     listed = {each.promotion_uid for each in s.environment.installed if each.namespace == address}
-    targets = environment_targets(s.environment, s.other_promotions, s.releases_by_name)
+    targets = environment_targets(s.environment, s.objects.other_promotions, s.objects.releases_by_name)
     return any(each.namespace == address and each.promotion_uid in in_use - listed for each in targets)
 
 
-def _times_of_others(s: Snapshot) -> Iterator[datetime | None]:
-    for status in (each.status for each in s.other_promotions):
+def _times_of_others(s: PartialInput) -> Iterator[datetime | None]:
+    for status in (each.status for each in s.objects.other_promotions):
         if status.execution is not None:
             yield from (status.deployed_at, status.verified_at, status.finished_at)
             yield from (time for wave in status.waves for time in (wave.deployed_at, wave.verified_at))

@@ -24,7 +24,7 @@ from lockflight.policy.artifacts.listing import original_names, plan_artifacts
 from lockflight.policy.artifacts.rules import Requirement, artifact_rules, requirements
 from lockflight.policy.provenance import origins
 from lockflight.policy.signatures.trust import signer_names
-from lockflight.policy.snapshot import GateInput, Snapshot
+from lockflight.policy.snapshot import GateInput, PartialInput, is_complete
 from lockflight.policy.source.origin import origin_of
 from lockflight.policy.terms.build_steps import (
     edit_rules,
@@ -80,17 +80,16 @@ def judge_artifacts(inputs: GateInput, artifacts: Iterable[Artifact], now: datet
     return tuple(map(_Judge(inputs, now).judge, artifacts)) if artifact_rules(inputs.effective) else ()
 
 
-def checked_artifacts(s: Snapshot, now: datetime) -> tuple[CheckedArtifact, ...]:
+def checked_artifacts(s: PartialInput, now: datetime) -> tuple[CheckedArtifact, ...]:
     """Return what a start in the snapshot's cluster relies on, also if it skips the gate."""
-    if s.release is None or s.environment is None or s.effective is None or not isinstance(s.observed.plan, Plan):
+    if not is_complete(s) or not isinstance(s.observed.plan, Plan):
         return ()
     if not artifact_rules(s.effective):
         return ()
-    inputs = GateInput(s, s.release, s.environment, s.effective)
-    return tuple(each.checked for each in judge_artifacts(inputs, plan_artifacts(s.release, s.observed.plan), now))
+    return tuple(each.checked for each in judge_artifacts(s, plan_artifacts(s.release, s.observed.plan), now))
 
 
-def deployed_artifacts(s: Snapshot, now: datetime) -> tuple[CheckedArtifact, ...]:
+def deployed_artifacts(s: PartialInput, now: datetime) -> tuple[CheckedArtifact, ...]:
     """Return the charts and images of a start, with those of the clusters before."""
     earlier, here = s.request.status.artifacts or (), checked_artifacts(s, now)
     return tuple({each.artifact: each for each in (*earlier, *here)}.values())
@@ -101,11 +100,10 @@ class _Judge:
 
     def __init__(self, inputs: GateInput, now: datetime) -> None:
         self._inputs, self._now = inputs, now
-        self._signing = inputs.snapshot.signing
         trust = (inputs.effective.spec.entry.trust if inputs.effective.spec.entry else None) or Trust()
-        self._roots = facts.root_digests(trust, self._signing.trust_roots)
-        self._trust_digest = facts.trust_digest(trust, self._signing.trust_roots)
-        self._built = origin_of(inputs.release, inputs.snapshot.releases_by_name)
+        self._roots = facts.root_digests(trust, inputs.settings.trust_roots)
+        self._trust_digest = facts.trust_digest(trust, inputs.settings.trust_roots)
+        self._built = origin_of(inputs.release, inputs.objects.releases_by_name)
         # A Config release has the charts and images of its base, so it need not wait for the registry.
         self._releases = (inputs.release, *([self._built] if self._built and self._built is not inputs.release else []))
 
@@ -133,7 +131,7 @@ class _Judge:
         if artifact.digest is None:
             yield _not_pinned(self._inputs, artifact)
             return
-        for name in original_names(artifact, self._inputs.release, self._signing.image_mirrors, self._has_rule):
+        for name in original_names(artifact, self._inputs.release, self._inputs.settings.image_mirrors, self._has_rule):
             required = requirements(name, self._inputs.effective)
             if not required:
                 yield self._no_rule(artifact, name)
@@ -199,7 +197,7 @@ class _Judge:
                 self._new_version("split the application, or keep large values out of the release"),
             )
         current, request = self._current_facts(artifact), self._inputs.request
-        if current is None or artifact in self._signing.not_read:
+        if current is None or artifact in self._inputs.observed.unchecked_artifacts:
             message = f"the signatures of {artifact} are being read"
             return waiting(reasons.SIGNATURES_NOT_READ, message, in_progress(request, "the registry to answer"))
         if current.problem is not None:

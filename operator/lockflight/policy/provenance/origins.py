@@ -5,6 +5,7 @@ somebody has checked it.
 """
 
 from lockflight.api.artifacts import Artifact
+from lockflight.api.common import Tier
 from lockflight.api.release import Passage, Release, ReleaseType
 from lockflight.policy.artifacts.listing import image_artifact
 from lockflight.policy.snapshot import GateInput
@@ -46,7 +47,7 @@ def vouching_release(inputs: GateInput, built: Release, artifact: Artifact, comm
 
 
 def _up_to(inputs: GateInput, built: Release) -> list[Release]:
-    version, releases = parse_version(built.spec.version), inputs.snapshot.releases_by_name
+    version, releases = parse_version(built.spec.version), inputs.objects.releases_by_name
     return [each for _, each in sorted(releases.items()) if parse_version(each.spec.version) <= version]
 
 
@@ -63,13 +64,13 @@ def _is_checked(inputs: GateInput, earlier: Release, artifact: Artifact) -> bool
     own = inputs.release.spec.source
     continues_fix = own is not None and own.branch == source.branch and is_fix_branch(own.branch, entry)
     is_from_allowed_branch = not entry.branches or matches_branch(source.branch, entry.branches) or continues_fix
-    with_sign_offs = inputs.snapshot.signing.environments_with_sign_offs
+    with_sign_offs = {e.metadata.uid for e in inputs.objects.environments if e.spec.tier.rank >= Tier.SYSTEM_TEST.rank}
     return is_from_allowed_branch and any(each.signed and each.environment_uid in with_sign_offs for each in passages)
 
 
 def _is_earlier_merge(inputs: GateInput, commit: str) -> bool:
     """Reviewers have seen the result of a rebased pull request, but not the states between its commits."""
-    releases = inputs.snapshot.releases_by_name
+    releases = inputs.objects.releases_by_name
     history = history_of(inputs.release, releases)
     readings = filter(None, (each.status.source for each in (inputs.release, *releases.values())))
     merges = (merge for reading in readings for each in reading.ranges for merge in each.merges)

@@ -25,7 +25,7 @@ from lockflight.policy.approvals.required import is_among
 from lockflight.policy.artifacts.facts import platform_digests
 from lockflight.policy.scans.findings import Tally, with_findings
 from lockflight.policy.scans.keeping import latest_scans
-from lockflight.policy.snapshot import Snapshot
+from lockflight.policy.snapshot import PartialInput
 from lockflight.policy.terms.builds import config_bases
 from lockflight.policy.terms.plan import Plan, Refuse
 from lockflight.policy.terms.request import Request
@@ -263,18 +263,18 @@ def started_at(promotion: Promotion | Request) -> datetime | None:
     return max(filter(None, (status.execution.started_at, *(wave.started_at for wave in status.waves))))
 
 
-def scan_questions(s: Snapshot) -> Iterator[Question]:
+def scan_questions(s: PartialInput) -> Iterator[Question]:
     """Those of a promotion. A rollback needs no scan, but its audit record says which there were."""
     if s.release is not None and s.effective is not None and scan_rule(s.effective.spec):
-        yield from questions(s.release, s.releases_by_name)
+        yield from questions(s.release, s.objects.releases_by_name)
 
 
-def relied_on(s: Snapshot, now: datetime) -> ScanReliance | None:
+def relied_on(s: PartialInput, now: datetime) -> ScanReliance | None:
     """The scans and waivers of a deployment that starts ``now``; None if its environment requires no scans."""
     rule = scan_rule(s.effective.spec) if s.effective is not None else None
     if rule is None or s.release is None or not isinstance(s.observed.plan, Plan):
         return None
-    judgment = judge(rule, s.observed.plan.images, s.release, s.releases_by_name, s.observed.rights, now)
+    judgment = judge(rule, s.observed.plan.images, s.release, s.objects.releases_by_name, s.observed.rights, now)
     scans = latest_scans(scan for image in judgment.images for scan in image.scans)
     return ScanReliance(
         rule=rule,
@@ -285,7 +285,7 @@ def relied_on(s: Snapshot, now: datetime) -> ScanReliance | None:
     )
 
 
-def unscanned_images(s: Snapshot, now: datetime) -> tuple[str, ...] | None:
+def unscanned_images(s: PartialInput, now: datetime) -> tuple[str, ...] | None:
     """What an emergency that skips gate Evidence owes scans of; None if nothing."""
     reliance = relied_on(s, now)
     return reliance.unscanned[:MAX_OWED_IMAGES] if reliance and reliance.unscanned else None

@@ -15,7 +15,7 @@ from lockflight.api.reviews import GapCause, ReviewedRange, ReviewException, Rev
 from lockflight.policy.approvals.evidence import counted_waivers
 from lockflight.policy.audit.chain import AuditEntry
 from lockflight.policy.environments.waves import environment_targets
-from lockflight.policy.snapshot import EffectiveEnvironment, Snapshot
+from lockflight.policy.snapshot import EffectiveEnvironment, PartialInput
 from lockflight.policy.source.chain import Chain, History
 from lockflight.policy.source.commits import JudgedCommit, dropping_pull_requests, judge_commits
 from lockflight.policy.source.origin import Releases, Start, claimed_commit, running_commits, source_of, starts_in
@@ -26,7 +26,7 @@ from lockflight.policy.terms.git_refs import matches_branch
 from lockflight.policy.terms.persons import Persons
 
 
-def reviews_of(s: Snapshot) -> tuple[ReviewedRange, ...]:
+def reviews_of(s: PartialInput) -> tuple[ReviewedRange, ...]:
     """What gate Evidence judges. Empty without ``entry.reviews``, and if the release names no repository or commit."""
     return tuple(judged for judged, _ in _judge_snapshot(s))
 
@@ -44,14 +44,14 @@ def judge_reviews(
     return tuple(judged for judged, _ in _Judge(release, releases, effective, waivers, persons).ranges(running))
 
 
-def replaced_commits(s: Snapshot) -> tuple[str, ...]:
+def replaced_commits(s: PartialInput) -> tuple[str, ...]:
     """The commits that the promotion replaces. A cluster in which nothing runs yet continues from the others."""
-    if s.replaced_commits is not None or s.release is None or s.environment is None:
-        return s.replaced_commits or ()
+    if s.owed.replaced_commits is not None or s.release is None or s.environment is None:
+        return s.owed.replaced_commits or ()
     # The status of the environment may be behind its promotions.
-    targets = environment_targets(s.environment, s.other_promotions, s.releases_by_name)
+    targets = environment_targets(s.environment, s.objects.other_promotions, s.objects.releases_by_name)
     here = [each for each in targets if s.environment.concerns(each)]
-    commits = partial(running_commits, s.release, s.releases_by_name, environment=s.environment.metadata.name)
+    commits = partial(running_commits, s.release, s.objects.releases_by_name, environment=s.environment.metadata.name)
     return commits(here) or commits(targets)
 
 
@@ -171,13 +171,13 @@ def _covered_by(waiver: EvidenceWord, history: History, judged: Mapping[str, Jud
     ]
 
 
-def _judge_snapshot(s: Snapshot) -> Iterator[tuple[ReviewedRange, Sequence[SourceReading]]]:
+def _judge_snapshot(s: PartialInput) -> Iterator[tuple[ReviewedRange, Sequence[SourceReading]]]:
     if s.release is None or s.effective is None or not (s.effective.spec.entry and s.effective.spec.entry.reviews):
         return
     if s.request.action is not Action.DEPLOY or s.effective.spec.tier is Tier.LOCAL:
         return
     waivers = counted_waivers(s.release, s.effective.spec, PULL_REQUEST, s.observed.rights)
-    yield from _Judge(s.release, s.releases_by_name, s.effective, waivers, s.observed.rights.persons).ranges(
+    yield from _Judge(s.release, s.objects.releases_by_name, s.effective, waivers, s.observed.rights.persons).ranges(
         replaced_commits(s)
     )
 
@@ -185,7 +185,7 @@ def _judge_snapshot(s: Snapshot) -> Iterator[tuple[ReviewedRange, Sequence[Sourc
 # The audit trail
 
 
-def recorded_reviews(s: Snapshot) -> list[dict[str, Any]]:
+def recorded_reviews(s: PartialInput) -> list[dict[str, Any]]:
     """``reviews_of`` for the record of a deployment, with the digests of the readings that it rests on."""
     return [
         judged.with_fields(readings=tuple(canonical_digest(_facts(each)) for each in readings)).dump()
@@ -193,10 +193,10 @@ def recorded_reviews(s: Snapshot) -> list[dict[str, Any]]:
     ]
 
 
-def joined_entries(s: Snapshot) -> Iterator[AuditEntry]:
+def joined_entries(s: PartialInput) -> Iterator[AuditEntry]:
     """The audit entries of the readings that a deployment rests on."""
     joined = {id(reading) for _, readings in _judge_snapshot(s) for reading in readings}
-    for release in (*filter(None, [s.release]), *s.releases_by_name.values()) if joined else ():
+    for release in (*filter(None, [s.release]), *s.objects.releases_by_name.values()) if joined else ():
         if release.status.source is not None and id(release.status.source) in joined:
             yield reading_entry(release, release.status.source)
 

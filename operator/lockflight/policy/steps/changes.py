@@ -234,7 +234,7 @@ def rollbacks_to_repeat(change: ChangeRequest, release: Release, objects: Object
     deployed_to = {use.environment for use in change.status.used_by if not use.rollback}
     for use in (each for each in change.status.used_by if each.rollback and not each.finished):
         inputs = objects.planned(release, use.environment) if use.environment in deployed_to else None
-        last = TargetHistory.of(inputs.snapshot).last_change() if inputs else None
+        last = TargetHistory.of(inputs).last_change() if inputs else None
         if last is None or last.metadata.uid != use.promotion_uid:
             continue
         # One that has only failed its verification has left nothing to roll back.

@@ -11,7 +11,7 @@ from lockflight.api.routes import RouteKind
 from lockflight.policy.changes.route_status import train_gone_by
 from lockflight.policy.gates import GATES
 from lockflight.policy.gates.gate import Bearing, Gate
-from lockflight.policy.snapshot import Snapshot
+from lockflight.policy.snapshot import PartialInput
 
 
 def change_key(promotion: Promotion) -> tuple[str, str]:
@@ -30,7 +30,7 @@ def bearing_of(gate: GateStatus | NextStep) -> Bearing | None:
     return GATES[name].bearings.get(gate.reason or "") if name in GATES else None
 
 
-def at_its_time(gates: Sequence[GateStatus], ask: Callable[[], Snapshot | None], now: datetime) -> list[GateStatus]:
+def at_its_time(gates: Sequence[GateStatus], ask: Callable[[], PartialInput | None], now: datetime) -> list[GateStatus]:
     """The gates as they will be when the promotion's time has come, if it waits for one.
 
     Whatever is ahead of it today says nothing about the queue then. And if only time is missing, a gate that is open
@@ -50,7 +50,7 @@ def _opens_at(gate: GateStatus) -> datetime | None:
     return first.at if first is not None and first.action is StepAction.WAIT else None
 
 
-def _closed_when_due(gate: Gate, s: Snapshot, due: datetime, now: datetime) -> GateStatus | None:
+def _closed_when_due(gate: Gate, s: PartialInput, due: datetime, now: datetime) -> GateStatus | None:
     verdict = gate.once_due(s, now) if gate.once_due else None
     if verdict is None or (verdict.opens_at is not None and verdict.opens_at <= due):
         return None

@@ -78,9 +78,9 @@ class DebtSteps:
         """Whether the environment neither refuses that release, nor holds it back for what it would undo."""
         candidate = look_up(self._objects, "Release", stack, name)
         inputs = self._objects.planned(candidate, environment) if isinstance(candidate, Release) else None
-        if inputs is None or release_refusal(inputs.snapshot, self._now) is not None:
+        if inputs is None or release_refusal(inputs, self._now) is not None:
             return False
-        return not any(each.blocks for each in undone_fixes(inputs.snapshot, self._now))
+        return not any(each.blocks for each in undone_fixes(inputs, self._now))
 
     def _successor(self, release: Release, name: str) -> Release | None:
         """The higher version that runs in the environment instead."""

@@ -76,7 +76,7 @@ class _Promoting:
         self._open = self._objects.open_promotion(release.metadata.name, self._environment)
         # A promotion keeps the change that it has found.
         self._spent = self._prospect.spent if self._open is None else {}
-        found = snapshot.changes if self._control else ()
+        found = snapshot.objects.changes if self._control else ()
         self._changes = [each for each in found if self._is_usable(each)]
         self._raises = bool(self._control) and not (self._changes or self._prospect.usable) and "create" in verbs
         self._change, self._lacks = self._changes[0] if len(self._changes) == 1 else None, set[str]()

@@ -58,7 +58,7 @@ from lockflight.policy.plans.whole_difference import (
     shortened,
     whole_changes,
 )
-from lockflight.policy.snapshot import EffectiveEnvironment, Snapshot, TargetPromotions
+from lockflight.policy.snapshot import EffectiveEnvironment, PartialInput, TargetPromotions, with_objects
 from lockflight.policy.terms.helm_history import replaced_revisions, running_revisions
 from lockflight.policy.terms.plan import Footprint, Plan, PlanProblem, Revision
 from lockflight.policy.terms.request import Request
@@ -769,7 +769,7 @@ def activity_plans(
 
 async def activity_targets(
     deps: Deps, change: ChangeRequest, activity: Activity, asking: Request
-) -> tuple[Snapshot, ...]:
+) -> tuple[PartialInput, ...]:
     """The input of the gates for each application that the activity affects in the environment of ``asking``."""
     promotion_snapshot = await gatherer.snapshot_without_helm(deps, asking)
     if promotion_snapshot.effective is None:
@@ -778,11 +778,11 @@ async def activity_targets(
     targets = policy.activity_snapshots(change, activity, promotion_snapshot, deps.store.applications(stack))
     environment = asking.environment
     return tuple(
-        replace(s, changes_with_debts=changes_with_debts(deps.store, stack, environment, application_of(s)))
+        with_objects(s, changes_with_debts=changes_with_debts(deps.store, stack, environment, application_of(s)))
         for s in targets
     )
 
 
-def application_of(snapshot: Snapshot) -> str | None:
+def application_of(snapshot: PartialInput) -> str | None:
     """The application of a snapshot; None if the activity affects no particular one."""
     return (snapshot.release.spec.application if snapshot.release else "") or None

@@ -1,14 +1,14 @@
 """Whether a change may be carried out now: its condition Authorized, for which pipelines wait."""
 
 from lockflight.api.changerequest import ChangeRequest
-from lockflight.policy.snapshot import Snapshot
+from lockflight.policy.snapshot import PartialInput
 from lockflight.policy.terms.request import Request
 from lockflight.workflow.change import assess as activities
 from lockflight.workflow.gather import gatherer
 from lockflight.workflow.runtime.deps import Deps
 
 
-async def gather_targets(deps: Deps, change: ChangeRequest) -> tuple[Snapshot, ...] | None:
+async def gather_targets(deps: Deps, change: ChangeRequest) -> tuple[PartialInput, ...] | None:
     """The input of the gates in each target; None if the change has neither a release nor an activity."""
     spec = change.spec
     # Activities have no release. The name only identifies the request; see policy.changes.risk.

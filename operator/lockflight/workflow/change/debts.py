@@ -2,7 +2,7 @@
 
 from collections import defaultdict
 from collections.abc import Mapping, Sequence
-from dataclasses import dataclass, field, replace
+from dataclasses import dataclass, field
 from datetime import datetime
 
 from lockflight.api import reasons
@@ -26,7 +26,13 @@ from lockflight.policy.promotion.debt_advice import (
     how_to_make_up,
     how_to_replace_lost_release,
 )
-from lockflight.policy.snapshot import EffectiveEnvironment, GateInput, Snapshot
+from lockflight.policy.snapshot import (
+    EffectiveEnvironment,
+    PartialInput,
+    is_complete,
+    with_objects,
+    with_owed,
+)
 from lockflight.policy.source.judgment import joined_entries
 from lockflight.policy.source.origin import commit_of
 from lockflight.policy.terms.debts import lost_release_digest, open_debts
@@ -134,7 +140,7 @@ async def _read_progress(deps: Deps, change: ChangeRequest, now: datetime) -> _P
 
 
 async def _add_progress(
-    deps: Deps, progress: _Progress, change: ChangeRequest, debts: Sequence[Debt], s: Snapshot, now: datetime
+    deps: Deps, progress: _Progress, change: ChangeRequest, debts: Sequence[Debt], s: PartialInput, now: datetime
 ) -> None:
     """Judge the debts of one release in one environment."""
     departure = lapses.departure_of(s, change)
@@ -164,7 +170,7 @@ async def _add_progress(
             progress.next_checks += filter(None, [verdict.retry_at])
 
 
-def _how_to_make_up(deps: Deps, change: ChangeRequest, debt: Debt, verdict: Verdict, s: Snapshot) -> str | None:
+def _how_to_make_up(deps: Deps, change: ChangeRequest, debt: Debt, verdict: Verdict, s: PartialInput) -> str | None:
     """What takes the release through an environment may affect other releases, so that is left to the next steps."""
     if debt.upstream is None and debt.gate != Bypass.SOAK:
         return how_to_make_up(verdict, s)
@@ -175,42 +181,41 @@ def _how_to_make_up(deps: Deps, change: ChangeRequest, debt: Debt, verdict: Verd
     return f"wait {f'until {format_utc(found.at)} ' if found.at else ''}for {found.what}"
 
 
-async def _read_successor(deps: Deps, release: str, s: Snapshot) -> Promotion | None:
+async def _read_successor(deps: Deps, release: str, s: PartialInput) -> Promotion | None:
     """The promotion that replaced it, read from the API server: the store does not keep gates. Raises PortError."""
-    successor = replacing_promotion(release, s.other_promotions)
+    successor = replacing_promotion(release, s.objects.other_promotions)
     if successor is None:
         return None
     read = await deps.hub.get("Promotion", successor.metadata.namespace, successor.metadata.name)
     return read if isinstance(read, Promotion) and read.metadata.uid == successor.metadata.uid else None
 
 
-def _evaluate_debt(row: Debt, s: Snapshot, now: datetime, *, only_reviews: bool = False) -> Verdict | None:
+def _evaluate_debt(row: Debt, s: PartialInput, now: datetime, *, only_reviews: bool = False) -> Verdict | None:
     """The verdict of the skipped gate now; None if nothing that happens later can settle the debt."""
-    if s.release is None or s.environment is None or s.effective is None:
+    if not is_complete(s):
         return None
-    inputs = GateInput(s, s.release, s.environment, s.effective)
     if row.gate in (Bypass.ORDER, Bypass.SIGN_OFFS) and row.upstream is not None:
         # Without its emergency, the release has to have the check that ran, too.
-        as_planned = replace(inputs, snapshot=replace(s, changes=()))
-        verdict = check_passage(as_planned if row.gate == Bypass.ORDER else inputs, row.upstream)
+        as_planned = with_objects(s, changes=())
+        verdict = check_passage(as_planned if row.gate == Bypass.ORDER else s, row.upstream)
         return Verdict(verdict.outcome, verdict.reason, verdict.message or f"passed {row.upstream}")
     if row.gate == Bypass.PROVENANCE:
-        return provenance.evaluate_debt(inputs, now)
+        return provenance.evaluate_debt(s, now)
     s = _as_owed(row, s)
     if row.replaced_commits is not None and not (source := evaluate_one(reasons.SOURCE, s, now)).open:
         return source
     if only_reviews:
-        return with_reviews(passed(), replace(inputs, snapshot=s), now)
+        return with_reviews(passed(), s, now)
     gate = GATES.get(row.gate)
     return evaluate_one(gate.name, s, now) if gate and gate.skip and gate.skip.is_settled_once_open else None
 
 
-def _as_owed(debt: Debt, s: Snapshot) -> Snapshot:
+def _as_owed[Input: PartialInput](debt: Debt, s: Input) -> Input:
     """The snapshot with the commits and images that the debt is about, if any, whatever runs by now."""
     images = debt.images or ()
     # A full list may lack some, so their scans cannot settle the debt.
-    s = replace(s, owed_images=images if len(images) < MAX_OWED_IMAGES else None)
+    s = with_owed(s, images=images if len(images) < MAX_OWED_IMAGES else None)
     if debt.replaced_commits is not None:
-        return replace(s, replaced_commits=debt.replaced_commits)
-    commit = commit_of(s.release, s.releases_by_name) if s.release else None
-    return replace(s, replaced_commits=(commit,)) if commit else s
+        return with_owed(s, replaced_commits=debt.replaced_commits)
+    commit = commit_of(s.release, s.objects.releases_by_name) if s.release else None
+    return with_owed(s, replaced_commits=(commit,)) if commit else s

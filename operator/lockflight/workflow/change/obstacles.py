@@ -16,6 +16,7 @@ from lockflight.policy.changes.risk import used_environments
 from lockflight.policy.environments.settings import emergency_terms
 from lockflight.policy.environments.urgency import is_emergency
 from lockflight.policy.promotion.after_approval import closed_after_approval
+from lockflight.policy.snapshot import with_objects
 from lockflight.policy.terms.request import Request
 from lockflight.policy.terms.versions import runs_higher_version
 from lockflight.ports.errors import PortError
@@ -78,9 +79,9 @@ async def _after_approval(
         closed = ClosedGate(environment=name, gate=reasons.BINDING, reason=reasons.CANNOT_EVALUATE, message=message)
         return (closed,), change.status.may_skip or ()
     # The store does not have the new plan of the change yet.
-    clusters = tuple(replace(each, changes=(change,)) for each in s.other_clusters)
+    clusters = tuple(with_objects(each, changes=(change,)) for each in s.other_clusters)
     terms = emergency_terms(s.effective.spec.change_control) if s.effective else None
-    planned = replace(s, changes=(change,), other_clusters=clusters)
+    planned = with_objects(replace(s, other_clusters=clusters), changes=(change,))
     return closed_after_approval(planned, deps.clock.now()), terms.bypass if terms else ()
 
 

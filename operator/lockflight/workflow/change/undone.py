@@ -12,7 +12,7 @@ from lockflight.api.promotion import ChangeRef, Promotion
 from lockflight.api.release import Release
 from lockflight.policy.changes.bulk import BulkTarget, bulk_targets, part_for_stack
 from lockflight.policy.changes.fixes.acceptance import JudgedValues, judged_values, undone_fixes
-from lockflight.policy.snapshot import Snapshot
+from lockflight.policy.snapshot import PartialInput, with_objects
 from lockflight.policy.terms.companions import has_ended, is_open
 from lockflight.policy.terms.lost_values import LostValues
 from lockflight.policy.terms.plan import PlanProblem
@@ -90,12 +90,12 @@ async def _undone_in(deps: Deps, change: ChangeRequest, target: BulkTarget) -> S
     return undone_fixes(s, deps.clock.now())
 
 
-async def _snapshot(deps: Deps, change: ChangeRequest, target: BulkTarget) -> Snapshot:
+async def _snapshot(deps: Deps, change: ChangeRequest, target: BulkTarget) -> PartialInput:
     reference = ChangeRef(name=change.metadata.name, namespace=change.metadata.namespace)
     request = replace(Request.under(change, target.release, target.environment), stack=target.stack, change=reference)
     # The store does not have the new plan of the change yet.
     part = part_for_stack(change, target.stack)
-    return replace(await gatherer.snapshot_without_helm(deps, request), changes=(part,) if part else ())
+    return with_objects(await gatherer.snapshot_without_helm(deps, request), changes=(part,) if part else ())
 
 
 async def _lost_in(deps: Deps, change: ChangeRequest, target: BulkTarget) -> Sequence[JudgedValues]:

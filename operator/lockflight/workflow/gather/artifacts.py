@@ -30,12 +30,19 @@ from lockflight.policy.gates import applies
 from lockflight.policy.promotion.obstacles import provenance_obstacles, snapshot_ahead
 from lockflight.policy.provenance.judgment import checked_artifacts, judge_artifacts
 from lockflight.policy.signatures.trust import Anchors, anchors_of, fingerprint, matching_identities
-from lockflight.policy.snapshot import EffectiveEnvironment, GateInput, Snapshot
+from lockflight.policy.snapshot import (
+    EffectiveEnvironment,
+    GateInput,
+    PartialInput,
+    is_complete,
+    with_objects,
+    with_observed,
+)
 from lockflight.policy.source.origin import claimed_commit
 from lockflight.policy.terms.plan import Plan
 from lockflight.ports.errors import ConflictError, PortError
 from lockflight.ports.signatures import VerifierError
-from lockflight.workflow.gather.snapshot import effective_environment, signing_of
+from lockflight.workflow.gather.snapshot import effective_environment, settings_of
 from lockflight.workflow.runtime.deps import Deps
 from lockflight.workflow.runtime.lookups import Lookup
 from lockflight.workflow.runtime.slots import LONG_SECONDS
@@ -72,30 +79,29 @@ class _Order:
 
 
 async def with_artifact_facts(
-    deps: Deps, s: Snapshot, artifacts: Sequence[Artifact] | None = None, *, may_ask: bool = True
-) -> Snapshot:
+    deps: Deps, s: PartialInput, artifacts: Sequence[Artifact] | None = None, *, may_ask: bool = True
+) -> PartialInput:
     """Start to look up what is missing for the artifacts of the plan; returns the snapshot with what is known by then.
 
     It waits only for a moment. Without ``may_ask``, as right before a start, nothing is looked up.
     """
-    if s.release is None or s.environment is None or s.effective is None:
+    if not is_complete(s):
         return s
     entry = s.effective.spec.entry
     has_rules = entry is not None and (entry.artifacts or entry.scan)
     if not has_rules or not applies(reasons.PROVENANCE, s.request.action, s.effective.spec.tier):
         return s
-    inputs, asker, now = GateInput(s, s.release, s.environment, s.effective), _asker(s), deps.clock.now()
-    order = _order(inputs)
-    open_lookups = _open_lookups(deps, inputs, order, snapshot_artifacts(s) if artifacts is None else artifacts)
+    order, asker, now = _order(s), _asker(s), deps.clock.now()
+    open_lookups = _open_lookups(deps, s, order, snapshot_artifacts(s) if artifacts is None else artifacts)
     due = [each for each in open_lookups if may_ask and deps.lookups.is_due(each, asker, now)]
     if due:
         await asyncio.wait({deps.lookups.start(due, _look_up(deps, order, due, asker))}, timeout=LONG_SECONDS)
     not_read = frozenset(each.artifact for each in open_lookups if not deps.lookups.was_tried(each, asker))
     release = _with_latest_facts(deps, s.release) if may_ask else s.release
-    return replace(s, release=release, signing=replace(s.signing, not_read=not_read))
+    return with_observed(replace(s, release=release), unchecked_artifacts=not_read)
 
 
-def _asker(s: Snapshot) -> str:
+def _asker(s: PartialInput) -> str:
     """Each promotion, and each change in each environment, has pauses of its own."""
     if s.request.promotion is not None:
         return s.request.promotion.metadata.uid
@@ -120,12 +126,13 @@ def checked_ahead(
 
 def _snapshot_ahead(
     deps: Deps, release: Release, environment: Environment, effective: EffectiveEnvironment, plan: Plan
-) -> Snapshot:
+) -> PartialInput:
     s, stack = snapshot_ahead(release, environment, effective, plan), release.metadata.namespace
     if not artifact_rules(effective):
         return s
     siblings = deps.store.siblings(stack, release.spec.application)
-    return replace(s, releases_by_name=siblings, signing=signing_of(deps, deps.store.list(Environment, stack)))
+    s = with_objects(s, releases_by_name=siblings, environments=tuple(deps.store.list(Environment, stack)))
+    return replace(s, settings=settings_of(deps))
 
 
 def _order(inputs: GateInput) -> _Order:
@@ -133,7 +140,7 @@ def _order(inputs: GateInput) -> _Order:
     return _Order(
         release=inputs.release,
         trust=entry.trust if entry and rules else None,
-        revision=claimed_commit(inputs.release, inputs.snapshot.releases_by_name),
+        revision=claimed_commit(inputs.release, inputs.objects.releases_by_name),
         needs_sbom=any(rule.sbom for rule in rules),
         needs_platforms=entry is not None and entry.scan is not None,
     )

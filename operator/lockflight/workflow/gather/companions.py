@@ -10,7 +10,7 @@ from lockflight.api.promotion import Action
 from lockflight.api.release import Release
 from lockflight.policy.changes.fixes.undoing import stands_in_for
 from lockflight.policy.environments.waves import environment_targets
-from lockflight.policy.snapshot import Snapshot
+from lockflight.policy.snapshot import PartialInput
 from lockflight.policy.terms.companions import (
     Companion,
     Companions,
@@ -25,7 +25,7 @@ from lockflight.workflow.runtime.keys import Index
 from lockflight.workflow.runtime.store import Store
 
 
-def companions_of(store: Store, s: Snapshot) -> Companions | None:
+def companions_of(store: Store, s: PartialInput) -> Companions | None:
     """None if the promotion waits for nobody: it is in no group, has begun, or its release runs there already."""
     change, release, environment = s.change, s.release, s.environment
     if change is None or release is None or environment is None or not can_wait_for_others(change):
@@ -36,7 +36,7 @@ def companions_of(store: Store, s: Snapshot) -> Companions | None:
     changes = [change, *(each for each in listed if each.metadata.uid != change.metadata.uid)]
     # The release's status may not say yet whose place it takes.
     replaced = [change.spec.replaces.release] if change.spec.replaces else []
-    own = {*own_names(release, s.releases_by_name), *replaced}
+    own = {*own_names(release, s.objects.releases_by_name), *replaced}
     names = group_of(own, change.spec.together or (), changes)
     if names <= own:
         return None

@@ -17,7 +17,7 @@ from lockflight.policy.approvals.coverage import (
     running_versions,
 )
 from lockflight.policy.changes.fixes.undoing import fixes_to_keep, later_fixes
-from lockflight.policy.snapshot import EffectiveEnvironment, Snapshot
+from lockflight.policy.snapshot import EffectiveEnvironment, PartialInput
 from lockflight.policy.terms.request import Request
 from lockflight.policy.terms.versions import version_order
 from lockflight.workflow.gather.passages import current_targets
@@ -25,7 +25,7 @@ from lockflight.workflow.runtime.deps import Deps
 from lockflight.workflow.runtime.keys import Index
 
 
-def covered_by_sign_offs(deps: Deps, s: Snapshot) -> Coverage | None:
+def covered_by_sign_offs(deps: Deps, s: PartialInput) -> Coverage | None:
     """What those who sign off the promotion accept: all releases that this environment or production lacks.
 
     A release that was here before counts, too, because it reaches production only with this one.
@@ -35,17 +35,21 @@ def covered_by_sign_offs(deps: Deps, s: Snapshot) -> Coverage | None:
         return request.status.covers
     if not _has_sign_offs(s.effective) or request.action is Action.REMOVE or s.adopts:
         return None
-    here = running_versions(*(each.observed.revisions for each in (s, *s.other_clusters)))
+    here = running_versions(*(each.observed.revisions for each in s.in_each_cluster))
     with deps.store.without_tracking():
-        production = [e for name in s.production_environments if (e := deps.store.get(Environment, s.stack, name))]
+        production = [
+            e for name in s.objects.production_environments if (e := deps.store.get(Environment, s.stack, name))
+        ]
         targets = [target for each in production for target in current_targets(deps, each)]
     there = {target.version for target in targets if target.application == release.spec.application}
     running = sorted({*here, *there}, key=version_order) if there or not production else []
-    lacked = later_fixes(release, s.releases_by_name, next(iter(s.production_environments), s.effective.name))
-    undone = undone_deployments(
-        deps, s.stack, s.production_environments or [s.effective.name], s.releases_by_name, running
+    lacked = later_fixes(
+        release, s.objects.releases_by_name, next(iter(s.objects.production_environments), s.effective.name)
     )
-    return coverage(s.effective.name, release, s.releases_by_name, running, lacked=lacked, undone=undone)
+    undone = undone_deployments(
+        deps, s.stack, s.objects.production_environments or [s.effective.name], s.objects.releases_by_name, running
+    )
+    return coverage(s.effective.name, release, s.objects.releases_by_name, running, lacked=lacked, undone=undone)
 
 
 def undone_deployments(
@@ -66,13 +70,13 @@ def undone_deployments(
     return UndoneDeployments([each.spec.version for each in undone], covers)
 
 
-def with_covered_releases(deps: Deps, s: Snapshot) -> Snapshot:
+def with_covered_releases(deps: Deps, s: PartialInput) -> PartialInput:
     """The snapshot of a promotion that awaits sign-offs, with what they cover even if its status does not say so.
 
     Sign-offs may have become required since it began. What ran here before is not known anymore, so only production
     counts.
     """
-    if s.request.status.covers is not None or not s.production_environments:
+    if s.request.status.covers is not None or not s.objects.production_environments:
         return s
     status = s.request.status.with_fields(covers=covered_by_sign_offs(deps, s))
     return replace(s, request=Request.of(s.request.actual_promotion.with_fields(status=status)))

@@ -47,7 +47,13 @@ from lockflight.policy.environments.waves import (
 from lockflight.policy.gates import applies, may_read_secrets
 from lockflight.policy.live.manifest_comparison import Drift
 from lockflight.policy.scans.judgment import scan_questions, scan_rule
-from lockflight.policy.snapshot import ApplicationReleases, EffectiveEnvironment, Snapshot, with_observed
+from lockflight.policy.snapshot import (
+    ApplicationReleases,
+    EffectiveEnvironment,
+    PartialInput,
+    with_objects,
+    with_observed,
+)
 from lockflight.policy.terms.builds import config_bases
 from lockflight.policy.terms.helm_history import replaced_revisions, running_revisions
 from lockflight.policy.terms.plan import Advice, Plan, PlanProblem, Ref, Revision, deployer_user
@@ -135,7 +141,7 @@ async def _read_data_class_labels(
     return {ref: labels[DATA_CLASS_LABEL] for ref, labels in rows.items() if DATA_CLASS_LABEL in labels}
 
 
-async def verify_signatures(deps: Deps, snapshot: Snapshot) -> Mapping[str, Signature]:
+async def verify_signatures(deps: Deps, snapshot: PartialInput) -> Mapping[str, Signature]:
     """Who signed each attestation of the release; empty if the environment does not require signatures."""
     release, effective = snapshot.release, snapshot.effective
     trust = effective.spec.entry.trust if effective is not None and effective.spec.entry else None
@@ -150,7 +156,7 @@ async def verify_signatures(deps: Deps, snapshot: Snapshot) -> Mapping[str, Sign
 class Gathered:
     """A snapshot, and the plan with everything that is needed to execute it."""
 
-    snapshot: Snapshot
+    snapshot: PartialInput
     planned: Planned | None = None
     rules: tuple[Living, ...] = ()
     """All rule objects that were read for the snapshot: environments, freezes, calendar, and so on."""
@@ -170,17 +176,17 @@ async def gather_fresh(deps: Deps, promotion: Promotion, cluster: str | None = N
         objects = await _read_objects(deps, promotion)
         target_state = await _add_target_state(deps, objects, read_again=True, cluster=cluster)
     s = target_state.snapshot
-    referred_to = (s.calendar, *s.tier_calendars, s.standard_change, s.change_system)
+    referred_to = (s.objects.calendar, *s.objects.tier_calendars, s.objects.standard_change, s.objects.change_system)
     rules = (*objects.rules(), *(rule for rule in referred_to if rule is not None))
     return replace(target_state, rules=tuple({rule.metadata.uid: rule for rule in rules}.values()))
 
 
-async def snapshot_without_helm(deps: Deps, request: Request) -> Snapshot:
+async def snapshot_without_helm(deps: Deps, request: Request) -> PartialInput:
     """What is needed to count approvals and sign-offs, from the store, without asking Helm or the registry."""
     return await _add_rights(deps, build_snapshot(deps, cached_objects(deps, request)), fresh=False)
 
 
-async def fresh_snapshot_without_helm(deps: Deps, promotion: Promotion) -> Snapshot:
+async def fresh_snapshot_without_helm(deps: Deps, promotion: Promotion) -> PartialInput:
     """The same, read from the API server again. Raises PortError; GoneError if the promotion was deleted."""
     with deps.shared_reads.step():
         return await _add_rights(deps, build_snapshot(deps, await _read_objects(deps, promotion)), fresh=True)
@@ -351,7 +357,7 @@ def _freezes_as_cached(deps: Deps, stack: str, read: Iterable[AnyObject]) -> tup
     return tuple(fresh.values())
 
 
-async def _add_rights(deps: Deps, snapshot: Snapshot, *, fresh: bool) -> Snapshot:
+async def _add_rights(deps: Deps, snapshot: PartialInput, *, fresh: bool) -> PartialInput:
     """The snapshot with the permissions of everybody whose decision counts, signatures, and what is on record."""
     rights, signatures = await asyncio.gather(
         ask_rights(deps, (*questions(snapshot), *scan_questions(snapshot)), fresh=fresh),
@@ -361,7 +367,7 @@ async def _add_rights(deps: Deps, snapshot: Snapshot, *, fresh: bool) -> Snapsho
     return with_observed(await _with_record(deps, snapshot), rights=rights, signatures=signatures)
 
 
-async def _with_record(deps: Deps, s: Snapshot) -> Snapshot:
+async def _with_record(deps: Deps, s: PartialInput) -> PartialInput:
     """The snapshot with the lasting record of the release and of its target."""
     if s.release is None or s.environment is None or s.effective is None:
         return s
@@ -375,9 +381,9 @@ async def _with_record(deps: Deps, s: Snapshot) -> Snapshot:
     )
 
 
-async def _recorded_rejections(deps: Deps, s: Snapshot, release: Release) -> tuple[str, ...]:
+async def _recorded_rejections(deps: Deps, s: PartialInput, release: Release) -> tuple[str, ...]:
     """For a standard change: a rejected change for the same content. Version 0.2.0 has left no other record of it."""
-    if s.standard_change is None:
+    if s.objects.standard_change is None:
         return ()
     environment = s.request.environment
     for name in names_of(deps, release):
@@ -418,15 +424,15 @@ async def _add_target_state(deps: Deps, objects: Objects, *, read_again: bool, c
     )
 
 
-def _with_context(deps: Deps, s: Snapshot) -> Snapshot:
+def _with_context(deps: Deps, s: PartialInput) -> PartialInput:
     if s.change is None or s.release is None or s.effective is None:
         return s
     change = with_voiding_events(s.change, {s.stack: s.observed.adverse_events})
-    failures = known_failures(change, [s.release], s.upstream_promotions)
-    return replace(s, context=context_digest(s.effective.spec, s.stack, deps.options.metrics_servers, failures))
+    failures = known_failures(change, [s.release], s.objects.upstream_promotions)
+    return with_observed(s, context=context_digest(s.effective.spec, s.stack, deps.options.metrics_servers, failures))
 
 
-async def _read_clusters(deps: Deps, snapshot: Snapshot, environment: Environment, *, read_again: bool) -> Gathered:
+async def _read_clusters(deps: Deps, snapshot: PartialInput, environment: Environment, *, read_again: bool) -> Gathered:
     """The first cluster to deploy to, with those that follow in ``other_clusters``."""
     names = environment.clusters
     reads = await asyncio.gather(*(_read_target(deps, in_cluster(snapshot, c), read_again=read_again) for c in names))
@@ -454,7 +460,7 @@ def _with_common_plan(read: Gathered, waves: tuple[WaveStatus, ...], running: st
     )
 
 
-async def _read_target(deps: Deps, snapshot: Snapshot, *, read_again: bool) -> Gathered:
+async def _read_target(deps: Deps, snapshot: PartialInput, *, read_again: bool) -> Gathered:
     """The snapshot with the state of one target."""
     stack, release, environment, effective = snapshot.stack, snapshot.release, snapshot.environment, snapshot.effective
     if environment is None or effective is None or release is None:
@@ -481,7 +487,7 @@ async def _read_target(deps: Deps, snapshot: Snapshot, *, read_again: bool) -> G
 
 async def _read_bound_target(
     deps: Deps,
-    snapshot: Snapshot,
+    snapshot: PartialInput,
     release: Release,
     environment: Environment,
     effective: EffectiveEnvironment,
@@ -524,7 +530,7 @@ async def _read_bound_target(
             running = await running_with_definitions(deps, running, plan.plan, rollback=is_rollback)
             is_standard = snapshot.change is not None and snapshot.change.spec.standard_change_ref is not None
             if is_standard and not is_rollback and not isinstance(running, PlanProblem):
-                releases = snapshot.releases_by_name
+                releases = snapshot.objects.releases_by_name
                 running = await with_running_charts(deps, running, revisions, plan, releases, effective.name)
         snapshot = with_observed(snapshot, running_footprints=running)
     labels: _Labels = {}
@@ -548,7 +554,7 @@ async def _read_bound_target(
     return Gathered(snapshot, plan)
 
 
-def _stored_digest(s: Snapshot) -> StoredDigest | None:
+def _stored_digest(s: PartialInput) -> StoredDigest | None:
     if s.request.promotion is not None:
         return s.request.promotion.stored_digest(s.change)
     return s.change.stored_digest(s.request.environment) if s.change else None
@@ -556,13 +562,13 @@ def _stored_digest(s: Snapshot) -> StoredDigest | None:
 
 async def _with_facts_for_applying(
     deps: Deps,
-    snapshot: Snapshot,
+    snapshot: PartialInput,
     release: Release,
     effective: EffectiveEnvironment,
     plan: Planned,
     *,
     read_again: bool,
-) -> Snapshot:
+) -> PartialInput:
     if not snapshot.request.has_begun:
         snapshot = await _with_obstacles(deps, snapshot, release, plan, snapshot.observed.revisions, fresh=read_again)
         snapshot = await _with_lost_values(deps, snapshot, release, effective)
@@ -579,11 +585,13 @@ async def _with_facts_for_applying(
     return await _with_recorded_scans(deps, snapshot, plan.plan, effective)
 
 
-async def _with_lost_values(deps: Deps, s: Snapshot, release: Release, effective: EffectiveEnvironment) -> Snapshot:
+async def _with_lost_values(
+    deps: Deps, s: PartialInput, release: Release, effective: EffectiveEnvironment
+) -> PartialInput:
     """Nothing about values stops a rollback or a removal."""
     if s.environment is None or s.request.action is not Action.DEPLOY:
         return with_observed(s, lost_values=())
-    releases = ApplicationReleases.of(s.releases_by_name)
+    releases = ApplicationReleases.of(s.objects.releases_by_name)
     running = (releases.behind(each) for each in running_revisions(s.replaced_revisions))
     found = await find_lost_values(deps, release, s.environment, effective, running=filter(None, running))
     if not isinstance(found, PlanProblem) and effective.spec.change_control is None:
@@ -592,7 +600,7 @@ async def _with_lost_values(deps: Deps, s: Snapshot, release: Release, effective
 
 
 async def _starting_point_problem(
-    deps: Deps, s: Snapshot, release: Release, effective: EffectiveEnvironment, plan: Planned
+    deps: Deps, s: PartialInput, release: Release, effective: EffectiveEnvironment, plan: Planned
 ) -> PlanProblem | None:
     """Why an adoption, or a rollback to an adopted release, cannot start."""
     if s.request.status.phase is not None and s.request.status.phase.executing:
@@ -604,19 +612,21 @@ async def _starting_point_problem(
     )
 
 
-async def _with_recorded_scans(deps: Deps, s: Snapshot, plan: Plan, effective: EffectiveEnvironment) -> Snapshot:
+async def _with_recorded_scans(
+    deps: Deps, s: PartialInput, plan: Plan, effective: EffectiveEnvironment
+) -> PartialInput:
     is_judged = applies(reasons.EVIDENCE, s.request.action, effective.spec.tier)
     if s.release is None or not is_judged or scan_rule(effective.spec) is None:
         return s
     try:
-        return replace(s, release=await with_recorded_scans(deps, s.release, plan.images, s.releases_by_name))
+        return replace(s, release=await with_recorded_scans(deps, s.release, plan.images, s.objects.releases_by_name))
     except UnreadableRecordError as error:
-        return replace(s, unreadable={**s.unreadable, "AuditRecord": str(error)})
+        return with_objects(s, unreadable={**s.objects.unreadable, "AuditRecord": str(error)})
 
 
 async def _with_obstacles(
-    deps: Deps, snapshot: Snapshot, release: Release, plan: Planned, revisions: tuple[Revision, ...], *, fresh: bool
-) -> Snapshot:
+    deps: Deps, snapshot: PartialInput, release: Release, plan: Planned, revisions: tuple[Revision, ...], *, fresh: bool
+) -> PartialInput:
     """The snapshot with what may keep the plan from starting: immutable fields, the tool, and deleted data."""
     request = snapshot.request
     immutable = await find_immutable_changes(
@@ -633,7 +643,13 @@ async def _with_obstacles(
 
 
 async def _compare_with_live(
-    deps: Deps, snapshot: Snapshot, release: Release, revisions: tuple[Revision, ...], labels: _Labels, *, fresh: bool
+    deps: Deps,
+    snapshot: PartialInput,
+    release: Release,
+    revisions: tuple[Revision, ...],
+    labels: _Labels,
+    *,
+    fresh: bool,
 ) -> Drift | PlanProblem | None:
     """The drift of the target, if gate Drift applies. If ``fresh``, live objects are read, and ``labels`` filled."""
     environment, effective, phase = snapshot.environment, snapshot.effective, snapshot.request.status.phase
@@ -658,7 +674,7 @@ async def _compare_with_live(
 
 
 async def _read_revisions(
-    deps: Deps, snapshot: Snapshot, release: Release, target: str, *, fresh: bool
+    deps: Deps, snapshot: PartialInput, release: Release, target: str, *, fresh: bool
 ) -> tuple[Revision, ...] | PlanProblem:
     """The Helm revisions in ``target`` that belong to the application of the release."""
     if snapshot.observed.namespace is None:
@@ -682,7 +698,7 @@ async def _read_revisions(
 
 async def _make_plan(
     deps: Deps,
-    snapshot: Snapshot,
+    snapshot: PartialInput,
     release: Release,
     environment: Environment,
     effective: EffectiveEnvironment,
@@ -730,7 +746,7 @@ def with_recorded_contents(deps: Deps, order: RollbackOrder, environment: Enviro
     return replace(order, contents=ledger.contents)
 
 
-def _may_read_secrets(deps: Deps, s: Snapshot, release: Release, effective: EffectiveEnvironment) -> bool:
+def _may_read_secrets(deps: Deps, s: PartialInput, release: Release, effective: EffectiveEnvironment) -> bool:
     return not uses_secrets(effective, release.spec.application) or may_read_secrets(s, deps.clock.now())
 
 
@@ -751,7 +767,7 @@ async def secrets_allowed(
 
 
 async def _admission_self_test(
-    deps: Deps, snapshot: Snapshot, effective: EffectiveEnvironment, *, fresh: bool
+    deps: Deps, snapshot: PartialInput, effective: EffectiveEnvironment, *, fresh: bool
 ) -> AdmissionStatus | None:
     """The result of the self-test, if gate Admission applies."""
     if not applies(reasons.ADMISSION, snapshot.request.action, effective.spec.tier):

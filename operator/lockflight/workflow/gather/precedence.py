@@ -1,7 +1,6 @@
 """Find what decides who goes first, in the store. Does no I/O."""
 
 from collections.abc import Iterable, Iterator
-from dataclasses import replace
 from datetime import datetime
 
 from lockflight.api import reasons
@@ -13,7 +12,7 @@ from lockflight.api.release import Release
 from lockflight.policy.approvals.required import is_person, lacks_submission
 from lockflight.policy.changes.asked_route import is_production
 from lockflight.policy.changes.stopped import is_given_up
-from lockflight.policy.snapshot import Snapshot, TargetPromotions
+from lockflight.policy.snapshot import PartialInput, TargetPromotions, with_objects
 from lockflight.policy.terms.companions import can_wait_for_others, closed_gates, group_of, is_open, own_names
 from lockflight.policy.terms.incidents import MAX_WAIT, OpenIncident, Planned, Work, needed_work
 from lockflight.policy.terms.services import service_of
@@ -21,9 +20,9 @@ from lockflight.workflow.runtime.keys import Index
 from lockflight.workflow.runtime.store import Store
 
 
-def with_precedence(store: Store, s: Snapshot, bulk_parts: Iterable[ChangeRequest], now: datetime) -> Snapshot:
+def with_precedence(store: Store, s: PartialInput, bulk_parts: Iterable[ChangeRequest], now: datetime) -> PartialInput:
     """The snapshot with the incidents, and with how the releases stand that run in the target or are promoted there."""
-    promotions = TargetPromotions.of(s.other_promotions).open
+    promotions = TargetPromotions.of(s.objects.other_promotions).open
     running = s.environment.targets_of(s.release.spec.application) if s.environment and s.release else ()
     promoted = (each.spec.release_ref.name for each in promotions)
     names = sorted({s.request.release, *promoted, *(each.release for each in running)})
@@ -34,17 +33,19 @@ def with_precedence(store: Store, s: Snapshot, bulk_parts: Iterable[ChangeReques
     deploying = {
         name: [each for each in changes if each.spec.release == name and not each.spec.removes] for name in names
     }
-    known = (name for name in names if name in s.releases_by_name)
-    return replace(
+    known = (name for name in names if name in s.objects.releases_by_name)
+    return with_objects(
         s,
         submitted_changes=tuple(each for each in changes if _is_submitted(s, each)),
-        given_up=frozenset(name for name in known if is_given_up(s, s.releases_by_name[name], deploying[name], now)),
+        given_up=frozenset(
+            name for name in known if is_given_up(s, s.objects.releases_by_name[name], deploying[name], now)
+        ),
         replacement_requests=tuple(_replacement_requests(store, s)),
         incidents=_incidents_in(store, s, now),
     )
 
 
-def _is_submitted(s: Snapshot, change: ChangeRequest) -> bool:
+def _is_submitted(s: PartialInput, change: ChangeRequest) -> bool:
     return _is_pending(change) and not lacks_submission(change, s.observed.rights.persons)
 
 
@@ -52,7 +53,7 @@ def _is_pending(change: ChangeRequest) -> bool:
     return is_open(change) and change.status.phase is not ChangePhase.REVIEW
 
 
-def _replacement_requests(store: Store, s: Snapshot) -> Iterator[ChangeRequest]:
+def _replacement_requests(store: Store, s: PartialInput) -> Iterator[ChangeRequest]:
     """An edit by a program has to be submitted again. That must not set the candidate free in the meantime."""
     for change in store.by_index(ChangeRequest, Index.CHANGES_REPLACING, s.stack, "") if is_production(s) else ():
         was_submitted = any(is_person(each.by or "", s.observed.rights.persons) for each in change.status.submissions)
@@ -60,7 +61,7 @@ def _replacement_requests(store: Store, s: Snapshot) -> Iterator[ChangeRequest]:
             yield change
 
 
-def _incidents_in(store: Store, s: Snapshot, now: datetime) -> tuple[OpenIncident, ...]:
+def _incidents_in(store: Store, s: PartialInput, now: datetime) -> tuple[OpenIncident, ...]:
     """The incidents of all services in a production environment, oldest first."""
     environment = s.environment
     if environment is None or environment.spec.tier is not Tier.PRODUCTION:
@@ -69,7 +70,7 @@ def _incidents_in(store: Store, s: Snapshot, now: datetime) -> tuple[OpenInciden
     return tuple(sorted(found, key=lambda each: (each.since, each.name)))
 
 
-def _emergencies(store: Store, s: Snapshot, environment: Environment, now: datetime) -> Iterator[OpenIncident]:
+def _emergencies(store: Store, s: PartialInput, environment: Environment, now: datetime) -> Iterator[OpenIncident]:
     name = environment.metadata.name
     for change in store.by_index(ChangeRequest, Index.EMERGENCIES_FOR, s.stack, name):
         spec, release = change.spec, store.get(Release, s.stack, change.spec.release)

@@ -21,7 +21,7 @@ from lockflight.policy.environments.related_applications import (
 from lockflight.policy.environments.rollback_order import GoingBack, ahead_of, is_moving
 from lockflight.policy.environments.waves import environment_targets, promotions_in
 from lockflight.policy.observed import RelatedApplication
-from lockflight.policy.snapshot import Snapshot
+from lockflight.policy.snapshot import PartialInput
 from lockflight.policy.terms.helm_history import revisions_from_status
 from lockflight.policy.terms.plan import Revision
 from lockflight.policy.terms.request import Request
@@ -33,7 +33,7 @@ from lockflight.workflow.runtime.keys import Index
 from lockflight.workflow.runtime.store import is_open
 
 
-async def read_neighbors(deps: Deps, s: Snapshot, *, fresh: bool) -> Mapping[str, RelatedApplication]:
+async def read_neighbors(deps: Deps, s: PartialInput, *, fresh: bool) -> Mapping[str, RelatedApplication]:
     """The related applications and what runs of them, from Helm's storage.
 
     Never raises PortError: what cannot be read is reported as a problem, which closes the gate.
@@ -76,7 +76,7 @@ def _going_back(context: ReadContext, request: Request, environment: Environment
     return GoingBack(running, release) if running is not None else None
 
 
-def neighbors_from_status(context: ReadContext, s: Snapshot) -> Mapping[str, RelatedApplication]:
+def neighbors_from_status(context: ReadContext, s: PartialInput) -> Mapping[str, RelatedApplication]:
     """The same from the status of the environment, without Helm's storage."""
     if s.release is None or s.environment is None:
         return {}
@@ -95,7 +95,7 @@ def neighbors_from_status(context: ReadContext, s: Snapshot) -> Mapping[str, Rel
 
 
 def _related_applications(
-    deps: ReadContext, s: Snapshot, release: Release, environment: Environment
+    deps: ReadContext, s: PartialInput, release: Release, environment: Environment
 ) -> tuple[str, ...]:
     """The applications that the release requires, or that require it."""
     removal = s.request.action is Action.REMOVE
@@ -205,7 +205,7 @@ def _place(deps: ReadContext, environment: Environment, name: str) -> NeighborQu
 
 
 async def _read_neighbor(
-    deps: Deps, s: Snapshot, environment: Environment, name: str, *, fresh: bool
+    deps: Deps, s: PartialInput, environment: Environment, name: str, *, fresh: bool
 ) -> RelatedApplication:
     stack, environment_name, target_name = s.stack, environment.metadata.name, _place(deps, environment, name)
     row = environment.moving_from(name)
@@ -223,12 +223,14 @@ async def _read_neighbor(
     return _with_joint_tests(deps, s, neighbor)
 
 
-def _with_joint_tests(deps: ReadContext, s: Snapshot, neighbor: RelatedApplication) -> RelatedApplication:
+def _with_joint_tests(deps: ReadContext, s: PartialInput, neighbor: RelatedApplication) -> RelatedApplication:
     """The neighbor with the environments in which both releases were verified together."""
     if s.release is None or s.effective is None or neighbor.release is None:
         return neighbor
     tiers: Mapping[str, Tier] = {e.metadata.name: e.spec.tier for e in deps.store.list(Environment, s.stack)}
     return replace(
         neighbor,
-        tested_together_in=verified_together_in(s.release, neighbor.release, s.effective.name, tiers, s.upstream_uids),
+        tested_together_in=verified_together_in(
+            s.release, neighbor.release, s.effective.name, tiers, s.objects.environment_uids
+        ),
     )

@@ -35,7 +35,7 @@ from lockflight.policy.access.selftest import (
     policy_digests,
     tampering_entry,
 )
-from lockflight.policy.snapshot import Snapshot
+from lockflight.policy.snapshot import PartialInput
 from lockflight.ports.errors import PortError
 from lockflight.ports.kubernetes import Forgery, Registered
 from lockflight.workflow.runtime.deps import Deps, RefusedForgery, SelfTestResults
@@ -62,7 +62,7 @@ def guard_forgeries(deps: Deps, stack: str) -> tuple[Forgery, ...]:
     return tuple(_forgery(name) for name in sorted(names))
 
 
-def target_forgeries(deps: Deps, snapshot: Snapshot) -> tuple[Forgery, ...]:
+def target_forgeries(deps: Deps, snapshot: PartialInput) -> tuple[Forgery, ...]:
     """The forgery for the target namespace of a promotion, if that is guarded."""
     effective, namespace = snapshot.effective, snapshot.observed.namespace
     if (
@@ -149,7 +149,7 @@ async def last_or_first_result(deps: Deps, stack: str) -> AdmissionStatus:
     return result
 
 
-async def check_promotion(deps: Deps, snapshot: Snapshot) -> AdmissionStatus:
+async def check_promotion(deps: Deps, snapshot: PartialInput) -> AdmissionStatus:
     """Test now, with forged approvals of this promotion and its change. Never raises PortError."""
     comparing = asyncio.ensure_future(deps.shared_reads.share(_compare, partial(_compare, deps, fresh=True)))
     _, approvals, guards = await asyncio.gather(
@@ -169,7 +169,7 @@ async def check_change(deps: Deps, change: ChangeRequest) -> AdmissionStatus:
     return _combine(deps.self_test, probed)
 
 
-def forgeries(snapshot: Snapshot) -> Iterable[Forgery]:
+def forgeries(snapshot: PartialInput) -> Iterable[Forgery]:
     """A forged approval of the change and a forged sign-off of the promotion."""
     promotion, change = snapshot.request.actual_promotion, snapshot.change
     forged_object = {"namespace": snapshot.stack, "kind": "Promotion", "name": promotion.metadata.name}

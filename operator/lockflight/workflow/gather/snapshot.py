@@ -1,4 +1,4 @@
-"""Build a Snapshot from Lockflight's own objects, for the operator and ``lockflight plan``. Does no I/O."""
+"""Build a PartialInput from Lockflight's own objects, for the operator and ``lockflight plan``. Does no I/O."""
 
 from collections.abc import Iterable, Iterator, Mapping, Sequence
 from dataclasses import dataclass, fields, replace
@@ -11,15 +11,13 @@ from lockflight.api.common import Tier, find
 from lockflight.api.delegation import Delegation
 from lockflight.api.environment import Environment
 from lockflight.api.freezewindow import FreezeWindow
-from lockflight.api.migrations import FailedMigration
 from lockflight.api.models import Living
 from lockflight.api.promotion import Action, Promotion
-from lockflight.api.release import Release, ReleaseType
+from lockflight.api.release import Release
 from lockflight.policy.analysis.rules import metric_rules
 from lockflight.policy.analysis.servers import longest_delay
 from lockflight.policy.approvals.chart_values import persons_in_force
 from lockflight.policy.approvals.decisions import separation_unenforced
-from lockflight.policy.artifacts.rules import artifact_rules
 from lockflight.policy.audit.chain import RULE_KINDS
 from lockflight.policy.changes import bulk
 from lockflight.policy.changes.adverse import standing_events
@@ -31,7 +29,6 @@ from lockflight.policy.changes.following import Follower, is_followed_to
 from lockflight.policy.changes.risk import rollback_rehearsals
 from lockflight.policy.changes.standard import is_unfit
 from lockflight.policy.environments.effective import allowed_attempts, merge_baseline
-from lockflight.policy.environments.handovers import awaiting_new_name, lost_fixes
 from lockflight.policy.environments.migrations import failed_migration
 from lockflight.policy.environments.running import TargetHistory
 from lockflight.policy.environments.urgency import is_emergency
@@ -41,9 +38,13 @@ from lockflight.policy.snapshot import (
     ApplicationReleases,
     Destination,
     EffectiveEnvironment,
-    Signing,
-    Snapshot,
+    GateInput,
+    PartialInput,
+    RelatedObjects,
+    Settings,
     TargetPromotions,
+    is_complete,
+    with_objects,
 )
 from lockflight.policy.terms.baselines import baseline_for_tier
 from lockflight.policy.terms.helm_history import revisions_from_status, running_revisions
@@ -51,7 +52,6 @@ from lockflight.policy.terms.plan import Revision
 from lockflight.policy.terms.request import Request
 from lockflight.policy.terms.rights import ASSUMED_RIGHTS, Question, Rights
 from lockflight.policy.terms.services import service_of
-from lockflight.policy.upstream import may_have_withdrawn_results
 from lockflight.workflow.audit.adverse_events import shown_events
 from lockflight.workflow.gather.claims import other_owners
 from lockflight.workflow.gather.companions import companions_of
@@ -110,71 +110,82 @@ def cached_objects(context: ReadContext, request: Request) -> Objects:
     )
 
 
-def build_snapshot(context: ReadContext, objects: Objects) -> Snapshot:
-    """The snapshot of ``objects``, without anything from the target namespace or Helm."""
-    request, release = objects.request, objects.release
+def build_snapshot(context: ReadContext, objects: Objects) -> PartialInput:
+    """The input of the gates, without anything from the target namespace or Helm."""
+    request, release, store = objects.request, objects.release, context.store
     stack, name = request.stack, request.environment
+    environment = next((each for each in objects.environments if each.metadata.name == name), None)
     bulk_candidates = [change for change in objects.changes if change.spec.releases is not None]
     bulk_change = bulk_candidates[0] if bulk_candidates and len(objects.changes) == 1 else None
-    other_promotions = context.store.others_into_target(request)
-    production = [each for each in objects.environments if each.spec.tier is Tier.PRODUCTION]
+    other_promotions = store.others_into_target(request)
     standard = standard_change_of(context, objects.changes[0]) if len(objects.changes) == 1 else None
+    related = RelatedObjects(
+        unreadable=_unreadable_references(store, request),
+        environments=objects.environments,
+        freezes=objects.freezes,
+        delegations=_delegations_that_count(objects, bulk_change),
+        standard_change=standard,
+        standard_uses=untracked_uses_of(context, standard) if standard else (),
+        changes=tuple(filter(None, (bulk.part_for_stack(change, stack) for change in objects.changes))),
+        bulk_change=bulk_change,
+        followed_change=objects.followed_change,
+        route_changes=objects.route_changes if bulk_change is None else (),
+        environment_changes=_changes_of_requests(context, (request, *map(Request.of, other_promotions.open))),
+        changes_with_debts=changes_with_debts(store, stack, name, release),
+        releases_by_name=store.siblings(stack, release.spec.application) if release is not None else {},
+        other_promotions=other_promotions,
+        upstream_promotions=store.by_index(Promotion, Index.PROMOTIONS_OF_RELEASE, stack, request.release),
+        orphaned_promotions=orphaned_promotions(context, stack, name),
+    )
     events = (
         standing_events(release, {}, shown_events(context, release, objects.changes[0])) if standard and release else ()
     )
-    snapshot = Snapshot(
-        observed=Observed(rights=Rights(persons=context.options.persons), adverse_events=events),
-        helm_program=context.options.helm_program,
-        unreadable=_unreadable_references(context.store, request),
-        request=request,
-        release=release,
-        changes=tuple(
-            own_part for change in objects.changes if (own_part := bulk.part_for_stack(change, stack)) is not None
-        ),
-        bulk_change=bulk_change,
-        freezes=objects.freezes,
-        standard_change=standard,
-        standard_uses=untracked_uses_of(context, standard) if standard else (),
-        orphaned_promotions=orphaned_promotions(context, stack, request.environment),
-        delegations=_delegations_that_count(objects, bulk_change),
-        other_promotions=other_promotions,
-        environment_changes=_changes_of_requests(context, (request, *map(Request.of, other_promotions.open))),
-        changes_with_debts=changes_with_debts(context.store, stack, name, release),
-        route_changes=objects.route_changes if bulk_change is None else (),
-        followed_change=objects.followed_change,
-        production_environments=frozenset(each.metadata.name for each in production),
-        running_in_clusters=_verified_in_clusters(production),
-        handed_over=frozenset(each for environment in production for each in awaiting_new_name(environment)),
-        lost_fixes=frozenset(each for environment in production for each in lost_fixes(environment).items()),
-        upstream_uids={e.metadata.name: e.metadata.uid for e in objects.environments},
-        upstream_promotions=context.store.by_index(Promotion, Index.PROMOTIONS_OF_RELEASE, stack, request.release),
-        releases_by_name=context.store.siblings(stack, release.spec.application) if release is not None else {},
+    effective, persons = None, context.options.persons
+    if environment is not None:
+        effective = apply_baseline(context, environment, objects.baselines, objects.environments)
+        related = _with_rules(context, objects, related, effective)
+        persons = persons_in_force(persons, objects.baselines, [environment.spec.tier])
+    observed, settings = (
+        Observed(rights=Rights(persons=persons), adverse_events=events),
+        settings_of(context, effective),
     )
-    environment = {each.metadata.name: each for each in objects.environments}.get(name)
+    s: PartialInput = GateInput(
+        request, release, environment, effective, objects=related, observed=observed, settings=settings
+    )
     if environment is None:
-        return snapshot
-    snapshot = replace(snapshot, failed_migrations=dict(_failed_migrations(snapshot, production)))
-    snapshot = _where_it_acts(_with_environment(context, objects, snapshot, environment))
-    if release is not None and request.action is Action.DEPLOY:
-        others, releases = with_former_names(context, environment, release, other_promotions)
-        snapshot = replace(snapshot, other_promotions=others, releases_by_name=releases)
-    bulk_parts = (own_part for _, own_part in bulk_changes(context, stack))
-    snapshot = replace(snapshot, companions=companions_of(context.store, snapshot))
-    return with_precedence(context.store, snapshot, bulk_parts, context.now())
+        return s
+    if is_complete(s):
+        s = _where_it_acts(_with_past(context, s))
+        if (companions := companions_of(store, s)) is not None:
+            s = with_objects(s, companions=companions)
+    return with_precedence(store, s, (own_part for _, own_part in bulk_changes(context, stack)), context.now())
 
 
-def _failed_migrations(s: Snapshot, production: Iterable[Environment]) -> Iterator[tuple[str, FailedMigration]]:
-    """The status of the promotion's own environment may be behind the promotions into it."""
-    if s.release is None:
-        return
-    for environment in production:
-        name = environment.metadata.name
-        promotions = s.other_promotions if name == s.request.environment else ()
-        if failed := failed_migration(environment, s.release.spec.application, promotions, s.releases_by_name):
-            yield name, failed
+def _with_past(context: ReadContext, s: GateInput) -> GateInput:
+    """With what the application has been through: failed migrations, tested rollbacks, and former names."""
+    related, request, release, effective = s.objects, s.request, s.release, s.effective
+    failed_migrations, promotions, releases = {}, related.other_promotions, related.releases_by_name
+    for production in related.productions:
+        # The status of the promotion's own environment may be behind the promotions into it.
+        newer = promotions if production.metadata.name == request.environment else ()
+        if failed := failed_migration(production, release.spec.application, newer, releases):
+            failed_migrations[production.metadata.name] = failed
+    rehearsed: tuple[str, ...] = ()
+    if effective.spec.change_control is not None:
+        tiers = {each.metadata.name: each.spec.tier for each in related.environments}
+        rehearsed = rollback_rehearsals(release, possible_rehearsals(context, release), tiers, effective.spec.tier)
+    if request.action is Action.DEPLOY:
+        promotions, releases = with_former_names(context, s.environment, release, promotions)
+    return with_objects(
+        s,
+        failed_migrations=failed_migrations,
+        rollback_tested_in=rehearsed,
+        other_promotions=promotions,
+        releases_by_name=releases,
+    )
 
 
-def _where_it_acts(s: Snapshot) -> Snapshot:
+def _where_it_acts[Input: PartialInput](s: Input) -> Input:
     if s.request.action is not Action.REMOVE or s.environment is None or s.release is None:
         return s
     return replace(s, environment=s.environment.for_removal(s.release.spec.application, s.request.removal))
@@ -213,71 +224,42 @@ def _delegations_that_count(objects: Objects, bulk_change: ChangeRequest | None)
     return tuple(each for each in objects.delegations if each.metadata.namespace == bulk_change.metadata.namespace)
 
 
-def _verified_in_clusters(environments: Iterable[Environment]) -> frozenset[str]:
-    """The digests of the releases that run, verified, in a cluster that one of the environments lists."""
-    targets = (target for each in environments if each.clusters for target in each.status.targets)
-    return frozenset(target.digest for target in targets if target.verified_at is not None)
-
-
-def signing_of(context: ReadContext, environments: Iterable[Environment]) -> Signing:
-    """What gate Provenance has to know about the installation, and about these environments of a stack."""
-    with_sign_offs = (each.metadata.uid for each in environments if each.spec.tier.rank >= Tier.SYSTEM_TEST.rank)
-    return Signing(context.options.trust_roots, context.options.image_mirrors, frozenset(with_sign_offs))
-
-
-def _with_environment(context: ReadContext, objects: Objects, snapshot: Snapshot, environment: Environment) -> Snapshot:
-    """The snapshot with the environment's rules, and with what those refer to."""
-    stack, release = snapshot.stack, objects.release
-    effective = apply_baseline(context, environment, objects.baselines, objects.environments)
-    system = next(iter(change_systems_of(context, [effective]).values()), None)
-    rules = (rule for _, rule in metric_rules(effective.spec))
-    delay = longest_delay(context.options.metrics_servers, rules, context.options.metrics_delay)
-    calendar = calendar_of(context, stack, effective)
-    if artifact_rules(effective):
-        snapshot = replace(snapshot, signing=signing_of(context, objects.environments))
-    destinations = tuple(_destinations(context, objects, effective))
-    has_emergency = any(map(is_emergency, (*objects.changes, *objects.route_changes)))
-    # Some routes skip environments or sign-offs, results can be withdrawn, pods can crash, and a change can name
-    # several: then all upstream ones matter.
-    # They also do for a promotion that does not exist yet, because people are told where its release has to go first.
-    all_upstream = (
-        bool(destinations)
-        or snapshot.request.previewed_at is not None
-        or has_emergency
-        or any(len(each.spec.environments) > 1 for each in objects.changes)
-        or (release is not None and any(e.skipped_sign_offs or e.interruptions for e in release.status.environments))
-        or (release is not None and (release.spec.type is ReleaseType.HOTFIX or may_have_withdrawn_results(release)))
+def settings_of(context: ReadContext, effective: EffectiveEnvironment | None = None) -> Settings:
+    """What the gates of an environment have to know about the installation."""
+    options, rules = context.options, [rule for _, rule in metric_rules(effective.spec)] if effective else []
+    return Settings(
+        helm_program=options.helm_program,
+        metrics_delay=longest_delay(options.metrics_servers, rules, options.metrics_delay),
+        trust_roots=options.trust_roots,
+        image_mirrors=options.image_mirrors,
     )
-    upstream = _upstream_environments(context, objects, effective, all_upstream=all_upstream)
-    rehearsed: tuple[str, ...] = ()
-    if effective.spec.change_control is not None and release is not None:
-        tiers = {e.metadata.name: e.spec.tier for e in objects.environments}
-        rehearsed = rollback_rehearsals(release, possible_rehearsals(context, release), tiers, effective.spec.tier)
-    persons = persons_in_force(context.options.persons, objects.baselines, [environment.spec.tier])
+
+
+def _with_rules(
+    context: ReadContext, objects: Objects, related: RelatedObjects, effective: EffectiveEnvironment
+) -> RelatedObjects:
+    """With what the rules of the environment refer to."""
+    stack = objects.request.stack
+    has_emergency = any(map(is_emergency, (*objects.changes, *objects.route_changes)))
     return replace(
-        snapshot,
-        observed=replace(snapshot.observed, rights=Rights(persons=persons)),
-        environment=environment,
-        effective=effective,
-        upstream=upstream,
-        rollback_tested_in=rehearsed,
-        calendar=calendar,
+        related,
+        upstream=_upstream_environments(context, objects, effective),
+        destinations=tuple(_destinations(context, objects, effective)),
+        productions_ahead=tuple(each for _, each in _productions(context, objects, effective)) if has_emergency else (),
+        calendar=calendar_of(context, stack, effective),
         tier_calendars=tier_calendars(context, stack, effective),
         unplaced=unplaced_stops(context, effective, objects.freezes),
-        change_system=system,
-        metrics_delay=delay,
-        destinations=destinations,
-        productions_ahead=tuple(each for _, each in _productions(context, objects, effective)) if has_emergency else (),
+        change_system=next(iter(change_systems_of(context, [effective]).values()), None),
     )
 
 
-def in_cluster(s: Snapshot, cluster: str) -> Snapshot:
-    """The snapshot as it concerns one cluster of an environment with several."""
+def in_cluster[Input: PartialInput](s: Input, cluster: str) -> Input:
+    """The input as it concerns one cluster of an environment with several."""
     if s.environment is None:
         return s
     environment = s.environment.in_cluster(cluster)
-    others = TargetPromotions.of(promotions_in(environment, s.other_promotions))
-    return _where_it_acts(replace(s, environment=environment, other_promotions=others))
+    others = TargetPromotions.of(promotions_in(environment, s.objects.other_promotions))
+    return _where_it_acts(with_objects(replace(s, environment=environment), other_promotions=others))
 
 
 def effective_environment(context: ReadContext, environment: Environment) -> EffectiveEnvironment:
@@ -491,7 +473,7 @@ def _productions(
         if start.spec.tier is Tier.PRODUCTION:
             leads_there = start.name == effective.name
         else:
-            leads_there = start.name in _upstream_environments(context, objects, effective, all_upstream=True)
+            leads_there = start.name in _upstream_environments(context, objects, effective)
         if leads_there:
             yield environment, effective
 
@@ -521,9 +503,9 @@ def _unused_change(context: ReadContext, request: Request, environment: str) -> 
 
 
 def _upstream_environments(
-    context: ReadContext, objects: Objects, effective: EffectiveEnvironment, *, all_upstream: bool
+    context: ReadContext, objects: Objects, effective: EffectiveEnvironment
 ) -> dict[str, EffectiveEnvironment]:
-    """The environments directly upstream; with ``all_upstream``, all of them."""
+    """The environments that lead to this one, directly or through others."""
     by_name = {e.metadata.name: e for e in objects.environments}
     upstream: dict[str, EffectiveEnvironment] = {}
     pending = list(effective.promotes_from)
@@ -531,7 +513,7 @@ def _upstream_environments(
         name = pending.pop()
         if name in by_name and name not in upstream:
             upstream[name] = apply_baseline(context, by_name[name], objects.baselines, objects.environments)
-            pending += upstream[name].promotes_from if all_upstream else ()
+            pending += upstream[name].promotes_from
     return upstream
 
 
@@ -566,13 +548,13 @@ def possible_rehearsals(context: ReadContext, release: Release) -> tuple[Promoti
 
 
 def releases_in_production(
-    snapshot: Snapshot, revisions: tuple[Revision, ...], effective: EffectiveEnvironment
+    snapshot: PartialInput, revisions: tuple[Revision, ...], effective: EffectiveEnvironment
 ) -> tuple[Release, ...]:
     """The releases that are deployed in a target of tier Production."""
     if effective.spec.tier is not Tier.PRODUCTION:
         return ()
     running = {(r.version, r.release_digest) for r in running_revisions(revisions)}
-    by_labels = ApplicationReleases.of(snapshot.releases_by_name).by_labels
+    by_labels = ApplicationReleases.of(snapshot.objects.releases_by_name).by_labels
     return tuple(release for labels in sorted(running) for release in by_labels.get(labels, ()))
 
 
@@ -628,32 +610,34 @@ class _ContextWithLastSeen(ReadContext, Protocol):
         """What was last read from the clusters."""
 
 
-def remember_snapshot(deps: _ContextWithLastSeen, snapshot: Snapshot) -> None:
+def remember_snapshot(deps: _ContextWithLastSeen, snapshot: PartialInput) -> None:
     """Keep what was read for a promotion that goes on waiting."""
-    # These are taken from the store again. Kept here, their outdated versions would stay in memory.
-    read = replace(snapshot, release=None, changes=(), other_promotions=(), environment_changes=(), releases_by_name={})
-    deps.last_seen.record_snapshot(replace(read, submitted_changes=()))
+    # The objects are taken from the store again. Kept here, their outdated versions would stay in memory.
+    clusters = snapshot.in_each_cluster
+    observed = tuple((each.environment.cluster if each.environment else None, each.observed) for each in clusters)
+    deps.last_seen.record_observed(snapshot.request.actual_promotion.metadata.uid, observed)
 
 
-def expected_snapshot(deps: _ContextWithLastSeen, promotion: Promotion) -> Snapshot | None:
+def expected_snapshot(deps: _ContextWithLastSeen, promotion: Promotion) -> PartialInput | None:
     """The store's objects with the rest as it was last read; None if nothing was read yet.
 
     Never start or end anything because of it.
     """
-    last_snapshot = deps.last_seen.take_snapshot(promotion.metadata.uid)
-    if last_snapshot is None:
+    observed = deps.last_seen.take_observed(promotion.metadata.uid)
+    if observed is None:
         return None
-    return _as_last_read(build_snapshot(deps, cached_objects(deps, Request.of(promotion))), last_snapshot)
+    s = build_snapshot(deps, cached_objects(deps, Request.of(promotion)))
+    first, *others = (_as_last_read(s, cluster, last) for cluster, last in observed)
+    return replace(first, other_clusters=tuple(others))
 
 
-def _as_last_read(s: Snapshot, last: Snapshot) -> Snapshot:
+def _as_last_read(s: PartialInput, cluster: str | None, last: Observed) -> PartialInput:
     observed = replace(
-        last.observed,
-        rights=_ExpectedRights(last.observed.rights.answers, persons=s.observed.rights.persons),
-        adverse_events=s.observed.adverse_events or last.observed.adverse_events,
+        last,
+        rights=_ExpectedRights(last.rights.answers, persons=s.observed.rights.persons),
+        adverse_events=s.observed.adverse_events or last.adverse_events,
+        # The store's objects may have another context, and other signatures, than those of the last reading.
+        context=None,
+        unchecked_artifacts=frozenset(),
     )
-    return replace(
-        in_cluster(s, last.environment.cluster) if last.environment is not None else s,
-        other_clusters=tuple(_as_last_read(s, each) for each in last.other_clusters),
-        observed=observed,
-    )
+    return replace(s if cluster is None else in_cluster(s, cluster), observed=observed)

@@ -15,7 +15,7 @@ from lockflight.api.promotion import Action, Promotion
 from lockflight.api.release import Release
 from lockflight.api.releasecalendar import ReleaseCalendar
 from lockflight.policy.changes.following import Follower
-from lockflight.policy.snapshot import EffectiveEnvironment, GateInput, with_observed
+from lockflight.policy.snapshot import EffectiveEnvironment, GateInput, is_complete, with_observed
 from lockflight.policy.steps.standstills import all_standstills, standstills
 from lockflight.policy.steps.walk import Subject, next_steps, step_to_make_up
 from lockflight.policy.terms.helm_history import revisions_from_status
@@ -124,14 +124,13 @@ class _StoredObjects:
             stack=meta.namespace, release=meta.name, environment=environment, action=action, previewed_at=context.now()
         )
         s = build_snapshot(context, replace(cached_objects(context, request), release=release))
-        if s.environment is None or s.effective is None:
+        if not is_complete(s):
             return None
         targets = (
             each for each in running_targets(context, s.environment) if each.application == release.spec.application
         )
         revisions = next(map(revisions_from_status, targets), ())
         running = releases_in_production(s, revisions, s.effective)
-        ready = with_observed(
+        return with_observed(
             s, rights=AssumedRights(persons=s.observed.rights.persons), revisions=revisions, running_releases=running
         )
-        return GateInput(ready, release, s.environment, s.effective)

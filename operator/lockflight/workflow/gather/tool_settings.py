@@ -7,7 +7,7 @@ from lockflight.api.common import Manifest
 from lockflight.api.deployer import DeployerType
 from lockflight.policy.environments.revisions import next_revision
 from lockflight.policy.environments.waves import is_between_clusters
-from lockflight.policy.snapshot import Snapshot
+from lockflight.policy.snapshot import PartialInput
 from lockflight.policy.terms.plan import PlanProblem
 from lockflight.policy.tools.objects import Site, ToolObjects
 from lockflight.policy.tools.outside import applied_by_tool
@@ -19,7 +19,7 @@ from lockflight.workflow.runtime.caches import Planned
 from lockflight.workflow.runtime.deps import Deps
 
 
-async def judge_before_start(deps: Deps, s: Snapshot, planned: Planned, *, fresh: bool) -> Judgment | None:
+async def judge_before_start(deps: Deps, s: PartialInput, planned: Planned, *, fresh: bool) -> Judgment | None:
     """For the gate Binding, before each cluster. No request is made for Helm."""
     is_before_start = not s.request.has_begun or is_between_clusters(s.request)
     sites = sites_to_pin(s, planned) if is_before_start else []
@@ -52,7 +52,7 @@ async def observe_all(deps: Deps, sites: Sequence[Site]) -> list[ToolObjects | P
     return await asyncio.gather(*map(deps.tools.observe, sites))
 
 
-def _applied(s: Snapshot, planned: Planned) -> list[Manifest]:
+def _applied(s: PartialInput, planned: Planned) -> list[Manifest]:
     """What the artifacts will contain."""
     approved = (
         planned.approved[component.name].of(next_revision(s.observed.revisions, component.helm_release))

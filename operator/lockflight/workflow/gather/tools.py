@@ -11,7 +11,7 @@ from lockflight.api.environment import Environment
 from lockflight.api.promotion import Action
 from lockflight.api.release import Obstacle, Release
 from lockflight.policy.environments.revisions import rollback_targets
-from lockflight.policy.snapshot import EffectiveEnvironment, Snapshot
+from lockflight.policy.snapshot import EffectiveEnvironment, PartialInput
 from lockflight.policy.terms.plan import PlanProblem
 from lockflight.policy.tools.application_sets import generating_set, set_problem
 from lockflight.policy.tools.argocd import Application
@@ -28,7 +28,7 @@ from lockflight.workflow.runtime.status import truncate
 _MAX_OBSTACLE: Final = 512
 
 
-async def find_tool_problem(deps: Deps, s: Snapshot, planned: Planned) -> PlanProblem | None:
+async def find_tool_problem(deps: Deps, s: PartialInput, planned: Planned) -> PlanProblem | None:
     """Why the environment's tool cannot deploy the plan now. No request is made for Helm."""
     sites = sites_to_pin(s, planned)
     if not sites:
@@ -43,7 +43,7 @@ async def find_tool_problem(deps: Deps, s: Snapshot, planned: Planned) -> PlanPr
     return next(filter(None, await asyncio.gather(*problems)), None)
 
 
-def sites_to_pin(s: Snapshot, planned: Planned) -> list[Site]:
+def sites_to_pin(s: PartialInput, planned: Planned) -> list[Site]:
     """The components for which the promotion needs the environment's tool."""
     target = planned.plan.namespace
     tool = tool_in(s.effective.spec.deployer, cluster_of(target)) if s.effective is not None else None

@@ -22,7 +22,7 @@ from lockflight.policy.environments.starting_point import has_withheld_secrets
 from lockflight.policy.live.facts import PodProblem
 from lockflight.policy.live.start_problems import STARTING, describe_causes, last_word
 from lockflight.policy.records import applied_entry, prepared_entry
-from lockflight.policy.snapshot import EffectiveEnvironment, Snapshot, with_observed
+from lockflight.policy.snapshot import EffectiveEnvironment, GateInput, PartialInput, with_observed
 from lockflight.policy.source.judgment import joined_entries
 from lockflight.policy.terms.plan import Revision
 from lockflight.policy.terms.progress import authorized_step
@@ -81,7 +81,7 @@ class Run:
     release: Release | None
     effective: EffectiveEnvironment | None
     change: ChangeRequest | None
-    snapshot: Snapshot | None = None
+    snapshot: PartialInput | None = None
     """What was read when this process began or resumed the execution."""
     log_of_job: ContainerLog | None = None
     """Of a Job or a hook that failed or hung during the last action. Its pods may be gone when the action ends."""
@@ -96,7 +96,7 @@ class Run:
             environment = self.promotion.spec.environment_ref.name
             revisions = own_revisions(self.deps, self.release, environment, self.namespace, self.revisions)
         return TargetHistory.of(
-            with_observed(self.snapshot or Snapshot(Request.of(self.promotion)), revisions=revisions)
+            with_observed(self.snapshot or GateInput(Request.of(self.promotion), None, None, None), revisions=revisions)
         )
 
     async def save(self, status: PromotionStatus) -> None:
@@ -361,7 +361,7 @@ async def seal_intent(run: Run, gathered: Gathered, removes: Sequence[str]) -> N
         await seal_trust_roots(run.deps)
         if s.change is not None:
             # Seal the approvals before the deployment that they permit.
-            await trail.seal_change(run.deps, s.bulk_change or s.change)
+            await trail.seal_change(run.deps, s.objects.bulk_change or s.change)
         for each in (*joined_entries(s), entry):
             await run.deps.audit.seal(run.promotion.metadata.namespace, each)
     except PortError as error:

@@ -10,7 +10,7 @@ from lockflight.policy.changes.strategies import reversal_of
 from lockflight.policy.environments.revisions import revision_for_charts, rollback_targets
 from lockflight.policy.plans.approved_objects import identity_of
 from lockflight.policy.plans.gone_kinds import kinds_of_add_ons, why_cannot_return
-from lockflight.policy.snapshot import Snapshot
+from lockflight.policy.snapshot import PartialInput
 from lockflight.policy.terms.plan import Revision
 from lockflight.ports.errors import PortError
 from lockflight.ports.helm import KnowsKinds
@@ -43,7 +43,7 @@ async def check_revisions(
     return why_cannot_return(gone, helm_program=deps.options.helm_program)
 
 
-async def check_way_back(deps: Deps, s: Snapshot, planned: Planned) -> str | None:
+async def check_way_back(deps: Deps, s: PartialInput, planned: Planned) -> str | None:
     """``Observed.cannot_return`` of a rollback, or of a deployment whose change promises one."""
     namespace, objects = planned.plan.namespace, list[Manifest]()
     if s.request.action is not Action.ROLLBACK:

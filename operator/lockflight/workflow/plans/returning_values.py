@@ -11,7 +11,7 @@ from lockflight.api.release import Release
 from lockflight.policy.environments.configuration import Values, ValuesOverTime, returning_values
 from lockflight.policy.environments.revisions import earlier_revisions, newest_revision
 from lockflight.policy.plans.values import ValuesSourceError, merge_layers
-from lockflight.policy.snapshot import EffectiveEnvironment, Snapshot
+from lockflight.policy.snapshot import EffectiveEnvironment, PartialInput
 from lockflight.policy.terms.plan import Footprint, PlanProblem, Revision
 from lockflight.ports.errors import GoneError, PortError
 from lockflight.workflow.plans.rendering import Source, read_sources
@@ -64,7 +64,7 @@ async def read_values_over_time(
 
 
 async def find_returning_values(
-    deps: Deps, s: Snapshot, release: Release, effective: EffectiveEnvironment, namespace: str
+    deps: Deps, s: PartialInput, release: Release, effective: EffectiveEnvironment, namespace: str
 ) -> ReturningValues | PlanProblem | None:
     """``Observed.returning_values`` of a promotion that has a plan, and so may read the environment's Secrets."""
     targets = by_component(release, effective.name, earlier_revisions(s))

@@ -25,7 +25,7 @@ from lockflight.policy.gates import evaluate_all
 from lockflight.policy.live.canary_objects import is_canary
 from lockflight.policy.promotion.canaries import flagger, following
 from lockflight.policy.promotion.canaries.progress import Goal, Patch, Progress
-from lockflight.policy.snapshot import Snapshot
+from lockflight.policy.snapshot import PartialInput
 from lockflight.policy.terms.plan import Ref
 from lockflight.policy.terms.status_text import describe_canary
 from lockflight.ports.errors import ConflictError, GoneError, RefusedError
@@ -52,7 +52,7 @@ _TOO_LATE_TO_START: Final = (reasons.FREEZE_STARTS_TOO_SOON, reasons.WINDOW_TOO_
 Objects = Mapping[Ref, Manifest]
 
 
-async def expect(run: PlannedRun, s: Snapshot, *, resumed: bool) -> None:
+async def expect(run: PlannedRun, s: PartialInput, *, resumed: bool) -> None:
     """Write the canaries of the plan before anything is applied, so that they can be stopped even without the plan."""
     if resumed and run.status.canaries is not None:
         return

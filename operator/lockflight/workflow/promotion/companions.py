@@ -6,7 +6,7 @@ from dataclasses import replace
 
 from lockflight.api.promotion import GateStatus
 from lockflight.policy.gates import evaluate_all
-from lockflight.policy.snapshot import Snapshot
+from lockflight.policy.snapshot import PartialInput, with_objects
 from lockflight.policy.terms.companions import Progress
 from lockflight.policy.terms.request import Request
 from lockflight.policy.terms.verdicts import without_rechecks
@@ -20,12 +20,12 @@ CheckedGates = Mapping[str, tuple[GateStatus, ...]]
 """By the UID of the promotion."""
 
 
-async def check_companions(deps: Deps, snapshot: Snapshot) -> CheckedGates:
+async def check_companions(deps: Deps, snapshot: PartialInput) -> CheckedGates:
     """The gates of those that still wait. Raises PortError.
 
     For the first release of the group, all is read from the API server. Later, that would take quadratic time.
     """
-    others = snapshot.companions.others if snapshot.companions else ()
+    others = snapshot.objects.companions.others if snapshot.objects.companions else ()
     has_begun = any(each.progress is Progress.DONE for each in others)
     checked = {}
     for promotion in (each.promotion for each in others if each.promotion and each.progress is Progress.WAITING):
@@ -43,11 +43,11 @@ async def check_companions(deps: Deps, snapshot: Snapshot) -> CheckedGates:
 
 def with_checked_gates(read: Gathered, checked: CheckedGates) -> Gathered:
     """What was read for a start. Whoever was not checked has no gates, and so keeps the group waiting."""
-    group = read.snapshot.companions
+    group = read.snapshot.objects.companions
     if group is None:
         return read
     others = tuple(
         replace(each, checked_gates=checked.get(each.promotion.metadata.uid, ())) if each.promotion else each
         for each in group.others
     )
-    return replace(read, snapshot=replace(read.snapshot, companions=replace(group, others=others)))
+    return replace(read, snapshot=with_objects(read.snapshot, companions=replace(group, others=others)))

@@ -36,7 +36,7 @@ from lockflight.policy.environments.waves import next_wave
 from lockflight.policy.live.manifest_comparison import Drift
 from lockflight.policy.plans.data_objects import allowed_deletions
 from lockflight.policy.plans.one_way import describe_kept_fields
-from lockflight.policy.snapshot import EffectiveEnvironment, Snapshot, with_observed
+from lockflight.policy.snapshot import EffectiveEnvironment, PartialInput, with_observed
 from lockflight.policy.terms.commands import create_release_command
 from lockflight.policy.terms.helm_history import settled_revision
 from lockflight.policy.terms.plan import PlannedComponent, Revision, short_digest
@@ -231,7 +231,9 @@ async def _apply_and_test(run: PlannedRun, gathered: Gathered, *, resumed: bool)
     return stopped or _pause(await metrics.begin_measuring(run, s)) or await _finish(run, s, run.release, run.effective)
 
 
-async def _finish(run: Run, s: Snapshot, release: Release, effective: EffectiveEnvironment) -> Failure | Pause | None:
+async def _finish(
+    run: Run, s: PartialInput, release: Release, effective: EffectiveEnvironment
+) -> Failure | Pause | None:
     """Continue once our own verifications have passed in this cluster: with the next, with others, or to the end."""
     if failure := await canaries.check_images(run) or await _check_that_it_ran(run, s, [cluster_of(run.namespace)]):
         return failure
@@ -246,7 +248,7 @@ async def _finish(run: Run, s: Snapshot, release: Release, effective: EffectiveE
     return pause
 
 
-async def _check_that_it_ran(run: Run, s: Snapshot, clusters: Sequence[str]) -> Failure | None:
+async def _check_that_it_ran(run: Run, s: PartialInput, clusters: Sequence[str]) -> Failure | None:
     """Checks only verify the release if it was what ran meanwhile. Raises PortError."""
     if s.environment is None or s.effective is None or not (run.status.verification or run.status.canaries):
         return None
@@ -303,7 +305,7 @@ async def _namespace_is_bound(run: Run) -> bool:
     return namespace is not None and namespace.labels.get(STACK_LABEL) == run.promotion.metadata.namespace
 
 
-def _why_it_cannot_continue(s: Snapshot) -> str:
+def _why_it_cannot_continue(s: PartialInput) -> str:
     if s.release is None:
         return f"release {s.request.release} was deleted during the deployment"
     if s.effective is None:
@@ -610,7 +612,7 @@ def _observe_approval_to_applied(run: PlannedRun, now: datetime) -> None:
         run.deps.metrics.observe("approval_to_applied_seconds", (now - max(decided)).total_seconds())
 
 
-async def _complete(run: Run, s: Snapshot, release: Release, effective: EffectiveEnvironment) -> None:
+async def _complete(run: Run, s: PartialInput, release: Release, effective: EffectiveEnvironment) -> None:
     """Remove what the release no longer has, then enter AwaitingSignOff or Succeeded."""
     kept = await _remove_what_is_gone(run, s, release)
     now = run.deps.clock.now()
@@ -645,12 +647,12 @@ async def _complete(run: Run, s: Snapshot, release: Release, effective: Effectiv
     await trail.seal_promotion(run.deps, run.promotion)
 
 
-def _obsolete(s: Snapshot, release: Release) -> tuple[str, ...]:
+def _obsolete(s: PartialInput, release: Release) -> tuple[str, ...]:
     planned = release.spec.helm_releases(s.request.environment)
-    return obsolete_helm_releases(s.observed.revisions, release, s.releases_by_name, planned)
+    return obsolete_helm_releases(s.observed.revisions, release, s.objects.releases_by_name, planned)
 
 
-async def _remove_what_is_gone(run: Run, s: Snapshot, release: Release) -> str:
+async def _remove_what_is_gone(run: Run, s: PartialInput, release: Release) -> str:
     """Delete the components and the data that this release no longer has, once it is verified. Returns what is kept."""
     may_delete, problems = allowed_deletions(release, run.promotion.spec.action), []
     kept: list[str] = []

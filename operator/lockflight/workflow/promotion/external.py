@@ -35,7 +35,7 @@ from lockflight.policy.calendar.times import local_or_utc
 from lockflight.policy.calendar.windows import zone_name
 from lockflight.policy.environments.urgency import has_emergency_ahead
 from lockflight.policy.promotion.decision import Finish, sign_offs
-from lockflight.policy.snapshot import EffectiveEnvironment, Snapshot
+from lockflight.policy.snapshot import EffectiveEnvironment, PartialInput
 from lockflight.policy.terms.commands import promote_command
 from lockflight.policy.terms.plan import PlannedStep
 from lockflight.policy.terms.progress import authorized_step, start_order
@@ -237,7 +237,7 @@ async def reconcile_verification(
         return await _decide_verification(deps, promotion)
 
 
-async def _evaluate_attestations(deps: Deps, s: Snapshot, *, fresh: bool) -> tuple[Rows, tuple[str, ...]]:
+async def _evaluate_attestations(deps: Deps, s: PartialInput, *, fresh: bool) -> tuple[Rows, tuple[str, ...]]:
     promotion, now = s.request.actual_promotion, deps.clock.now()
     rows = promotion.status.verification
     if s.release is None or s.effective is None:
@@ -257,7 +257,9 @@ def _is_decided(status: PromotionStatus, rows: Rows) -> bool:
     return failed_verification(after) is not None or external_verifications_passed(after)
 
 
-async def _keep_awaiting_verification(deps: Deps, s: Snapshot, rows: Rows, ignored: tuple[str, ...]) -> datetime | None:
+async def _keep_awaiting_verification(
+    deps: Deps, s: PartialInput, rows: Rows, ignored: tuple[str, ...]
+) -> datetime | None:
     promotion, now, generation = (
         s.request.actual_promotion,
         deps.clock.now(),
@@ -265,7 +267,7 @@ async def _keep_awaiting_verification(deps: Deps, s: Snapshot, rows: Rows, ignor
     )
     waiting = running_verifications(rows)
     status = promotion.status.with_fields(verification=rows)
-    message = _verification_message(promotion, waiting, ignored, s.calendar)
+    message = _verification_message(promotion, waiting, ignored, s.objects.calendar)
     await write_status(
         deps, promotion, _with_awaiting_conditions(status, message, now, generation=generation), guarded=True
     )
@@ -331,7 +333,7 @@ async def reconcile_sign_off(deps: Deps, promotion: Promotion) -> datetime | Non
     return None
 
 
-def _has_new_sign_off(s: Snapshot) -> bool:
+def _has_new_sign_off(s: PartialInput) -> bool:
     """Whether a sign-off counts that the status does not reflect yet."""
     if s.release is None or s.effective is None:
         return False
@@ -339,7 +341,7 @@ def _has_new_sign_off(s: Snapshot) -> bool:
     return bool(count.counted) and (count.complete or count.missing_counts() != s.request.status.missing_sign_offs)
 
 
-async def _find_replacement(deps: Deps, s: Snapshot) -> str | None:
+async def _find_replacement(deps: Deps, s: PartialInput) -> str | None:
     """What shows that people may have tested something else, in any cluster. Raises PortError."""
     status = s.request.status
     if s.environment is None or s.effective is None or status.plan is None:
@@ -371,7 +373,7 @@ def _without_sign_offs(promotion: Promotion, status: PromotionStatus, cause: str
     )
 
 
-def _sign_off_outcome(s: Snapshot) -> Finish | None:
+def _sign_off_outcome(s: PartialInput) -> Finish | None:
     """How the promotion ends, or None while sign-offs are missing or cannot be counted."""
     ended = aborted_or_superseded(s, "sign-off")
     if ended is not None:
@@ -384,7 +386,7 @@ def _sign_off_outcome(s: Snapshot) -> Finish | None:
     return Finish(Phase.SUCCEEDED, reasons.SUCCEEDED, result.message) if result.complete else None
 
 
-async def _keep_awaiting_sign_off(deps: Deps, s: Snapshot) -> None:
+async def _keep_awaiting_sign_off(deps: Deps, s: PartialInput) -> None:
     promotion, status = s.request.actual_promotion, s.request.status
     if s.release is None:
         message = f"release {promotion.spec.release_ref.name} was deleted: its sign-offs cannot be counted"
@@ -411,7 +413,7 @@ async def _show_awaiting_sign_off(deps: Deps, promotion: Promotion, status: Prom
     await write_status(deps, promotion, with_next_steps(deps, promotion, status.with_fields(**update)), guarded=True)
 
 
-def aborted_or_superseded(s: Snapshot, waited_for: str) -> Finish | None:
+def aborted_or_superseded(s: PartialInput, waited_for: str) -> Finish | None:
     """How a promotion that waits for people ends regardless of them, or None.
 
     ``waited_for`` says in the message what it was waiting for.
@@ -419,7 +421,7 @@ def aborted_or_superseded(s: Snapshot, waited_for: str) -> Finish | None:
     if s.request.actual_promotion.spec.abort:
         message = f"aborted while waiting for {waited_for}; the release was left deployed"
         return Finish(Phase.ABORTED, reasons.ABORTED, message)
-    newer = next((p for p in s.other_promotions if deployed_after(p, s.request.actual_promotion)), None)
+    newer = next((p for p in s.objects.other_promotions if deployed_after(p, s.request.actual_promotion)), None)
     if newer is None:
         return None
     message = f"promotion {newer.metadata.name} deployed here before {waited_for} was complete"

@@ -29,7 +29,7 @@ from lockflight.policy.analysis.subjects import measured_namespace, subjects
 from lockflight.policy.changes.override import aborting_freeze
 from lockflight.policy.environments.urgency import goes_ahead_of_verification
 from lockflight.policy.environments.waves import describe_waves, end_waves
-from lockflight.policy.snapshot import Snapshot
+from lockflight.policy.snapshot import PartialInput
 from lockflight.policy.terms.commands import promote_command
 from lockflight.policy.terms.request import Request
 from lockflight.policy.terms.status_text import describe_analysis
@@ -63,7 +63,7 @@ def is_measuring(status: PromotionStatus) -> bool:
     return status.phase is Phase.VERIFYING and "Running" in states and "Failed" not in states and not backs_out
 
 
-async def begin_measuring(run: PlannedRun, s: Snapshot) -> datetime | None:
+async def begin_measuring(run: PlannedRun, s: PartialInput) -> datetime | None:
     """Start the verifications by metrics. Returns when to continue; None if there are none.
 
     A rollback has none: it returns to a verified release, at a time when the metrics are expected to be bad.
@@ -72,7 +72,7 @@ async def begin_measuring(run: PlannedRun, s: Snapshot) -> datetime | None:
     if not rules or run.promotion.spec.action is not Action.DEPLOY:
         return None
     now, cluster = run.deps.clock.now(), cluster_of(run.namespace)
-    deployed = subjects(run.promotion, run.release, s.other_promotions, s.releases_by_name)
+    deployed = subjects(run.promotion, run.release, s.objects.other_promotions, s.objects.releases_by_name)
     subject = next(each for each in deployed if each.placeholders.cluster == cluster)
     verification = tuple(
         each.with_fields(
@@ -86,7 +86,7 @@ async def begin_measuring(run: PlannedRun, s: Snapshot) -> datetime | None:
     return now
 
 
-def measured_result(run: Run, s: Snapshot) -> Failure | Pause | None:
+def measured_result(run: Run, s: PartialInput) -> Failure | Pause | None:
     """For a resumed execution: why it has to back out, a Pause while it measures, or None if it may continue."""
     failed = next((each for each in run.status.verification if each.state == "Failed"), None)
     if failed is not None:

@@ -38,7 +38,7 @@ from lockflight.policy.environments.waves import with_watch_result
 from lockflight.policy.promotion.after_watch import is_recorded, too_late, with_remediation
 from lockflight.policy.promotion.decision import Finish, Wait
 from lockflight.policy.records import blocked_rollback_entry, soak_entry, watch_entry
-from lockflight.policy.snapshot import EffectiveEnvironment, Snapshot
+from lockflight.policy.snapshot import EffectiveEnvironment, PartialInput
 from lockflight.policy.terms.progress import execution_start, start_order
 from lockflight.policy.terms.status_text import describe_analysis
 from lockflight.ports.errors import GoneError, PortError, RefusedError
@@ -60,22 +60,22 @@ ROLLBACK_PATIENCE: Final = timedelta(minutes=2)
 _NEVER: Final = datetime.max.replace(tzinfo=UTC)
 
 
-def begin_watch(run: Run, s: Snapshot, release: Release, effective: EffectiveEnvironment) -> WatchStatus | None:
+def begin_watch(run: Run, s: PartialInput, release: Release, effective: EffectiveEnvironment) -> WatchStatus | None:
     """The watch period of a promotion that is verified now; None if it has none."""
     if effective.spec.watch is None or run.promotion.spec.action is not Action.DEPLOY:
         return None
-    deployed = tuple(subjects(run.promotion, release, s.other_promotions, s.releases_by_name))
+    deployed = tuple(subjects(run.promotion, release, s.objects.other_promotions, s.objects.releases_by_name))
     return start_watch(effective.spec.watch, deployed, run.deps.clock.now())
 
 
 def begin_watch_of_cluster(
-    run: Run, s: Snapshot, release: Release, effective: EffectiveEnvironment
+    run: Run, s: PartialInput, release: Release, effective: EffectiveEnvironment
 ) -> WatchStatus | None:
     """The watch period of a cluster that others follow. It lasts for as long as they wait. None if there is none."""
     if effective.spec.watch is None or run.promotion.spec.action is not Action.DEPLOY:
         return None
     cluster = cluster_of(run.namespace)
-    deployed = subjects(run.promotion, release, s.other_promotions, s.releases_by_name)
+    deployed = subjects(run.promotion, release, s.objects.other_promotions, s.objects.releases_by_name)
     duration = max(pause_of(s), parse_duration(effective.spec.watch.duration))
     rule = effective.spec.watch.with_fields(duration=duration_field(duration))
     here, permit = [each for each in deployed if each.placeholders.cluster == cluster], run.status.authorization
@@ -268,10 +268,10 @@ async def _hold_instead(deps: Deps, promotion: Promotion, watch: WatchStatus, ca
     return held
 
 
-async def report_blocked_rollback(deps: Deps, s: Snapshot, decision: Wait | Finish) -> datetime | None:
+async def report_blocked_rollback(deps: Deps, s: PartialInput, decision: Wait | Finish) -> datetime | None:
     """Tell people, who expect it, if an automatic rollback does not start. Returns when to look again."""
     unhealthy, created_at = (
-        cause_of_rollback(s.request.actual_promotion, s.other_promotions),
+        cause_of_rollback(s.request.actual_promotion, s.objects.other_promotions),
         s.request.actual_promotion.metadata.creation_timestamp,
     )
     if unhealthy is None or decision.reason in (reasons.ABORTED, reasons.OVERTAKEN):

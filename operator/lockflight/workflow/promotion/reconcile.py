@@ -59,7 +59,7 @@ from lockflight.policy.gates.ticket import needs_reading
 from lockflight.policy.promotion.decision import Decision, Finish, Start, Wait, decide
 from lockflight.policy.promotion.spacing import describe_queue, with_spacing
 from lockflight.policy.provenance.judgment import deployed_artifacts
-from lockflight.policy.snapshot import Snapshot, with_observed
+from lockflight.policy.snapshot import PartialInput, with_objects, with_observed
 from lockflight.policy.terms.plan import Plan, PlanProblem
 from lockflight.policy.terms.request import Request
 from lockflight.policy.terms.verdicts import NamedVerdict, without_rechecks
@@ -153,7 +153,7 @@ async def _reconcile_waiting(deps: Deps, promotion: Promotion) -> datetime | Non
             return await _keep_waiting(deps, snapshot, verdicts, decision)
         if isinstance(decision, Finish):
             return await _decide_from_fresh_reads(deps, promotion, may_start=False)
-    await check_health_before_start(deps, promotion, is_urgent=any(map(is_emergency, snapshot.changes)))
+    await check_health_before_start(deps, promotion, is_urgent=any(map(is_emergency, snapshot.objects.changes)))
     target = _target(snapshot)
     async with _exclusive_target(deps, promotion, target) as exclusive:
         if not exclusive:
@@ -168,7 +168,7 @@ async def _reconcile_waiting(deps: Deps, promotion: Promotion) -> datetime | Non
             size=deps.large_work.size_in(target[0]),
             # Its phase would stay the same, and its change shows that it is approved.
             quiet=promotion.status.phase is Phase.WAITING and _requires_change(snapshot),
-            alone=snapshot.bulk_change is not None or snapshot.standard_change is not None,
+            alone=snapshot.objects.bulk_change is not None or snapshot.objects.standard_change is not None,
         )
         deps.free_worker()
         async with slot as has_slot:
@@ -176,7 +176,7 @@ async def _reconcile_waiting(deps: Deps, promotion: Promotion) -> datetime | Non
                 return deps.clock.now()
             async with _sole_writer(deps, promotion, snapshot):
                 # It was kept again if the promotion showed that it is queued.
-                deps.last_seen.take_snapshot(promotion.metadata.uid)
+                deps.last_seen.take_observed(promotion.metadata.uid)
                 checked = await check_companions(deps, snapshot)
                 retry_at = await _decide_from_fresh_reads(deps, promotion, may_start=True, checked=checked)
     # Only now, because a target is not compared while it is reserved.
@@ -184,7 +184,7 @@ async def _reconcile_waiting(deps: Deps, promotion: Promotion) -> datetime | Non
     return retry_at
 
 
-def _have_new_drift_recorded(deps: Deps, snapshot: Snapshot) -> None:
+def _have_new_drift_recorded(deps: Deps, snapshot: PartialInput) -> None:
     """Compare the target at once if fresh reads closed gate Drift: its commands read the environment's status."""
     written = deps.store.promotion(snapshot.request.actual_promotion.metadata.uid)
     found = written is not None and any(
@@ -215,25 +215,25 @@ async def _show_queued(deps: Deps, queued: Promotion) -> bool:
     return True
 
 
-def _sole_writer(deps: Deps, promotion: Promotion, snapshot: Snapshot) -> AbstractAsyncContextManager[None]:
+def _sole_writer(deps: Deps, promotion: Promotion, snapshot: PartialInput) -> AbstractAsyncContextManager[None]:
     """Keep the change from updating its own status until the promotion has used its approval."""
-    change = snapshot.bulk_change or snapshot.change
+    change = snapshot.objects.bulk_change or snapshot.change
     if change is None or not _requires_change(snapshot):
         return nullcontext()
     return deps.change_writers.exclusive(key_of(change), promotion.metadata.uid)
 
 
-def _evaluate(deps: Deps, snapshot: Snapshot) -> tuple[tuple[NamedVerdict, ...], Decision]:
+def _evaluate(deps: Deps, snapshot: PartialInput) -> tuple[tuple[NamedVerdict, ...], Decision]:
     now = deps.clock.now()
     verdicts = evaluate_all(snapshot, now)
     return without_rechecks(verdicts, now), _decide(snapshot, verdicts, now)
 
 
-def _decide(snapshot: Snapshot, verdicts: tuple[NamedVerdict, ...], now: datetime) -> Decision:
+def _decide(snapshot: PartialInput, verdicts: tuple[NamedVerdict, ...], now: datetime) -> Decision:
     return with_spacing(decide(snapshot, verdicts, now), snapshot, now)
 
 
-def _verdicts_if_it_starts(deps: Deps, snapshot: Snapshot) -> tuple[NamedVerdict, ...]:
+def _verdicts_if_it_starts(deps: Deps, snapshot: PartialInput) -> tuple[NamedVerdict, ...]:
     """Empty if it would wait or end. Deciding to wait includes a forecast, which would be thrown away."""
     now = deps.clock.now()
     if _still_waits_for_gate(snapshot, now):
@@ -243,18 +243,18 @@ def _verdicts_if_it_starts(deps: Deps, snapshot: Snapshot) -> tuple[NamedVerdict
     return without_rechecks(verdicts, now) if starts else ()
 
 
-def _still_waits_for_gate(snapshot: Snapshot, now: datetime) -> bool:
+def _still_waits_for_gate(snapshot: PartialInput, now: datetime) -> bool:
     """Whether the first gate that was closed still is. That is the usual case, and quicker to see than all verdicts."""
     closed = (gate.name for gate in snapshot.request.status.gates if gate.outcome is Outcome.WAITING)
     first = next(closed, None)
     # An approval usually is the last thing to come, and an emergency may skip the gate.
-    has_emergency = any(map(is_emergency, (*snapshot.changes, *snapshot.route_changes)))
+    has_emergency = any(map(is_emergency, (*snapshot.objects.changes, *snapshot.objects.route_changes)))
     if first is None or first == reasons.CHANGE_CONTROL or has_emergency:
         return False
     return not evaluate_one(first, snapshot, now).open
 
 
-def _target(snapshot: Snapshot) -> tuple[str, str]:
+def _target(snapshot: PartialInput) -> tuple[str, str]:
     planned = snapshot.observed.plan.namespace if isinstance(snapshot.observed.plan, Plan) else ""
     namespace = snapshot.observed.namespace.name if snapshot.observed.namespace else planned
     return namespace, snapshot.release.spec.application if snapshot.release else ""
@@ -285,7 +285,7 @@ async def _decide_from_fresh_reads(
 
 
 async def _keep_waiting(
-    deps: Deps, snapshot: Snapshot, verdicts: tuple[NamedVerdict, ...], decision: Wait
+    deps: Deps, snapshot: PartialInput, verdicts: tuple[NamedVerdict, ...], decision: Wait
 ) -> datetime | None:
     promotion, now = snapshot.request.actual_promotion, deps.clock.now()
     generation = promotion.metadata.generation
@@ -310,7 +310,7 @@ async def _keep_waiting(
     return min(filter(None, (decision.retry_at, *reminders)), default=None)
 
 
-def _hurry_those_in_the_way(deps: Deps, snapshot: Snapshot) -> None:
+def _hurry_those_in_the_way(deps: Deps, snapshot: PartialInput) -> None:
     """What an incident waits for in its own target must not wait for other stacks either."""
     if current_work().is_urgent:
         with deps.store.without_tracking():
@@ -334,9 +334,9 @@ def _ask_to_give_way(deps: Deps, promotion: Promotion) -> datetime | None:
     return deps.clock.now() + deps.options.plan_retry
 
 
-async def _request_reading(deps: Deps, snapshot: Snapshot, verdicts: tuple[NamedVerdict, ...]) -> None:
+async def _request_reading(deps: Deps, snapshot: PartialInput, verdicts: tuple[NamedVerdict, ...]) -> None:
     """Have the ticket read again if nothing else is missing. The connector's answer leads to the next pass."""
-    change, now = snapshot.bulk_change or snapshot.change, deps.clock.now()
+    change, now = snapshot.objects.bulk_change or snapshot.change, deps.clock.now()
     closed_gates = [each.gate for each in verdicts if not each.verdict.open]
     if change is not None and closed_gates == [reasons.TICKET] and needs_reading(snapshot, now):
         connector_works = any(each.verdict.reason == reasons.TICKET_READING_DUE for each in verdicts)
@@ -346,7 +346,7 @@ async def _request_reading(deps: Deps, snapshot: Snapshot, verdicts: tuple[Named
 
 
 async def _end_without_deploying(
-    deps: Deps, snapshot: Snapshot, verdicts: tuple[NamedVerdict, ...], decision: Finish
+    deps: Deps, snapshot: PartialInput, verdicts: tuple[NamedVerdict, ...], decision: Finish
 ) -> None:
     promotion = snapshot.request.actual_promotion
     status = status_with_gates(promotion.status, snapshot, verdicts, deps.clock.now())
@@ -377,14 +377,16 @@ async def _start(deps: Deps, read: Gathered, verdicts: tuple[NamedVerdict, ...])
     permit = authorization(snapshot, verdicts, now)
     if change is not None:
         try:
-            if snapshot.standard_change is not None and not permit.back_out:
-                await rule_objects.record_use(deps, snapshot.standard_change, change, snapshot.request.actual_promotion)
+            if snapshot.objects.standard_change is not None and not permit.back_out:
+                await rule_objects.record_use(
+                    deps, snapshot.objects.standard_change, change, snapshot.request.actual_promotion
+                )
             passed_freezes = () if permit.back_out else overridden_freezes(snapshot, now)
             debts = _emergency_debts(snapshot, verdicts, now)
-            lacked = later_fixes(snapshot.release, snapshot.releases_by_name, snapshot.request.environment)
+            lacked = later_fixes(snapshot.release, snapshot.objects.releases_by_name, snapshot.request.environment)
             change = await changes.record_use(
                 deps,
-                snapshot.bulk_change or change,
+                snapshot.objects.bulk_change or change,
                 snapshot.request.actual_promotion,
                 planned.plan.digest,
                 passed_freezes,
@@ -399,8 +401,8 @@ async def _start(deps: Deps, read: Gathered, verdicts: tuple[NamedVerdict, ...])
         except GoneError as gone:
             raise ConflictError(str(gone)) from gone
         own_part = part_for_stack(change, snapshot.stack) or change
-        snapshot = replace(
-            snapshot, changes=(own_part,), bulk_change=change if snapshot.bulk_change is not None else None
+        snapshot = with_objects(
+            snapshot, changes=(own_part,), bulk_change=change if snapshot.objects.bulk_change is not None else None
         )
     promotion = await _write_intent(deps, snapshot, planned.plan, verdicts, fencing, permit)
     deps.change_writers.give_back(promotion.metadata.uid)
@@ -408,12 +410,12 @@ async def _start(deps: Deps, read: Gathered, verdicts: tuple[NamedVerdict, ...])
     return await _execute(deps, read, promotion, resumed=False)
 
 
-def _requires_change(snapshot: Snapshot) -> bool:
+def _requires_change(snapshot: PartialInput) -> bool:
     """Whether the environment requires a change. Only then an approval is used up."""
     return snapshot.effective is not None and snapshot.effective.spec.change_control is not None
 
 
-def _emergency_debts(snapshot: Snapshot, verdicts: tuple[NamedVerdict, ...], now: datetime) -> tuple[Debt, ...]:
+def _emergency_debts(snapshot: PartialInput, verdicts: tuple[NamedVerdict, ...], now: datetime) -> tuple[Debt, ...]:
     """What has to be made up for after this emergency change. Rolling back under the same change adds nothing."""
     change, effective = snapshot.change, snapshot.effective
     rule = emergency_terms(effective.spec.change_control) if effective else None
@@ -426,7 +428,12 @@ def _emergency_debts(snapshot: Snapshot, verdicts: tuple[NamedVerdict, ...], now
 
 
 async def _write_intent(
-    deps: Deps, snapshot: Snapshot, plan: Plan, verdicts: tuple[NamedVerdict, ...], fencing: int, permit: Authorization
+    deps: Deps,
+    snapshot: PartialInput,
+    plan: Plan,
+    verdicts: tuple[NamedVerdict, ...],
+    fencing: int,
+    permit: Authorization,
 ) -> Promotion:
     """Write what is about to happen. Raises ConflictError if the promotion changed since the gates were evaluated."""
     promotion, now = snapshot.request.actual_promotion, deps.clock.now()
@@ -448,7 +455,7 @@ async def _write_intent(
     generation = promotion.metadata.generation
     is_irreversible = deployed is not None and bool(deployed.spec.irreversible() or fixes_failed_migration(snapshot))
     # The people of a stack may not read a bulk change.
-    change = snapshot.change if is_irreversible and snapshot.bulk_change is None else None
+    change = snapshot.change if is_irreversible and snapshot.objects.bulk_change is None else None
     agreed = change.spec.rollback_plan if change else None
     # After the first of several clusters, this is the same execution.
     began = promotion.status.execution.started_at if promotion.status.execution else now

@@ -21,7 +21,7 @@ from lockflight.policy.changes.unauthorized import Finding
 from lockflight.policy.live.expected import ExpectedObject
 from lockflight.policy.live.health import Workloads
 from lockflight.policy.live.manifest_comparison import Difference, Drift
-from lockflight.policy.snapshot import Snapshot
+from lockflight.policy.observed import Observed
 from lockflight.policy.terms.plan import PlanProblem, Ref
 from lockflight.policy.terms.references import Named
 from lockflight.workflow.runtime.keys import Key
@@ -32,7 +32,7 @@ Objects = Sequence[Mapping[str, Any]]
 
 READ_AGAIN_AFTER: Final = timedelta(seconds=30)
 """How long RBAC objects and data class labels are used for anything but the final evaluation of the gates."""
-_MAX_SNAPSHOT_BYTES: Final = 48 * MIB
+_MAX_OBSERVED_BYTES: Final = 48 * MIB
 _MAX_APPLIED_BYTES: Final = 16 * MIB
 
 
@@ -322,16 +322,16 @@ class ClusterTest:
 DataClasses = Mapping[Ref, str] | PlanProblem
 
 
-def _snapshot_size(snapshot: Snapshot) -> int:
-    """Without Lockflight's objects and what is derived from them, which it shares with the store."""
-    read = (
-        snapshot.observed.plan,
-        snapshot.observed.running_footprints,
-        snapshot.observed.revisions,
-        snapshot.observed.drift,
-        snapshot.observed.ladder,
+type ObservedInClusters = tuple[tuple[str | None, Observed], ...]
+"""For each cluster that was read, in the order of deployment. The name is None without an environment."""
+
+
+def _observed_size(by_cluster: ObservedInClusters) -> int:
+    """The size of the large parts, without the objects that are in the store anyway."""
+    return sum(
+        sys.getsizeof(each) + size_of((each.plan, each.running_footprints, each.revisions, each.drift, each.ladder))
+        for _, each in by_cluster
     )
-    return sys.getsizeof(snapshot) + size_of(read) + sum(map(_snapshot_size, snapshot.other_clusters))
 
 
 @dataclass(frozen=True, slots=True)
@@ -348,7 +348,7 @@ class LastSeen:
     """What was last read from the clusters, so that it is not read again and changes are noticed."""
 
     def __init__(self) -> None:
-        self._snapshots: MutableMapping[str, Snapshot] = SizedCache(_MAX_SNAPSHOT_BYTES, size=_snapshot_size)
+        self._observed: MutableMapping[str, ObservedInClusters] = SizedCache(_MAX_OBSERVED_BYTES, size=_observed_size)
         self._data_classes: OrderedDict[tuple[str, tuple[Ref, ...]], tuple[datetime, DataClasses]] = OrderedDict()
         self._guards: dict[str, frozenset[str]] = {}
         self._cluster_tests: dict[str, ClusterTest] = {}
@@ -356,13 +356,13 @@ class LastSeen:
         self.archive_problems: Mapping[str, str] = {}
         """By stack: why the last round of archiving failed."""
 
-    def record_snapshot(self, snapshot: Snapshot) -> None:
+    def record_observed(self, promotion_uid: str, by_cluster: ObservedInClusters) -> None:
         """Keep what was read for a promotion that goes on waiting."""
-        self._snapshots[snapshot.request.actual_promotion.metadata.uid] = snapshot
+        self._observed[promotion_uid] = by_cluster
 
-    def take_snapshot(self, promotion_uid: str) -> Snapshot | None:
+    def take_observed(self, promotion_uid: str) -> ObservedInClusters | None:
         """Return and forget what was read for a promotion."""
-        return self._snapshots.pop(promotion_uid, None)
+        return self._observed.pop(promotion_uid, None)
 
     def data_classes(self, namespace: str, refs: tuple[Ref, ...], now: datetime) -> DataClasses | None:
         """The data class labels of objects in a target namespace; None if they were not read recently."""

@@ -9,7 +9,6 @@ from lockflight.api.promotion import WaveStatus
 from lockflight.api.tickets import ChangeSystemUse, TicketReading, TicketRecord
 from lockflight.policy.environments.effective import merge_baseline
 from lockflight.policy.gates import evaluate_one
-from lockflight.policy.snapshot import GateInput
 from lockflight.policy.terms.rights import AssumedRights
 from tests.unit.policy.builders import FIVE, NOW, ONE_HOUR_AGO, PLAN_DIGEST, change, environment, hours, world
 
@@ -51,10 +50,6 @@ def judge(gate, s, now=NOW):
     verdict = evaluate_one(gate, s, now)
     assert "internal error" not in verdict.message
     return verdict
-
-
-def inputs_of(s):
-    return GateInput(s, s.release, s.environment, s.effective)
 
 
 def stack(*changed):

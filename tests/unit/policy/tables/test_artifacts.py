@@ -33,7 +33,7 @@ from tests.unit.policy.builders import (
     use,
     world,
 )
-from tests.unit.policy.tables.cases import STOP, ago, by_name, inputs_of, judge, wave, with_spec, with_status
+from tests.unit.policy.tables.cases import STOP, ago, by_name, judge, wave, with_spec, with_status
 
 TAGGED = "registry.example/payments:2.4.0"
 TAGGED_AND_PINNED = f"{TAGGED}@{digest('image')}"
@@ -137,7 +137,7 @@ DEPLOYED = with_status(
     ],
 )
 def test_a_debt_of_provenance_is_judged_once_all_clusters_have_their_artifacts(rules, promotions, is_known, is_open):
-    verdict = evaluate_debt(inputs_of(world(environment=rules, upstream_promotions=promotions)), NOW)
+    verdict = evaluate_debt(world(environment=rules, upstream_promotions=promotions), NOW)
     assert (verdict.reason != reasons.PLAN_MISSING, verdict.open) == (is_known, is_open)
 
 

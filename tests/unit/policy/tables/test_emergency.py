@@ -20,6 +20,7 @@ from lockflight.policy.environments.effective import merge_baseline
 from lockflight.policy.environments.settings import emergency_terms
 from lockflight.policy.gates import GATES, evaluate_all, evaluate_as_approved, may_read_secrets
 from lockflight.policy.gates.bypass import earlier_sign_offs, emergency_bypass, skips
+from lockflight.policy.snapshot import Owed
 from lockflight.policy.terms.debts import acceptance
 from lockflight.policy.terms.persons import BUILT_IN
 from lockflight.policy.terms.verdicts import NamedVerdict, SkippedGate, denied, not_applicable, passed, waiting
@@ -30,6 +31,7 @@ from tests.unit.policy.builders import (
     NOW,
     ONE_HOUR_AGO,
     OTHER_IMAGE,
+    altered,
     approval,
     change,
     emergency,
@@ -402,7 +404,7 @@ def test_only_an_approved_emergency_under_rules_for_it_has_a_bypass(change_contr
 def test_what_a_bypass_would_skip_is_known_before_the_approval(given, reason, is_skipped, reads_secrets):
     made, unapproved = release(passed=(passage("system-test"),)), emergency(approvals=())
     s = world(**{"environment": RULES, "changes": (unapproved,), "release": made, **given})
-    s = replace(s, upstream=s.upstream | {"system-test": effective(environment("system-test", "SystemTest"))})
+    s = altered(s, upstream=s.objects.upstream | {"system-test": effective(environment("system-test", "SystemTest"))})
     assert (skips(s, GATES[reasons.SOAK], waiting(reason, "")), may_read_secrets(s, NOW)) == (is_skipped, reads_secrets)
 
 
@@ -420,7 +422,9 @@ def after_bypass(require, proofs, made=None, evaluate=evaluate_all, **terms):
     return [(each.gate, each.upstream) for each in order.skipped_gates] if order.open else None
 
 
-UPSTREAM = into(environment(promotesFrom=["left", "right"]), LEFT, RIGHT, release=release(type="Hotfix")).upstream
+UPSTREAM = into(
+    environment(promotesFrom=["left", "right"]), LEFT, RIGHT, release=release(type="Hotfix")
+).objects.upstream
 TESTED = {"system-test": {}}
 
 
@@ -472,7 +476,7 @@ def test_a_bypass_skips_only_the_listed_gates_and_owes_their_images_and_commits(
     target = environment(
         changeControl=lenient(bypass=bypass, orderDownTo=None).spec.change_control, soak="99h", entry=entry
     )
-    s = world(environment=target, changes=(emergency(),), release=COMMITTED, replaced_commits=("a" * 40,))
+    s = world(environment=target, changes=(emergency(),), release=COMMITTED, owed=Owed(replaced_commits=("a" * 40,)))
     skipped = (skip for each in evaluate_all(s, NOW) for skip in each.verdict.skipped_gates)
     assert [(each.gate, each.images, each.replaced_commits) for each in skipped] == owed
 
@@ -532,7 +536,7 @@ def test_a_bypass_of_unreviewed_commits_owes_their_reviews(monkeypatch):
     pushed = ReviewException(commits=("b" * 40,), state="Unreviewed", problem="pushed")
     found = ReviewedRange(repository=REPOSITORY, revision="b" * 40, exceptions=(pushed,))
     monkeypatch.setattr("lockflight.policy.gates.bypass.reviews_of", lambda _: (found,))
-    s = world(environment=RULES, changes=(emergency(),), replaced_commits=("a" * 40,))
+    s = world(environment=RULES, changes=(emergency(),), owed=Owed(replaced_commits=("a" * 40,)))
     verdicts = dict.fromkeys(GATES, passed()) | {reasons.EVIDENCE: waiting(reasons.REVIEW_MISSING, "")}
     (owed,) = emergency_bypass(s, passed()).apply(verdicts, GATES.values(), NOW, judge)[reasons.EVIDENCE].skipped_gates
     assert owed.replaced_commits == ("a" * 40,)

@@ -19,7 +19,7 @@ from lockflight.policy.terms.rights import Signer, TrustedSignature, UntrustedSi
 from lockflight.policy.terms.verdicts import denied, not_applicable, passed, waiting
 from tests.scans import stored_findings
 from tests.unit.policy.builders import EVERYBODY, NOW, altered, digest, environment, promotion, release, world
-from tests.unit.policy.tables.cases import ROBOT, SECOND, ago, inputs_of, judge, with_status, without_roles
+from tests.unit.policy.tables.cases import ROBOT, SECOND, ago, judge, with_status, without_roles
 
 OURS, PULL_REQUEST = digest("payments-2.4.0"), "pull-request"
 TRUST = {"keys": [{"name": "ci", "pem": "-----BEGIN PUBLIC KEY-----\nAA==\n-----END PUBLIC KEY-----\n"}]}
@@ -270,14 +270,14 @@ def gap(cause, **given):
 def test_reviews_close_the_gate_at_any_gap_or_unreviewed_commit(monkeypatch, found, others, reason):
     monkeypatch.setattr(reviews, "reviews_of", lambda _: (REVIEWED, found))
     s = world(environment=rules(**FROM_SERVER), release=COMMITTED)
-    verdict = reviews.with_reviews(others, inputs_of(s), NOW)
+    verdict = reviews.with_reviews(others, s, NOW)
     assert (verdict.reason, verdict.retry_at) == (reason, others.retry_at)
 
 
 @pytest.mark.parametrize(("entry", "made"), [(FROM_SERVER, release()), ({"reviews": {}}, release())])
 def test_reviews_are_missing_for_a_source_that_is_not_read(entry, made):
     s = world(environment=rules(**entry), release=made)
-    assert reviews.with_reviews(passed(), inputs_of(s), NOW).reason == reasons.REVIEWS_NOT_READ
+    assert reviews.with_reviews(passed(), s, NOW).reason == reasons.REVIEWS_NOT_READ
 
 
 MAIN, TAG = "refs/heads/main", "refs/tags/v2.4.0"
@@ -349,9 +349,9 @@ def scanned(age, **findings):
 )
 def test_scans_have_to_be_fresh_and_clean(made, others, reason, retry_at):
     s = world(environment=rules(scan={"failOn": "High", "maxAge": "24h"}), release=made)
-    verdict = with_scans(others, inputs_of(s), NOW)
+    verdict = with_scans(others, s, NOW)
     assert (verdict.reason, verdict.retry_at) == (reason, retry_at)
-    assert with_scans(passed(), inputs_of(altered(s, plan=None)), NOW).reason == reasons.PLAN_MISSING
+    assert with_scans(passed(), altered(s, plan=None), NOW).reason == reasons.PLAN_MISSING
 
 
 def test_the_gate_needs_no_claim_of_a_review_that_the_git_server_shows(monkeypatch):

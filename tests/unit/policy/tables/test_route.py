@@ -21,6 +21,7 @@ from tests.unit.policy.builders import (
     FIVE,
     NOW,
     OTHER_IMAGE,
+    altered,
     approval,
     calendar,
     change,
@@ -44,7 +45,6 @@ from tests.unit.policy.tables.cases import (
     approved,
     by_name,
     effective,
-    inputs_of,
     judge,
     needs,
     stack,
@@ -353,7 +353,7 @@ def test_hotfixes_and_replacements_ask_to_skip_the_lead_time(made, at, rules, sk
 )
 def test_gate_order_skips_upstream_tiers_only_for_a_confirmed_hotfix(made, given, names, skipped, reason):
     s = scene(made, **given)
-    path = upstream_path(inputs_of(s), NOW)
+    path = upstream_path(s, NOW)
     assert (path.names, path.skipped, judge(reasons.ORDER, s).reason) == (names, skipped, reason)
     assert judge(reasons.ORDER, s).retry_at == (NOW + hours(167) if made is HOTFIX else None)
 
@@ -361,7 +361,7 @@ def test_gate_order_skips_upstream_tiers_only_for_a_confirmed_hotfix(made, given
 def test_what_runs_in_production_skips_an_upstream_environment_that_it_has_never_been_in():
     made = release(passed=(passage("system-test"), passage("production")))
     s = scene(change(), last=production(soak="999h"), **RUNS | {"release": made})
-    s = replace(s, upstream={**s.upstream, "system-test": effective(SYSTEM_TEST)})
+    s = altered(s, upstream={**s.objects.upstream, "system-test": effective(SYSTEM_TEST)})
     verdicts = [judge(gate, s).reason for gate in (reasons.ORDER, reasons.SOAK, reasons.ARTIFACTS)]
     assert verdicts == [reasons.ALREADY_RUNNING, reasons.NOT_APPLICABLE, reasons.PASSED]
     assert judge(reasons.SOAK, scene(change(), last=production(soak="999h"), **RUNS)).reason == reasons.SOAKING
@@ -480,7 +480,9 @@ def test_gate_requires_tests_the_older_line_beside_applications_that_are_ahead(m
 
 def test_gate_order_asks_what_runs_in_production_for_the_upstream_environments_that_are_left():
     s = scene(change(), **RUNS | {"release": release(passed=(passage("production"),))})
-    s = replace(s, upstream={**s.upstream, "system-test": replace(effective(SYSTEM_TEST), promotes_from=("gone",))})
+    s = altered(
+        s, upstream={**s.objects.upstream, "system-test": replace(effective(SYSTEM_TEST), promotes_from=("gone",))}
+    )
     assert judge(reasons.ORDER, s).reason == reasons.UPSTREAM_MISSING
 
 
@@ -488,7 +490,7 @@ def test_gate_order_does_not_let_a_test_environment_skip_anything_for_what_it_ru
     made = release(passed=(passage(),))
     s = scene(at=UAT, release=made, revisions=RUNS["revisions"])
     assert (route_of(s, NOW).runs_here, judge(reasons.ORDER, s).reason) == (True, reasons.UPSTREAM_NOT_PASSED)
-    assert not upstream_path(inputs_of(s), NOW).is_proven_here
+    assert not upstream_path(s, NOW).is_proven_here
 
 
 SCHEDULED = release(type="Scheduled", **OF_RUNNING)
@@ -620,7 +622,7 @@ def test_gate_source_treats_new_values_like_the_release_that_they_are_based_on()
 
 def test_gate_order_needs_all_that_is_left_of_a_path_and_never_skips_tier_local():
     at = environment("uat", "UAT", promotesFrom=["system-test", "local"], require="Any")
-    path = upstream_path(inputs_of(scene(HOTFIX, at, release=FIX, **WITH_RULES)), NOW)
+    path = upstream_path(scene(HOTFIX, at, release=FIX, **WITH_RULES), NOW)
     assert (path.names, path.any_of_them) == (("local",), False)
 
 
@@ -628,7 +630,7 @@ def test_an_environment_before_two_skipped_ones_is_required_once():
     left, right = (environment(name, "UAT", promotesFrom=["system-test"]) for name in ("left", "right"))
     last, made = production(promotesFrom=["left", "right"]), release(passed=map(passage, ("system-test", "production")))
     upstream = {each.metadata.name: effective(each) for each in (left, right, SYSTEM_TEST)}
-    path = upstream_path(inputs_of(scene(change(), last=last, upstream=upstream, **RUNS | {"release": made})), NOW)
+    path = upstream_path(scene(change(), last=last, upstream=upstream, **RUNS | {"release": made}), NOW)
     assert (path.names, path.skipped) == (("system-test",), ("left", "right"))
 
 
@@ -636,7 +638,7 @@ def test_a_hotfix_that_skips_an_environment_still_soaks_in_the_one_before_it():
     rules = calendar(hotfix={"tiers": ["Integration", "UAT", "Production"], "approvals": [{"role": "cab"}]})
     fix = release(type="Hotfix", passed=(passage("integration", running_since=ago(4)),), **OF_RUNNING)
     s = scene(HOTFIX, environment("uat", "UAT", soak="10h"), rules=rules, release=fix)
-    assert upstream_path(inputs_of(s), NOW).skipped == ("system-test",)
+    assert upstream_path(s, NOW).skipped == ("system-test",)
     verdict = judge(reasons.SOAK, s)
     assert (verdict.reason, verdict.retry_at) == (reasons.SOAKING, NOW + hours(6))
 

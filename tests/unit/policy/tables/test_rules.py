@@ -116,7 +116,10 @@ def test_a_governed_baseline_is_also_counted_with_the_identities_that_were_last_
 
 def test_each_of_the_rules_of_a_promotion_is_approved_by_its_own_digest():
     s = world(environment=environment(governance={"approvals": [{"role": "cab"}]}), calendar=calendar())
-    assert [each.digest for each in rule_statuses(s)] == [rule_digest(s.environment, ["uat"]), rule_digest(s.calendar)]
+    assert [each.digest for each in rule_statuses(s)] == [
+        rule_digest(s.environment, ["uat"]),
+        rule_digest(s.objects.calendar),
+    ]
 
 
 @pytest.mark.parametrize("order", [("current", "former"), ("former", "current")])

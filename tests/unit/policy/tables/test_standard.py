@@ -12,9 +12,9 @@ from lockflight.policy.changes.risk import target_difference
 from lockflight.policy.changes.standard import PatternTarget, check_pattern, exceeding, merge_standard_rules
 from tests.unit.policy.builders import EVERYBODY, NOW, change
 from tests.unit.policy.catalog import APPROVED, patch_world, standard, standard_use
-from tests.unit.policy.tables.cases import inputs_of, needs
+from tests.unit.policy.tables.cases import needs
 
-PATCH = PatternTarget("production", "payments", target_difference(inputs_of(patch_world())), RiskLevel.LOW)
+PATCH = PatternTarget("production", "payments", target_difference(patch_world()), RiskLevel.LOW)
 
 
 def rule(suspend_after=None, **roles):

@@ -68,7 +68,7 @@ def window(made=None, now=EARLY, **given):
     if s.effective is not None and s.effective.spec.routes is not None:
         deployed = frozenset(each.digest for each in s.environment.status.targets)
         here = Destination(
-            effective=s.effective, routes=s.effective.spec.routes, calendar=s.calendar, deployed=deployed
+            effective=s.effective, routes=s.effective.spec.routes, calendar=s.objects.calendar, deployed=deployed
         )
         s = altered(s, plan=None, destinations=(here,), releases_by_name=by_name(built("2.3.1")))
     return train_window_of_target(s, made or raised(), now)

@@ -10,6 +10,7 @@ from lockflight.api.evidence import EvidenceWord
 from lockflight.api.promotion import Action, Outcome, Phase, SignOff
 from lockflight.api.reviews import SourceReading
 from lockflight.api.routes import RouteStatus
+from lockflight.policy.snapshot import Owed
 from lockflight.policy.terms.persons import BUILT_IN
 from lockflight.policy.upstream import (
     UpstreamPath,
@@ -29,6 +30,7 @@ from tests.unit.policy.builders import (
     NOW,
     OTHER_IMAGE,
     PLAN_DIGEST,
+    altered,
     digest,
     environment,
     passage,
@@ -39,7 +41,6 @@ from tests.unit.policy.builders import (
 from tests.unit.policy.tables.cases import (
     ago,
     effective,
-    inputs_of,
     into,
     judge,
     needs,
@@ -149,10 +150,10 @@ def test_a_proof_is_about_this_digest_and_this_very_environment(given):
 def checked(*proofs, promotions=(), environments=(UAT,), **given):
     made = release(passed=proofs or None)
     s = world(stack_environments=stack(*environments), release=made, upstream_promotions=promotions, **given)
-    return check_environment(inputs_of(s), "uat").reason
+    return check_environment(s, "uat").reason
 
 
-OWED = {"sign_offs_owed": frozenset({"uat"})}
+OWED = {"owed": Owed(sign_offs=frozenset({"uat"}))}
 RETIRED = {"environments": (with_spec(UAT, retired=True),)}
 WHOLE_PATH = {"upstream": {each.metadata.name: effective(each) for each in FIVE[1:4]}}
 FAILED_WATCH = with_status(in_uat(), watch=watch())
@@ -239,7 +240,7 @@ def test_gate_order_needs_all_or_any_and_denies_when_no_way_is_left(require, pas
     verdict = judge(reasons.ORDER, s)
     assert verdict.outcome is outcome
     assert (verdict.reason == reasons.UPSTREAM_NOT_PASSED) is (outcome is Outcome.WAITING)
-    path = upstream_path(inputs_of(s), NOW)
+    path = upstream_path(s, NOW)
     assert path == UpstreamPath(("left", "right"), any_of_them=require == "Any")
     assert upstream_is_satisfied(dict.fromkeys(passed), path) is verdict.open
 
@@ -274,15 +275,15 @@ def test_the_whole_path_skips_exempt_tiers_but_never_the_last_environment(requir
     last = environment("last", "UAT", promotesFrom=["left", "right"], require=require)
     made = release(passed=[passage(name) for name in passed], type="Hotfix")
     s = into(environment(promotesFrom=["last"]), last, LEFT, RIGHT, release=made)
-    assert check_whole_path(inputs_of(s), "last", exempt).open is is_open
+    assert check_whole_path(s, "last", exempt).open is is_open
 
 
 def test_the_whole_path_ends_at_a_cycle_and_is_closed_at_a_missing_environment():
     s = world(release=release(passed=[passage(), passage("system-test")]))
-    uat = s.upstream["uat"]
+    uat = s.objects.upstream["uat"]
     circle = {"uat": uat, "system-test": replace(uat, name="system-test", promotes_from=("uat",))}
-    assert check_whole_path(inputs_of(replace(s, upstream=circle)), "uat", exempt=()).open
-    assert check_whole_path(inputs_of(s), "uat", ("UAT",)).reason == reasons.UPSTREAM_MISSING
+    assert check_whole_path(altered(s, upstream=circle), "uat", exempt=()).open
+    assert check_whole_path(s, "uat", ("UAT",)).reason == reasons.UPSTREAM_MISSING
 
 
 OLD_UAT = with_metadata(UAT, creation_timestamp=ago(100))

@@ -310,4 +310,4 @@ async def test_an_activity_is_judged_with_the_debts_of_its_applications(applicat
     owing = with_status(emergency(used_by=[use("uid-1", finished=True)], phase=ChangePhase.REVIEW), debts=(debt,))
     made = activity(applications=applications)
     (target,) = await gather_targets(holding(PRODUCTION, RELEASE, owing, made), made)
-    assert bool(target.changes_with_debts) == owes
+    assert bool(target.objects.changes_with_debts) == owes

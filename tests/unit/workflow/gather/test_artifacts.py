@@ -162,7 +162,7 @@ async def test_of_too_many_provenances_that_of_the_commit_of_the_release_is_kept
 async def test_no_registry_is_asked(entry: Any, given: dict[str, Any]) -> None:
     site = Registry(entry)
     s = await site.look_up(**given)
-    assert (site.registry.asked, site.written(), len(s.signing.not_read)) == ([], None, "may_ask" in given)
+    assert (site.registry.asked, site.written(), len(s.observed.unchecked_artifacts)) == ([], None, "may_ask" in given)
 
 
 @cases(
@@ -186,7 +186,7 @@ async def test_a_registry_is_asked_again_after_a_pause(rule: Any, documents: Any
         site.clock.advance(b.hours(hours))
         site.snapshot = await site.look_up()
         await asyncio.sleep(0)
-        assert (len(site.registry.asked), site.snapshot.signing.not_read) == (count, set())
+        assert (len(site.registry.asked), site.snapshot.observed.unchecked_artifacts) == (count, set())
 
 
 async def test_an_image_without_a_digest_is_not_looked_up() -> None:
@@ -217,7 +217,7 @@ async def test_facts_of_another_release_of_the_same_name_do_not_count() -> None:
 async def test_facts_are_added_to_the_release_as_it_is_now_or_read_again() -> None:
     site = Registry(signed())
     site.cluster.refused["patch", "Release"] = ConflictError("it was modified")
-    assert (await site.look_up()).signing.not_read
+    assert (await site.look_up()).observed.unchecked_artifacts
     await asyncio.sleep(0)
     site.cluster.refused.clear()
     await site.cluster.patch_status("Release", b.STACK, NEW.metadata.name, {"observedGeneration": 7})
@@ -240,4 +240,4 @@ async def test_the_platforms_of_an_image_are_read_once() -> None:
     site.registry.down = True
     site.clock.advance(b.hours(1))
     assert (await site.facts()).problem is None
-    assert not (await site.look_up(promotion=b.promotion("next"), may_ask=False)).signing.not_read
+    assert not (await site.look_up(promotion=b.promotion("next"), may_ask=False)).observed.unchecked_artifacts

@@ -1,12 +1,12 @@
 """What those who sign off accept, and which authors a release remembers."""
 
-from dataclasses import replace
 from typing import Any
 
 from lockflight.api.coverage import Coverage
 from lockflight.policy.environments.effective import merge_baseline
 from lockflight.workflow.gather import coverage
 from tests.unit.policy import builders as b
+from tests.unit.policy.builders import altered
 from tests.unit.workflow.gather.installation import PRODUCTION, Installation, cases, row, showing, with_status
 
 UAT = b.environment("uat", "UAT", exit={"signOffs": [{"role": "owner", "count": 1}]})
@@ -69,7 +69,7 @@ def test_a_promotion_of_an_older_operator_gets_its_coverage_only_from_production
     covers = coverage.with_covered_releases(deps, snapshot()).request.status.covers
     assert covers is not None
     assert covers.versions == ("2.4.0", "2.3.1", "2.2.0")
-    alone = replace(snapshot(), production_environments=frozenset())
+    alone = altered(snapshot(), environments=())
     assert coverage.with_covered_releases(deps, alone).request.status.covers is None
 
 

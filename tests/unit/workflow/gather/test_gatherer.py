@@ -80,7 +80,7 @@ async def test_freezes_are_as_the_api_server_has_them_whatever_the_watch_has_del
     stack = Stack(b.freeze("deleted"), b.freeze("same", b.STACK))
     stack.cluster.put(b.freeze("new"))
     stack.cluster.delete("FreezeWindow", b.ROOT, "deleted")
-    assert names((await stack.objects()).freezes) == ["new", "same"]
+    assert names((await stack.objects()).objects.freezes) == ["new", "same"]
     assert stack.store.find(key_of(b.freeze("new")))
 
 
@@ -89,7 +89,7 @@ async def test_a_change_a_route_or_a_release_that_was_just_deleted_no_longer_cou
     for name in ("deleted", "b"):
         stack.cluster.delete("ChangeRequest", b.STACK, name)
     s = await stack.objects()
-    assert (names(s.changes), names(s.route_changes)) == (["chg-77"], ["a", "chg-77"])
+    assert (names(s.objects.changes), names(s.objects.route_changes)) == (["chg-77"], ["a", "chg-77"])
     assert stack.cluster.requests.count(("get", "ChangeRequest", b.STACK, "chg-77")) == 1
     stack.cluster.delete("Release", b.STACK, stack.new.metadata.name)
     assert (await stack.objects()).release is None
@@ -105,7 +105,7 @@ async def test_the_rules_of_a_start_are_read_again_and_returned_for_the_record()
         stack.cluster.put(each)
     gathered: Any = await gatherer.gather_fresh(stack.deps, stack.promotion)
     assert names(gathered.rules) == ["desk", "four-weekly", "patches", "production", "uat", "year-end"]
-    assert gathered.snapshot.standard_change.metadata.namespace == b.STACK
+    assert gathered.snapshot.objects.standard_change.metadata.namespace == b.STACK
 
 
 @cases("on_behalf_of, count", {"for somebody else": ("dora@example", 1), "for themselves": (None, 0)})
@@ -114,7 +114,7 @@ async def test_delegations_are_read_again_if_somebody_approved(on_behalf_of: str
     stack.put(b.change("other", approvals=()))
     spec = {"from": "dora@example", "to": "bo@example", "roles": ["cab"], "start": b.NOW, "end": b.NOW, "reason": "x"}
     stack.cluster.put(Delegation.model_validate({"metadata": b.meta("away"), "spec": spec}))
-    assert len((await stack.objects()).delegations) == count
+    assert len((await stack.objects()).objects.delegations) == count
 
 
 async def test_a_role_that_was_just_taken_does_not_count_for_a_start() -> None:
@@ -367,7 +367,7 @@ async def test_scans_outlast_their_release(scans: bool, entry: Any, tier: str, r
     facts = {"scans": [{"image": image, "scanner": "trivy", "scannedAt": "2026-12-01T10:00:00Z"}] if scans else "?"}
     await stack.deps.audit.seal(b.STACK, AuditEntry(AuditAction.SCANNED, image_subject(b.STACK, image), facts=facts))
     s = await stack.fresh()
-    assert (len(s.release.status.scans or ()), "AuditRecord" in s.unreadable) == result
+    assert (len(s.release.status.scans or ()), "AuditRecord" in s.objects.unreadable) == result
 
 
 def regions(**spec: Any) -> Stack:

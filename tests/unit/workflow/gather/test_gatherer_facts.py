@@ -73,15 +73,15 @@ async def test_a_baseline_that_the_watch_has_not_delivered_counts_for_a_start() 
 async def test_only_the_calendar_of_its_own_environment_is_read_again() -> None:
     stack = Stack(b.FIVE[0], b.calendar(), calendarRef={"name": "four-weekly"})
     stack.cluster.delete("ReleaseCalendar", b.STACK, "four-weekly")
-    assert (await stack.objects()).calendar is None
+    assert (await stack.objects()).objects.calendar is None
 
 
 async def test_no_registry_is_asked_right_before_a_start() -> None:
     stack = Stack(entry=signed())
     stack.deps.artifact_signatures = registry = FakeArtifactSignatures()
     s = await stack.fresh()
-    assert (registry.asked, s.signing.trust_roots == {}, bool(s.signing.not_read)) == ([], True, True)
-    assert not (await stack.cached()).signing.not_read
+    assert (registry.asked, s.settings.trust_roots == {}, bool(s.observed.unchecked_artifacts)) == ([], True, True)
+    assert not (await stack.cached()).observed.unchecked_artifacts
     assert registry.asked
 
 
@@ -139,13 +139,13 @@ async def test_separation_by_function_needs_the_label_of_the_stack(labels: dict[
 async def test_a_promotion_knows_the_change_that_it_follows_and_the_releases_that_it_waits_for() -> None:
     following = b.promotion(follows={"change": "chg-1042", "raisedBy": ["jo@example"]})
     s = await Stack(b.change(together=["cards-1.0.0"]), release_of("cards"), promotion=following).objects()
-    assert (s.followed_change.metadata.name, len(s.companions.others)) == ("chg-1042", 1)
+    assert (s.objects.followed_change.metadata.name, len(s.objects.companions.others)) == ("chg-1042", 1)
 
 
 async def test_a_followed_change_that_was_just_deleted_is_missing_before_a_start() -> None:
     stack = Stack(b.change(), promotion=b.promotion(follows={"change": "chg-1042", "raisedBy": ["jo@example"]}))
     stack.cluster.delete("ChangeRequest", b.STACK, "chg-1042")
-    assert (await stack.objects()).followed_change is None
+    assert (await stack.objects()).objects.followed_change is None
 
 
 @cases(

@@ -7,7 +7,7 @@ from lockflight.api.changerequest import ChangePhase
 from lockflight.api.common import condition
 from lockflight.api.delegation import Delegation
 from lockflight.api.promotion import Phase
-from lockflight.policy.snapshot import Snapshot
+from lockflight.policy.snapshot import PartialInput
 from lockflight.policy.terms.request import Request
 from lockflight.policy.terms.rights import Question, Rights
 from lockflight.workflow.gather import snapshot
@@ -37,7 +37,7 @@ USED, DONE = [b.use("u")], [b.use("u", finished=True)]
 BULK, HOTFIX = bulk_change(), b.release(type="Hotfix", basedOn={"name": OLD.metadata.name})
 
 
-def built(*objects: Any, promotion: Any = DEPLOY) -> Snapshot:
+def built(*objects: Any, promotion: Any = DEPLOY) -> PartialInput:
     deps = Installation(*b.FIVE, OLD, NEW, *objects).deps
     return snapshot.build_snapshot(deps, snapshot.cached_objects(deps, Request.of(promotion)))
 
@@ -183,17 +183,24 @@ def delegation(namespace: str) -> Delegation:
 def test_a_bulk_change_counts_only_delegations_of_the_platform_and_opens_no_route() -> None:
     others = (delegation(b.ROOT), delegation(b.STACK), delegation("other"), b.emergency(environments=["uat"]))
     alone, own, both = built(*others, BULK), built(*others, b.change()), built(*others, BULK, b.change())
-    assert (names(alone.delegations), alone.route_changes) == ([b.ROOT], ())
-    assert (names([alone.bulk_change]), alone.changes[0].spec.release) == (["chg-all"], NEW.metadata.name)
+    assert (names(alone.objects.delegations), alone.objects.route_changes) == ([b.ROOT], ())
+    assert (names([alone.objects.bulk_change]), alone.objects.changes[0].spec.release) == (
+        ["chg-all"],
+        NEW.metadata.name,
+    )
     for s in (own, both):
-        assert (names(s.delegations), names(s.route_changes), s.bulk_change) == ([b.ROOT, b.STACK], ["chg-77"], None)
+        assert (names(s.objects.delegations), names(s.objects.route_changes), s.objects.bulk_change) == (
+            [b.ROOT, b.STACK],
+            ["chg-77"],
+            None,
+        )
 
 
 def test_a_standard_change_counts_only_if_its_change_is_the_only_one() -> None:
     change = b.change(type="Standard", standardChangeRef={"name": "patches"}, used_by=USED)
     s = built(standard_change(), change)
-    assert (names([s.standard_change]), len(s.standard_uses)) == (["patches"], 1)
-    assert built(standard_change(), change, b.change("other")).standard_change is None
+    assert (names([s.objects.standard_change]), len(s.objects.standard_uses)) == (["patches"], 1)
+    assert built(standard_change(), change, b.change("other")).objects.standard_change is None
     assert (
         built(
             standard_change(), change, promotion=b.promotion(release_name="x", changeRequestRef={"name": "chg-1042"})
@@ -233,18 +240,13 @@ IN_A_CIRCLE = b.environment("integration", "Integration", promotesFrom=["uat"])
 @cases(
     "objects, upstream",
     {
-        "an ordinary release": ([b.change()], ["uat"]),
-        "an emergency": ([b.change(), b.emergency()], ALL),
-        "a hotfix": ([HOTFIX], ALL),
-        "a Config release": ([b.release(type="Config", basedOn={"name": OLD.metadata.name})], ["uat"]),
-        "an environment with routes": ([routed()], ALL),
-        "a withdrawn sign-off": ([b.release(passed=[b.passage("system-test", withdrawn="by tess")])], ALL),
+        "a chain": ([b.change()], ALL),
         "a circle": ([HOTFIX, IN_A_CIRCLE], ALL),
-        "a missing one": ([b.environment(promotesFrom=["uat", "nowhere"])], ["uat"]),
+        "a missing one": ([b.environment(promotesFrom=["uat", "nowhere"])], ALL),
     },
 )
-def test_the_upstream_environments_that_matter(objects: list[Any], upstream: list[str]) -> None:
-    assert sorted(built(*objects).upstream) == upstream
+def test_all_upstream_environments_are_known(objects: list[Any], upstream: list[str]) -> None:
+    assert sorted(built(*objects).objects.upstream) == upstream
 
 
 @cases(
@@ -259,7 +261,7 @@ def test_the_upstream_environments_that_matter(objects: list[Any], upstream: lis
 def test_the_routes_that_apply(start: str, destinations: list[str]) -> None:
     first, side = b.environment("first", promotesFrom=["uat"]), b.environment("side", "UAT")
     s = built(routed(), first, routed("second", promotesFrom=["first"]), side, promotion=b.promotion(to=start))
-    assert [each.effective.name for each in s.destinations] == destinations
+    assert [each.effective.name for each in s.objects.destinations] == destinations
 
 
 @cases(
@@ -274,23 +276,7 @@ def test_the_routes_that_apply(start: str, destinations: list[str]) -> None:
     },
 )
 def test_a_destination_knows_the_change_that_is_still_to_be_used(change: Any, is_unused: bool) -> None:
-    assert built(routed(), change).destinations[0].unused_change == ("chg-1042" if is_unused else None)
-
-
-def test_only_verified_releases_in_the_clusters_of_production_prove_a_base() -> None:
-    cards = release_of("cards")
-    several = b.environment(target={"clusters": ["eu", "us"]})
-    s = built(
-        showing(row(OLD, "eu/a"), row(NEW, "us/a", verified_at=None), environment=several),
-        showing(row(cards), environment=b.environment("single")),
-        showing(row(cards, "eu/a"), environment=b.environment("uat", "UAT", target={"clusters": ["eu"]})),
-    )
-    assert (s.running_in_clusters, s.production_environments) == ({OLD.status.digest}, {"production", "single"})
-
-
-def test_signatures_are_judged_with_the_sign_offs_of_system_test_and_later() -> None:
-    signing = snapshot.signing_of(Installation().deps, b.FIVE)
-    assert signing == type(signing)({}, {}, frozenset({"uid-system-test", "uid-uat", "uid-production"}))
+    assert built(routed(), change).objects.destinations[0].unused_change == ("chg-1042" if is_unused else None)
 
 
 @cases(
@@ -318,7 +304,10 @@ def test_a_renamed_application_is_deployed_with_the_finished_past_of_its_old_nam
     renamed = b.release(components=[b.component(releaseName="billing-app")])
     past = deployed(former), b.promotion("waiting", release_name=former.metadata.name)
     s = built(environment, former, renamed, *past, promotion=b.promotion(action=action))
-    assert (names(s.other_promotions), "billing-1.0.0" in s.releases_by_name) == (names(past[:counts]), counts)
+    assert (names(s.objects.other_promotions), "billing-1.0.0" in s.objects.releases_by_name) == (
+        names(past[:counts]),
+        counts,
+    )
 
 
 def test_what_cannot_be_read_is_named() -> None:
@@ -334,18 +323,21 @@ def test_what_cannot_be_read_is_named() -> None:
     s = snapshot.build_snapshot(site.deps, snapshot.cached_objects(site.deps, Request.of(DEPLOY)))
     assert s.effective is not None
     kinds = [each.split()[0] for each in s.effective.problems if "cannot be read" in each]
-    assert (s.unreadable, kinds) == ({"Release": "it is invalid"}, ["Environment", "FreezeWindow", "ReleaseCalendar"])
+    assert (s.objects.unreadable, kinds) == (
+        {"Release": "it is invalid"},
+        ["Environment", "FreezeWindow", "ReleaseCalendar"],
+    )
 
 
 def test_the_changes_of_all_that_wait_for_the_target_decide_who_goes_first() -> None:
     other = b.promotion("other", release_name=OLD.metadata.name, changeRequestRef={"name": "named"})
     changes = (b.change("named", release_name="x"), for_old(), b.change("uat", environments=["uat"]), BULK)
-    assert sorted(names(built(other, *changes).environment_changes)) == ["chg-all", "named", "old"]
+    assert sorted(names(built(other, *changes).objects.environment_changes)) == ["chg-all", "named", "old"]
 
 
 def test_a_change_that_has_been_carried_out_or_has_ended_gives_no_precedence() -> None:
     past = [b.change(phase.lower(), phase=phase) for phase in (ChangePhase.REVIEW, ChangePhase.CLOSED)]
-    assert names(built(b.change("open"), *past).submitted_changes) == ["open"]
+    assert names(built(b.change("open"), *past).objects.submitted_changes) == ["open"]
 
 
 @cases(

@@ -9,6 +9,7 @@ from lockflight.policy.terms.companions import Companion, Companions, Progress
 from lockflight.policy.terms.request import Request
 from lockflight.workflow.gather.gatherer import gather_cached
 from lockflight.workflow.promotion.companions import check_companions, with_checked_gates
+from tests.unit.policy.builders import altered
 from tests.unit.workflow.promotion.site import site_with
 
 
@@ -26,9 +27,11 @@ async def test_those_that_wait_are_checked_and_before_the_first_start_with_fresh
     group = Companions(
         others=tuple(Companion(release=read.snapshot.release, progress=a, promotion=b) for a, b in members)
     )
-    read = replace(read, snapshot=replace(read.snapshot, companions=group))
+    read = replace(read, snapshot=altered(read.snapshot, companions=group))
     site.freeze_before_watch()
     checked = await check_companions(site.deps, read.snapshot)
-    gates, *others = (each.checked_gates for each in with_checked_gates(read, checked).snapshot.companions.others)
+    gates, *others = (
+        each.checked_gates for each in with_checked_gates(read, checked).snapshot.objects.companions.others
+    )
     assert [bool(each.freezes) for each in gates if each.name == reasons.FREEZE] == [sees_freeze]
     assert others == [(), None, None]

@@ -13,10 +13,10 @@ from lockflight.api.authorization import Authorization
 from lockflight.api.promotion import Phase
 from lockflight.policy.promotion.decision import Finish, Wait
 from lockflight.policy.retention.in_use import is_active
-from lockflight.policy.snapshot import Snapshot
 from lockflight.policy.terms.request import Request
 from lockflight.ports.errors import ConflictError, GoneError, NotLeaderError, RefusedError, UnreachableError
 from lockflight.workflow.promotion import monitor
+from tests.unit.policy.builders import asking
 from tests.unit.workflow.deps import make_deps
 from tests.unit.workflow.promotion.site import (
     API,
@@ -256,7 +256,7 @@ async def test_people_learn_of_a_rollback_that_is_denied_or_waits_for_two_minute
     site, decision, after, again, is_told
 ):
     unhealthy = site.set(watch=site.state.watch.with_fields(rollback="back"))
-    snapshot = Snapshot(Request.of(site.peer("back", None, ROLLBACK)), other_promotions=(unhealthy,))
+    snapshot = asking(Request.of(site.peer("back", None, ROLLBACK)), other_promotions=(unhealthy,))
     site.clock.advance(after)
     assert await monitor.report_blocked_rollback(site.deps, snapshot, decision) == again
     assert bool(results(site)) is is_told

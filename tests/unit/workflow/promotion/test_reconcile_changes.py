@@ -49,7 +49,7 @@ def as_bulk(site, snapshot):
     (plan,) = snapshot.change.status.plans
     plans = [plan.with_fields(environment=f"{stack}/production") for stack in ("payments", "ledger")]
     whole = site.cluster.put(whole.with_fields(status=snapshot.change.status.with_fields(plans=tuple(plans))))
-    return replace(snapshot, bulk_change=whole, changes=(part_for_stack(whole, "payments"),))
+    return altered(snapshot, bulk_change=whole, changes=(part_for_stack(whole, "payments"),))
 
 
 async def _reading_is_requested():
@@ -91,7 +91,7 @@ async def test_when_the_ticket_is_read_again(case, verdicts, asks):
     elif case == "Rollback":
         promotion = with_spec(promotion, action=Action.ROLLBACK)
     await module._request_reading(
-        site.deps, replace(snapshot, changes=(change,), request=Request.of(promotion)), verdicts
+        site.deps, altered(snapshot, changes=(change,), request=Request.of(promotion)), verdicts
     )
     assert (connector.status["changeSystem"]["readingRequestedAt"] != before) is asks
 
@@ -106,7 +106,10 @@ async def test_the_request_goes_to_the_whole_bulk_change_and_overwrites_no_newer
     )
     await module._request_reading(site.deps, snapshot, (DUE,))
     stored = site.deps.store.get(ChangeRequest, ROOT, "chg-all")
-    assert (stored.spec, stored.status.plans) == (snapshot.bulk_change.spec, snapshot.bulk_change.status.plans)
+    assert (stored.spec, stored.status.plans) == (
+        snapshot.objects.bulk_change.spec,
+        snapshot.objects.bulk_change.status.plans,
+    )
     assert stored.status.change_system.reading_requested_at == site.clock.now().replace(microsecond=0)
     site.clock.advance(MINUTE)
     with pytest.raises(ConflictError):
@@ -134,9 +137,9 @@ async def test_the_debts_of_an_emergency(given, owed):
     snapshot = replace(snapshot, request=Request.of(site.set(waves=given.get("waves", ()))))
     change = with_spec(snapshot.change, type=given.get("type", ChangeType.EMERGENCY))
     verdicts = (SKIPS, given.get("verdict", passed(reasons.CHANGE_CONTROL)))
-    known = module._emergency_debts(replace(snapshot, changes=(change,)), verdicts, NOW)[: given.get("known", 0)]
+    known = module._emergency_debts(altered(snapshot, changes=(change,)), verdicts, NOW)[: given.get("known", 0)]
     change = change.with_fields(status=change.status.with_fields(debts=known))
-    assert [each.gate for each in module._emergency_debts(replace(snapshot, changes=(change,)), verdicts, NOW)] == owed
+    assert [each.gate for each in module._emergency_debts(altered(snapshot, changes=(change,)), verdicts, NOW)] == owed
 
 
 async def start(site, gathered, snapshot, *verdicts):
@@ -154,7 +157,7 @@ async def start(site, gathered, snapshot, *verdicts):
 async def test_a_start_counts_as_a_use_of_the_standard_change_unless_it_backs_out(reason, uses):
     site = await site_with(place="production")
     gathered, standard = await read(site), site.cluster.put(standard_change())
-    snapshot = replace(gathered.snapshot, standard_change=standard)
+    snapshot = altered(gathered.snapshot, standard_change=standard)
     await start(site, gathered, snapshot, passed(reasons.CHANGE_CONTROL, reason))
     assert [
         each.change for each in (await site.cluster.get("StandardChange", "payments", "patches")).status.uses
@@ -167,9 +170,9 @@ async def test_a_start_is_recorded_in_the_whole_bulk_change(monkeypatch):
     monkeypatch.setattr(module.trail, "seal_change", seal)
     snapshot = as_bulk(site, gathered.snapshot)
     async with module._sole_writer(site.deps, snapshot.request.actual_promotion, snapshot):
-        assert site.deps.change_writers.busy(key_of(snapshot.bulk_change))
+        assert site.deps.change_writers.busy(key_of(snapshot.objects.bulk_change))
         await start(site, gathered, snapshot, passed(reasons.CHANGE_CONTROL, approvals=(0,)))
-        assert not site.deps.change_writers.busy(key_of(snapshot.bulk_change))
+        assert not site.deps.change_writers.busy(key_of(snapshot.objects.bulk_change))
     (use,) = (await site.cluster.get("ChangeRequest", ROOT, "chg-all")).status.used_by
     assert (use.environment, use.approvals, site.state.change) == ("payments/production", (0,), f"{ROOT}/chg-all")
     assert seal.call_args.args[1].status.used_by == (use,)
@@ -179,7 +182,7 @@ async def test_no_approval_is_used_up_where_no_change_is_required():
     site = await site_with()
     await site.change("chg", "payments-1.1.0", environments=["integration"])
     gathered, change = await read(site), await site.cluster.get("ChangeRequest", "payments", "chg")
-    snapshot = replace(gathered.snapshot, changes=(change,))
+    snapshot = altered(gathered.snapshot, changes=(change,))
     async with module._sole_writer(site.deps, snapshot.request.actual_promotion, snapshot):
         assert not site.deps.change_writers.busy(key_of(change))
     await start(site, gathered, snapshot)

@@ -21,11 +21,11 @@ from lockflight.policy.changes.fixes.undoing import Loss, undone_by, undone_roll
 from lockflight.policy.environments.effective import normal_change_approvals
 from lockflight.policy.environments.settings import emergency_terms
 from lockflight.policy.environments.urgency import is_emergency, serves_emergency
-from lockflight.policy.snapshot import EffectiveEnvironment, Snapshot
+from lockflight.policy.snapshot import EffectiveEnvironment, PartialInput
 from lockflight.policy.terms.lost_values import LostValues
 
 
-def undone_fixes(s: Snapshot, now: datetime) -> tuple[UndoneFix, ...]:
+def undone_fixes(s: PartialInput, now: datetime) -> tuple[UndoneFix, ...]:
     """What the promotion would undo, under its change. For a bulk change, the names are those that it uses."""
     release, effective = s.release, s.effective
     if release is None or effective is None or s.request.action is Action.REMOVE or s.adopts:
@@ -33,10 +33,12 @@ def undone_fixes(s: Snapshot, now: datetime) -> tuple[UndoneFix, ...]:
     record = fixes_of(s)
     change = s.change if s.change is not None and s.change.spec.release == release.metadata.name else None
     is_standard = change is not None and change.spec.type is ChangeType.STANDARD
-    losses = undone_by(release, record, s.releases_by_name, effective.name, effective.spec, is_standard=is_standard)
+    losses = undone_by(
+        release, record, s.objects.releases_by_name, effective.name, effective.spec, is_standard=is_standard
+    )
     accepted = _accepted(s, change, accepting_roles(effective), now) if losses and change else {}
     is_urgent = change is not None and is_emergency(change)
-    stack = s.stack if s.bulk_change is not None else None
+    stack = s.stack if s.objects.bulk_change is not None else None
     raised_at = change.metadata.creation_timestamp if change is not None else None
     is_overtaken = record is not None and raised_at is not None and raised_at < record.at
     fixes = judge_losses(
@@ -52,7 +54,11 @@ def undone_fixes(s: Snapshot, now: datetime) -> tuple[UndoneFix, ...]:
 
 
 def _judge_rollbacks(
-    s: Snapshot, losses: Iterable[Loss], effective: EffectiveEnvironment, change: ChangeRequest | None, now: datetime
+    s: PartialInput,
+    losses: Iterable[Loss],
+    effective: EffectiveEnvironment,
+    change: ChangeRequest | None,
+    now: datetime,
 ) -> Iterator[UndoneFix]:
     """The rollbacks among the losses, each with who has approved the release since, or who still has to."""
     release, roles = s.request.release, accepting_roles(effective)
@@ -61,7 +67,8 @@ def _judge_rollbacks(
         if loss.taken_back is None or (loss.taken_back.release == release and not is_urgent):
             continue
         environment, name = (
-            qualified_name(s.stack, each) if s.bulk_change else each for each in (effective.name, loss.fix.release)
+            qualified_name(s.stack, each) if s.objects.bulk_change else each
+            for each in (effective.name, loss.fix.release)
         )
         person, waits = "", False
         if change is not None:
@@ -142,7 +149,9 @@ class JudgedValues:
     """The same for a status."""
 
 
-def judged_values(s: Snapshot, found: Iterable[LostValues], now: datetime, upstream: str = "") -> list[JudgedValues]:
+def judged_values(
+    s: PartialInput, found: Iterable[LostValues], now: datetime, upstream: str = ""
+) -> list[JudgedValues]:
     """The losses in the environment of ``s``, under its change. For a bulk change, the names are those that it uses.
 
     ``upstream``: they are in that environment instead. It has no approvers, so those of this change decide.
@@ -158,7 +167,7 @@ def judged_values(s: Snapshot, found: Iterable[LostValues], now: datetime, upstr
     accepted = _accepted(s, change, roles, now) if change else {}
 
     def named(name: str) -> str:
-        return qualified_name(s.stack, name) if s.bulk_change else name
+        return qualified_name(s.stack, name) if s.objects.bulk_change else name
 
     def judged(lost: LostValues) -> JudgedValues:
         person = (accepted.get(named(lost.name)) if control else lost.accepted_by) if lost.name else None
@@ -177,7 +186,7 @@ def judged_values(s: Snapshot, found: Iterable[LostValues], now: datetime, upstr
     return [judged(each) for each in found]
 
 
-def all_losses(s: Snapshot, now: datetime) -> tuple[UndoneFix, ...]:
+def all_losses(s: PartialInput, now: datetime) -> tuple[UndoneFix, ...]:
     """``undone_fixes``, and the values that a chart does not get."""
     values = judged_values(s, s.observed.lost_values, now) if isinstance(s.observed.lost_values, tuple) else ()
     return (*undone_fixes(s, now), *(each.row for each in values))
@@ -192,7 +201,7 @@ def accepting_roles(effective: EffectiveEnvironment) -> tuple[str, ...]:
     return tuple(need.role for need in needs)
 
 
-def _accepted(s: Snapshot, change: ChangeRequest, roles: Sequence[str], now: datetime) -> Mapping[str, str]:
+def _accepted(s: PartialInput, change: ChangeRequest, roles: Sequence[str], now: datetime) -> Mapping[str, str]:
     if not any(each.accepts_loss_of for each in change.status.approvals):
         return {}
     ballot = change_approvals_for_target(s, change, (), change.status.plan_digest, now=now)

@@ -28,7 +28,7 @@ from lockflight.policy.changes.fixes.undoing import (
 )
 from lockflight.policy.changes.fixes.values import changed_values, with_originals
 from lockflight.policy.observed import if_read
-from lockflight.policy.snapshot import Snapshot
+from lockflight.policy.snapshot import PartialInput
 from lockflight.policy.source.origin import commit_of
 from lockflight.policy.terms.progress import execution_start, has_left_changes, is_backed_out
 from lockflight.policy.terms.services import Service, service_of
@@ -375,7 +375,7 @@ def _recorded_arrival(recorded: RecordedPromotion) -> _Arrival | None:
     )
 
 
-def fixes_of(s: Snapshot) -> ApplicationFixes | None:
+def fixes_of(s: PartialInput) -> ApplicationFixes | None:
     """The record for the target of a promotion; None below tier Production."""
     if s.release is None or s.environment is None or s.effective is None:
         return None
@@ -385,8 +385,8 @@ def fixes_of(s: Snapshot) -> ApplicationFixes | None:
         environment=s.environment,
         rules=s.effective.spec,
         service=service_of(s.environment, s.release),
-        releases=s.releases_by_name,
-        promotions=s.other_promotions,
+        releases=s.objects.releases_by_name,
+        promotions=s.objects.other_promotions,
         recorded=if_read(s.observed.recorded_promotions, ()),
     )
     record = production.record()

@@ -27,14 +27,14 @@ from lockflight.policy.plans.canary_problems import is_awaited
 from lockflight.policy.plans.images import is_copy_of
 from lockflight.policy.promotion.canaries import flagger, rollouts
 from lockflight.policy.promotion.canaries.progress import Goal, Progress, is_after
-from lockflight.policy.snapshot import Snapshot
+from lockflight.policy.snapshot import PartialInput
 from lockflight.policy.terms.plan import Plan, Ref
 from lockflight.policy.terms.progress import start_order
 
 _MAX_MESSAGE_LENGTH: Final = 1024
 
 
-def initial_canaries(s: Snapshot, plan: Plan) -> tuple[CanaryStatus, ...]:
+def initial_canaries(s: PartialInput, plan: Plan) -> tuple[CanaryStatus, ...]:
     """The canaries before anything is applied, without those that the environment does not wait for."""
     spec = s.effective.spec if s.effective is not None else None
     workloads = {part.name: part.workloads for part in plan.parts}
