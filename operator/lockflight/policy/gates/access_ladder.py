@@ -140,4 +140,9 @@ def _first_few(texts: Sequence[str]) -> str:
     return "; ".join(texts[:_MAX_LISTED]) + (f"; and {unlisted} more" if unlisted > 0 else "")
 
 
-GATE: Final = Gate(reasons.ACCESS_LADDER, evaluate, guards_adoptions=False)
+GATE: Final = Gate(
+    reasons.ACCESS_LADDER,
+    evaluate,
+    guards_adoptions=False,
+    asks_for=lambda _spec: ("access no broader than upstream", "the platform team"),
+)

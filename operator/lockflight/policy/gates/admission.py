@@ -52,4 +52,5 @@ GATE: Final = Gate(
     guards_drift_reverts=True,
     stops_deployment=True,
     no_obstacles=frozenset({reasons.SELF_TEST_PENDING}),
+    asks_for=lambda _spec: ("admission policies in force", "the platform team"),
 )

@@ -4,19 +4,20 @@ A digest alone identifies an image only in ``entry.images.registries``. If any r
 which host production depends on to start its pods.
 """
 
-from collections.abc import Callable, Collection, Iterable
+from collections.abc import Callable, Collection, Iterable, Iterator
 from datetime import datetime
 from typing import Final
 
 from lockflight.api import reasons
 from lockflight.api.environment import ImagePolicy
 from lockflight.api.next_steps import NextStep
+from lockflight.api.promotion import Outcome
 from lockflight.api.reasons import Reason
 from lockflight.api.release import ReleaseType
 from lockflight.policy.environments.running import TargetHistory
 from lockflight.policy.environments.settings import image_registries
 from lockflight.policy.environments.urgency import serves_emergency
-from lockflight.policy.gates.gate import UNLESS_REMOVE, Gate
+from lockflight.policy.gates.gate import UNLESS_REMOVE, Foreseen, Gate
 from lockflight.policy.gates.unknown import plan_missing
 from lockflight.policy.plans.adoption import verified_or_adopted
 from lockflight.policy.plans.images import (
@@ -328,6 +329,17 @@ def _images_where(plan: Plan, matches: Callable[[str], bool]) -> str:
     return ", ".join(f"{i} of component {c.name}" for c in plan.components for i in c.images if matches(i))
 
 
+def _foresee(inputs: GateInput, now: datetime) -> Iterator[Foreseen]:
+    verdict = evaluate(inputs, now) if isinstance(inputs.observed.plan, Plan) else None
+    if verdict is not None and verdict.reason in (reasons.IMAGE_NOT_PINNED, reasons.IMAGE_NOT_RESOLVED):
+        yield Foreseen(verdict.with_command, waits=verdict.outcome is not Outcome.DENIED)
+
+
 GATE: Final = Gate(
-    reasons.ARTIFACTS, evaluate, kinds=UNLESS_REMOVE, guards_adoptions=False, compares_with_upstream=True
+    reasons.ARTIFACTS,
+    evaluate,
+    kinds=UNLESS_REMOVE,
+    guards_adoptions=False,
+    compares_with_upstream=True,
+    foresees=_foresee,
 )

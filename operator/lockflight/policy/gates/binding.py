@@ -1,6 +1,6 @@
 """Gate Binding: the target namespace belongs to this environment, the deployer has its rights, and charts render."""
 
-from collections.abc import Collection, Mapping
+from collections.abc import Collection, Iterator, Mapping
 from dataclasses import replace
 from datetime import datetime
 from typing import Final
@@ -21,7 +21,7 @@ from lockflight.policy.environments.handovers import handed_over_at, is_automati
 from lockflight.policy.environments.outage import CLUSTER_PROBLEMS
 from lockflight.policy.environments.places import how_to_regain_access, is_move_over
 from lockflight.policy.environments.revisions import is_deployed, newest_revision
-from lockflight.policy.gates.gate import Gate
+from lockflight.policy.gates.gate import Foreseen, Gate
 from lockflight.policy.gates.plan_problems import closed_by
 from lockflight.policy.gates.tool_settings import with_tool_settings
 from lockflight.policy.gates.unknown import PLANNING, not_read
@@ -339,10 +339,19 @@ def _label_differences(labels: Mapping[str, str], required: Mapping[str, str]) -
     return differences
 
 
+def _foresee(inputs: GateInput, _now: datetime) -> Iterator[Foreseen]:
+    plan = inputs.observed.plan
+    if isinstance(plan, PlanProblem) and plan.final:
+        yield Foreseen(plan.message)
+    if isinstance(plan, Plan) and (cause := next(unsupported_canaries(plan, inputs.effective.spec), "")):
+        yield Foreseen(cause, waits=True)
+
+
 GATE: Final = Gate(
     reasons.BINDING,
     evaluate,
     lowest_tier=Tier.LOCAL,
     guards_drift_reverts=True,
     may_open_during_tests=False,
+    foresees=_foresee,
 )

@@ -289,4 +289,5 @@ GATE: Final = Gate(
         (reasons.TARGET_BUSY, reasons.QUEUED_BEHIND_PROMOTION, reasons.TEST_IN_PROGRESS), Bearing.ONLY_TODAY
     ),
     assume_done=_assume_done,
+    asks_for=lambda _spec: ("no other promotion running on the target", "the operator"),
 )

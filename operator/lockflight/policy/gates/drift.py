@@ -134,4 +134,10 @@ def _accepting(inputs: GateInput, change: ChangeRequest, drift: Drift, *, is_lis
     return editing.with_fields(command=command if is_listed else f"{command} --digest {drift.digest}")
 
 
-GATE: Final = Gate(reasons.DRIFT, evaluate, kinds=UNLESS_REMOVE, guards_adoptions=False)
+GATE: Final = Gate(
+    reasons.DRIFT,
+    evaluate,
+    kinds=UNLESS_REMOVE,
+    guards_adoptions=False,
+    asks_for=lambda spec: None if drift_mode(spec) is DriftMode.OFF else ("no drift", "whoever changed it by hand"),
+)

@@ -1,5 +1,6 @@
 """Gate Evidence: every type of evidence that the environment requires is there, from somebody entitled to give it."""
 
+from collections.abc import Iterator
 from dataclasses import replace
 from datetime import datetime
 from typing import Final
@@ -15,7 +16,7 @@ from lockflight.policy.approvals.evidence import (
 )
 from lockflight.policy.approvals.failures import replaced_failures
 from lockflight.policy.approvals.replaced import describe_replacement
-from lockflight.policy.gates.gate import ONLY_DEPLOY, Cause, Gate, Skip
+from lockflight.policy.gates.gate import ONLY_DEPLOY, Cause, Foreseen, Gate, Skip
 from lockflight.policy.gates.reviews import with_reviews
 from lockflight.policy.gates.scans import with_scans
 from lockflight.policy.snapshot import GateInput
@@ -118,6 +119,17 @@ def _missing(rows: list[EvidenceStatus], inputs: GateInput, now: datetime) -> Ve
     )
 
 
+def _does_not_count(inputs: GateInput, now: datetime) -> Iterator[Foreseen]:
+    """Evidence that was given in vain. Signed evidence is left out, because its signatures have not been read."""
+    spec = inputs.effective.spec
+    for kind in (each for each in required_evidence(spec) if each not in _signed_types(inputs)):
+        row = evidence_status(inputs.release, spec, kind, inputs.observed.rights, {}, now)
+        if row.failed_by:
+            yield Foreseen(f"{kind} failed according to {row.failed_by}", waits=not row.final)
+        elif not row.given and row.ignored and not comes_from_git_server(spec, kind):
+            yield Foreseen(f"evidence {kind} does not count: {'; '.join(row.ignored)}", waits=True)
+
+
 GATE: Final = Gate(
     reasons.EVIDENCE,
     evaluate,
@@ -140,4 +152,6 @@ GATE: Final = Gate(
         ),
         is_settled_once_open=True,
     ),
+    revocations=frozenset({reasons.EVIDENCE_MISSING, reasons.EVIDENCE_FAILED, reasons.FINDINGS_NOT_WAIVED}),
+    foresees=_does_not_count,
 )

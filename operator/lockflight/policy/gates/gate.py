@@ -1,14 +1,15 @@
 """What a gate is. Each one is declared as ``GATE`` at the end of its own file."""
 
-from collections.abc import Callable, Mapping
+from collections.abc import Callable, Iterable, Mapping
 from dataclasses import KW_ONLY, dataclass
 from datetime import datetime
 from enum import Enum, StrEnum, auto
-from typing import Final
+from typing import Final, NamedTuple
 
 from lockflight.api.change_records import Bypass
 from lockflight.api.common import Tier
-from lockflight.api.promotion import GateStatus
+from lockflight.api.environment import EnvironmentSpec
+from lockflight.api.promotion import GateStatus, Outcome
 from lockflight.api.routes import RouteKind
 from lockflight.policy.snapshot import GateInput, PartialInput
 from lockflight.policy.terms.verdicts import Verdict
@@ -65,6 +66,20 @@ class Bearing(Enum):
     """It waits for a later train already, so nobody has to be warned that it misses this one."""
 
 
+class Foreseen(NamedTuple):
+    """What a gate will say, and whether the promotion then waits instead of being rejected."""
+
+    message: str
+    waits: bool = False
+
+
+def denials(evaluate: Callable[[GateInput, datetime], Verdict]) -> Callable[[GateInput, datetime], Iterable[Foreseen]]:
+    """For ``Gate.foresees``: each denial of the gate is known ahead."""
+    return lambda inputs, now: (
+        [Foreseen(v.with_command)] if (v := evaluate(inputs, now)).outcome is Outcome.DENIED else []
+    )
+
+
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Skip:
     """How an emergency skips a gate."""
@@ -99,11 +114,17 @@ class Gate:
     guards_adoptions: bool = True
     """Whether it has to be open to adopt what already runs, which applies nothing."""
     stops_deployment: bool = False
-    """Whether people revoke a deployment that has begun by closing it. workflow.promotion.phases adds reasons."""
+    """Whether people revoke a deployment that has begun by closing it."""
+    revocations: frozenset[str] = frozenset()
+    """If not: the reasons that do revoke it, because they mean that something was withdrawn since the start."""
     puts_on_hold: bool = False
     """Whether the promotion is OnHold instead of Waiting."""
     refuses_beforehand: Cause | None = None
     """None if commands and forms leave its denials to the operator, instead of refusing to create the promotion."""
+    foresees: Callable[[GateInput, datetime], Iterable[Foreseen]] = lambda _inputs, _now: ()
+    """What a new release reports ahead, as no test or approval changes it. Only the plan and the rights are read."""
+    asks_for: Callable[[EnvironmentSpec], tuple[str, str] | None] = lambda _spec: None
+    """Its row in the requirements of an environment: what is needed, and from whom."""
     skip: Skip | None = None
     """None if no emergency skips it."""
     compares_with_upstream: bool = False

@@ -174,4 +174,7 @@ GATE: Final = Gate(
     # Without a blocker, it lacks only environments that the route skips.
     opens_on_route=lambda status, _route: not status.blockers,
     assume_done=_assume_done,
+    revocations=frozenset(
+        {reasons.UPSTREAM_RESULT_WITHDRAWN, reasons.UPSTREAM_SIGN_OFF_REJECTED, reasons.REJECTION_STANDS}
+    ),
 )

@@ -328,4 +328,5 @@ GATE: Final = Gate(
     evaluate,
     bearings={reasons.COMPANION_NOT_READY: Bearing.STARTS_WITH_BLOCKERS},
     once_due=lambda s, now: obstacle_in_group(s, s.objects.companions, now) if s.objects.companions else None,
+    asks_for=lambda _spec: ("the applications that the release requires", "their teams"),
 )

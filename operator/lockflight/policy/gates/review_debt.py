@@ -97,4 +97,7 @@ GATE: Final = Gate(
     opens_by=Opening.TIME_OR_PEOPLE,
     may_open_during_tests=False,
     assume_done=_assume_done,
+    asks_for=lambda spec: (
+        ("no overdue review for this target", "whoever owes the review") if spec.change_control else None
+    ),
 )

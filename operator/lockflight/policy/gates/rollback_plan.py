@@ -137,4 +137,5 @@ GATE: Final = Gate(
     refuses_beforehand=Cause.TARGET,
     may_open_during_tests=False,
     assume_done=assume_complete,
+    asks_for=lambda spec: ("a rollback plan", "whoever requests the change") if spec.change_control else None,
 )

@@ -13,7 +13,7 @@ from lockflight.api.reviews import branch_ref
 from lockflight.policy.changes.base_release import has_reached_production
 from lockflight.policy.changes.route import route_of
 from lockflight.policy.changes.route_steps import for_lack_of_route
-from lockflight.policy.gates.gate import ONLY_DEPLOY, Cause, Gate, Skip
+from lockflight.policy.gates.gate import ONLY_DEPLOY, Cause, Gate, Skip, denials
 from lockflight.policy.snapshot import GateInput
 from lockflight.policy.source.claims import refs_to_confirm, refuse_claims
 from lockflight.policy.source.judgment import reading_of
@@ -108,4 +108,5 @@ GATE: Final = Gate(
     guards_adoptions=False,
     refuses_beforehand=Cause.RELEASE,
     skip=Skip(owed_as=Bypass.EVIDENCE, reasons=frozenset({reasons.SOURCE_NOT_READ}), is_settled_once_open=True),
+    foresees=denials(evaluate),
 )

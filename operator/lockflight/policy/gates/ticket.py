@@ -44,7 +44,7 @@ TICKET_APPROVALS_UNCHECKED = Reason("TicketApprovalsUnchecked", "Ticket roles no
 TICKET_STATE_UNKNOWN = Reason("TicketStateUnknown", "Ticket state unknown")
 TICKET_UNREADABLE = Reason("TicketUnreadable", "Ticket unreadable")
 
-STOPPING_REASONS = (TICKET_REJECTED, TICKET_CANCELED, reasons.TICKET_ON_HOLD)
+_STOPPING_REASONS = (TICKET_REJECTED, TICKET_CANCELED, reasons.TICKET_ON_HOLD)
 """People have said no. Nothing skips that, and it stops a deployment that has begun."""
 
 
@@ -57,7 +57,7 @@ def evaluate(inputs: GateInput, now: datetime) -> Verdict:
         return no_change_yet(inputs, "a ticket is opened for a change")
     request = inputs.request
     verdict = last_reading(request, inputs.change, system, now)
-    if verdict.reason in STOPPING_REASONS:
+    if verdict.reason in _STOPPING_REASONS:
         return verdict
     if unprovable := _unprovable(request, inputs.change, inputs.objects.change_system):
         return unprovable
@@ -281,4 +281,5 @@ GATE: Final = Gate(
     ),
     no_obstacles=frozenset({reasons.TICKET_READING_DUE}),
     forecasts_from_status=True,
+    revocations=frozenset(_STOPPING_REASONS),
 )

@@ -250,5 +250,10 @@ def _wrong_base(inputs: GateInput) -> Verdict | None:
 
 
 GATE: Final = Gate(
-    reasons.VERSION, evaluate, kinds=ONLY_DEPLOY, guards_adoptions=False, refuses_beforehand=Cause.TARGET
+    reasons.VERSION,
+    evaluate,
+    kinds=ONLY_DEPLOY,
+    guards_adoptions=False,
+    refuses_beforehand=Cause.TARGET,
+    asks_for=lambda _spec: ("no lower version than the one running", "the delivery team"),
 )

@@ -6,8 +6,7 @@ charts again, and never authorize a change that another tool carries out.
 
 from collections.abc import Iterator, Mapping, Sequence
 from datetime import datetime
-from itertools import islice
-from typing import Final, NamedTuple
+from typing import Final
 
 from lockflight.api import reasons
 from lockflight.api.changerequest import ChangePhase, ChangeRequest, ChangeRequestStatus
@@ -16,16 +15,15 @@ from lockflight.api.environment import Environment
 from lockflight.api.promotion import Action, Outcome, Phase, Promotion
 from lockflight.api.release import Obstacle, Release
 from lockflight.policy.approvals.conditions import describe_unmet
-from lockflight.policy.approvals.evidence import comes_from_git_server, evidence_status, required_evidence
 from lockflight.policy.changes.pause_steps import held_or_deferred
 from lockflight.policy.changes.pauses import is_planned_work
 from lockflight.policy.changes.replacement import replaced_by
-from lockflight.policy.gates import GATES, artifacts, evaluate, evaluate_one, gates_where, source
+from lockflight.policy.gates import GATES, evaluate, evaluate_one, gates_where
 from lockflight.policy.gates.bypass import skips
+from lockflight.policy.gates.gate import Foreseen
 from lockflight.policy.observed import Observed
-from lockflight.policy.plans.canary_problems import unsupported_canaries
 from lockflight.policy.plans.values import missing_overlay
-from lockflight.policy.snapshot import EffectiveEnvironment, GateInput, PartialInput
+from lockflight.policy.snapshot import EffectiveEnvironment, GateInput, PartialInput, with_observed
 from lockflight.policy.terms.plan import Plan, PlanProblem
 from lockflight.policy.terms.request import Request
 from lockflight.policy.terms.rights import Rights
@@ -35,14 +33,6 @@ from lockflight.policy.terms.verdicts import Verdict, passed
 _MAX_MESSAGE_LENGTH = 1024
 _CHART_FAULTS: Final = (reasons.RENDER_FAILED, reasons.HELM_STORAGE_SECRET)
 """What no permission from the platform team can resolve."""
-
-
-class _Problem(NamedTuple):
-    """What a gate will say, and whether the promotion then waits instead of being rejected."""
-
-    gate: str
-    message: str
-    waits: bool
 
 
 def environments_to_plan(effective_environments: Mapping[str, EffectiveEnvironment]) -> tuple[str, ...]:
@@ -65,7 +55,7 @@ def find_obstacles(
 
     What is merely missing yet, such as sign-offs, approvals, and evidence, is no obstacle.
     """
-    obstacles: dict[_Problem, list[str]] = {}
+    obstacles: dict[tuple[str, Foreseen], list[str]] = {}
     passed = {row.name for row in release.status.environments if row.signed}
     strictest = list(plans.values())[-1] if plans else None
     if isinstance(strictest, PlanProblem) and strictest.reason == reasons.NO_OVERLAY:
@@ -79,15 +69,16 @@ def find_obstacles(
         problems = []
         if name in plans and isinstance(plan, PlanProblem) and plan.reason == reasons.RENDER_FAILED:
             # It may be due to the values of this environment, so it says nothing about the others.
-            problems.append(_Problem(reasons.BINDING, plan.message, waits=not plan.final))
-        s = snapshot_ahead(release, environments[name], effective_environments[name], plan)
-        problems += _permanent_problems(s, now)
-        problems += _evidence_that_does_not_count(release, effective_environments[name], rights, now)
-        for problem in problems:
-            obstacles.setdefault(problem._replace(message=problem.message[:_MAX_MESSAGE_LENGTH]), []).append(name)
+            problems.append((reasons.BINDING, Foreseen(plan.message, waits=not plan.final)))
+        inputs = with_observed(
+            snapshot_ahead(release, environments[name], effective_environments[name], plan), rights=rights
+        )
+        problems += [(gate.name, each) for gate in GATES.values() for each in gate.foresees(inputs, now)]
+        for gate, each in problems:
+            obstacles.setdefault((gate, each._replace(message=each.message[:_MAX_MESSAGE_LENGTH])), []).append(name)
     return tuple(
-        Obstacle(environments=tuple(names), gate=problem.gate, message=problem.message, waits=problem.waits or None)
-        for problem, names in obstacles.items()
+        Obstacle(environments=tuple(names), gate=gate, message=each.message, waits=each.waits or None)
+        for (gate, each), names in obstacles.items()
     )
 
 
@@ -105,22 +96,6 @@ def _later_environments(effective_environments: Mapping[str, EffectiveEnvironmen
             yield name
 
 
-def _permanent_problems(inputs: GateInput, now: datetime) -> Iterator[_Problem]:
-    """Yield what only a new version can avoid, and images without a known digest."""
-    if isinstance(inputs.observed.plan, PlanProblem) and inputs.observed.plan.final:
-        yield _Problem(reasons.BINDING, inputs.observed.plan.message, waits=False)
-    if isinstance(inputs.observed.plan, Plan):
-        for cause in islice(unsupported_canaries(inputs.observed.plan, inputs.effective.spec), 1):
-            yield _Problem(reasons.BINDING, cause, waits=True)
-    if isinstance(inputs.observed.plan, Plan):
-        images = artifacts.evaluate(inputs, now)
-        if images.reason in (reasons.IMAGE_NOT_PINNED, reasons.IMAGE_NOT_RESOLVED):
-            yield _Problem(reasons.ARTIFACTS, images.with_command, waits=images.outcome is not Outcome.DENIED)
-    verdict = source.evaluate(inputs, now)
-    if verdict.outcome is Outcome.DENIED:
-        yield _Problem(reasons.SOURCE, verdict.with_command, waits=False)
-
-
 def provenance_obstacles(s: PartialInput, now: datetime) -> tuple[Obstacle, ...]:
     """Return what gate Provenance will refuse. Signatures that are merely missing yet are no obstacle."""
     verdict = evaluate_one(reasons.PROVENANCE, s, now)
@@ -129,22 +104,6 @@ def provenance_obstacles(s: PartialInput, now: datetime) -> tuple[Obstacle, ...]
         return ()
     environments, message = (s.request.environment,), verdict.with_command[:_MAX_MESSAGE_LENGTH]
     return (Obstacle(environments=environments, gate=reasons.PROVENANCE, message=message, waits=not is_denied or None),)
-
-
-def _evidence_that_does_not_count(
-    release: Release, effective: EffectiveEnvironment, rights: Rights, now: datetime
-) -> Iterator[_Problem]:
-    """Yield evidence that was given but does not count."""
-    signed = (effective.spec.entry.signed if effective.spec.entry else None) or ()
-    for kind in required_evidence(effective.spec):
-        if kind in signed:
-            # Signatures are verified by the gate.
-            continue
-        row = evidence_status(release, effective.spec, kind, rights, {}, now)
-        if row.failed_by:
-            yield _Problem(reasons.EVIDENCE, f"{kind} failed according to {row.failed_by}", waits=not row.final)
-        elif not row.given and row.ignored and not comes_from_git_server(effective.spec, kind):
-            yield _Problem(reasons.EVIDENCE, f"evidence {kind} does not count: {'; '.join(row.ignored)}", waits=True)
 
 
 def snapshot_ahead(

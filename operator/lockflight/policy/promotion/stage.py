@@ -1,19 +1,17 @@
 """What the rules of an environment demand, and of whom. Every summary of these rules selects from this one list."""
 
-from collections.abc import Iterator, Sequence
+from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
 from typing import Final, NamedTuple
 
 from lockflight.api import reasons as gate
 from lockflight.api.common import RiskLevel, RoleCount, Tier, format_duration, parse_duration
 from lockflight.api.environment import Entry, EnvironmentSpec, ImagePolicy, Item, Require, Verification
-from lockflight.api.environment_rules import DriftMode
 from lockflight.api.releasecalendar import ReleaseCalendar
 from lockflight.api.scans import IMAGE_SCAN
 from lockflight.policy.analysis.measuring import time_to_measure
 from lockflight.policy.approvals.evidence import comes_from_git_server, required_evidence
 from lockflight.policy.artifacts.rules import describe_rule
 from lockflight.policy.environments.effective import accepted_change_types, normal_change_approvals
-from lockflight.policy.environments.settings import drift_mode
 from lockflight.policy.gates import GATES
 from lockflight.policy.snapshot import EffectiveEnvironment
 
@@ -51,9 +49,12 @@ def checked_spec(environment: EffectiveEnvironment) -> EnvironmentSpec:
 def entry_facts(environment: EffectiveEnvironment, calendar: ReleaseCalendar | None = None) -> Iterator[RuleFact]:
     """What the rules say about entering, in the order of the gates, and only for those that apply in its tier."""
     spec = checked_spec(environment)
-    for fact in (*_rules(spec), *_upstream(spec), *_build(spec), *_time(spec, calendar), *_changes(spec), *_site(spec)):
-        if all(spec.tier.rank >= GATES[item.gate].lowest_tier.rank for item in fact.items if item.gate):
-            yield fact
+    for name, each in GATES.items():
+        facts = [*(_time(spec, calendar) if name == gate.CADENCE else _FACTS[name](spec) if name in _FACTS else ())]
+        facts += [_usual(*row, name)] if (row := each.asks_for(spec)) else []
+        for fact in facts:
+            if all(spec.tier.rank >= GATES[item.gate].lowest_tier.rank for item in fact.items if item.gate):
+                yield fact
 
 
 def exit_facts(environment: EffectiveEnvironment) -> Iterator[RuleFact]:
@@ -160,13 +161,14 @@ def _evidence_row(entry: Entry, kind: str) -> Item:
     return _item(name, f"{right}, or a waiver" if kind in (entry.waivable or ()) else right, gate.EVIDENCE, right)
 
 
-def _time(spec: EnvironmentSpec, calendar: ReleaseCalendar | None) -> Iterator[RuleFact]:
+def _holds(spec: EnvironmentSpec) -> Iterator[RuleFact]:
     holds = [spec.hold.reason] if spec.hold else []
     holds += [f"{name}: {each.hold.reason}" for name, each in (spec.applications or {}).items() if each.hold]
     held = "the environment" if spec.tier is Tier.LOCAL else "release, environment or change"
     yield _usual(f"no hold on {held}", "whoever set the hold", gate.HOLD, "On hold", holds)
-    yield _usual("no lower version than the one running", _TEAM, gate.VERSION)
-    yield _usual("the applications that the release requires", "their teams", gate.REQUIRES)
+
+
+def _time(spec: EnvironmentSpec, calendar: ReleaseCalendar | None) -> Iterator[RuleFact]:
     name = spec.calendar_ref.name if spec.calendar_ref else None
     yield RuleFact(label="Calendar", value=name)
     if name and spec.tier.rank >= Tier.UAT.rank and (calendar is None or calendar.spec.sprint):
@@ -209,19 +211,23 @@ def _changes(spec: EnvironmentSpec) -> Iterator[RuleFact]:
     if standard := control.standard:
         pattern, permitted = "the pattern of a standard change instead", "as the catalog permits"
         yield approvals(standard.catalog, pattern, gate.STANDARD_PATTERN, "Standard changes", permitted)
-    yield _usual("a rollback plan", _REQUESTER, gate.ROLLBACK_PLAN)
-    yield _usual("no overdue review for this target", "whoever owes the review", gate.REVIEW_DEBT)
 
 
-def _site(spec: EnvironmentSpec) -> Iterator[RuleFact]:
+def _data(spec: EnvironmentSpec) -> Iterator[RuleFact]:
     allowed = spec.data.allowed if spec.data else None
     yield _usual("only data classes allowed here", _TEAM, gate.DATA_POLICY, "Data allowed", allowed)
-    yield _usual("access no broader than upstream", _PLATFORM, gate.ACCESS_LADDER)
-    yield _usual("no other promotion running on the target", "the operator", gate.CONCURRENCY)
-    yield RuleFact(label="Drift", value=spec.drift.mode if spec.drift else None)
-    if drift_mode(spec) is not DriftMode.OFF:
-        yield _usual("no drift", "whoever changed it by hand", gate.DRIFT)
-    yield _usual("admission policies in force", _PLATFORM, gate.ADMISSION)
+
+
+_FACTS: Final[Mapping[str, Callable[[EnvironmentSpec], Iterable[RuleFact]]]] = {
+    gate.BINDING: _rules,
+    gate.ORDER: _upstream,
+    gate.SOURCE: _build,
+    gate.HOLD: _holds,
+    gate.CHANGE_CONTROL: _changes,
+    gate.DATA_POLICY: _data,
+    gate.DRIFT: lambda spec: [RuleFact(label="Drift", value=spec.drift.mode if spec.drift else None)],
+}
+"""What takes more than a gate's ``asks_for``, by the first gate that it concerns."""
 
 
 def _passed(tests: Sequence[str]) -> str:
