@@ -1,15 +1,22 @@
 """Which gates count where follows from the traits of each gate."""
 
+import ast
+
 import pytest
 
+from lockflight.api import reasons
 from lockflight.api.change_records import Bypass
+from lockflight.api.reasons import Reason
 from lockflight.policy.forecast.forecast import TIMED
 from lockflight.policy.gates import GATES
 from lockflight.policy.promotion import refusals, revert_decision
 from lockflight.policy.promotion.change_decision import ACTIVITY_GATES
 from lockflight.policy.promotion.obstacles import AUTHORIZED_GATES
 from lockflight.policy.terms.debts import SETTLED_BY_REVIEW
+from tests.documents import ROOT
+from tests.gates import OWN_REASONS
 
+SOURCES = ROOT / "operator" / "lockflight"
 SKIPS = [each.skip for each in GATES.values() if each.skip]
 
 
@@ -33,3 +40,29 @@ def test_whatever_an_environment_may_let_emergencies_skip_belongs_to_a_gate():
 )
 def test_each_list_of_gates_has_these_in_this_order(constant, gates):
     assert constant == tuple(gates.split())
+
+
+@pytest.mark.parametrize(
+    "path",
+    [*sorted(SOURCES.glob("policy/steps/*.py")), SOURCES / "insight/views/headline.py"],
+    ids=lambda path: path.stem,
+)
+def test_the_walk_and_the_headlines_name_no_gate_and_ask_for_none_of_their_reasons(path):
+    tree = ast.parse(path.read_text())
+    of_gates = {name for name, value in vars(reasons).items() if isinstance(value, Reason) or value in tuple(GATES)}
+    of_gates |= dict(OWN_REASONS).keys()
+    # A step's own field reason says why a release has no promotion, and shares some of its values with the gates.
+    given = [node.value for node in ast.walk(tree) if isinstance(node, ast.keyword) and node.arg == "reason"]
+    given += [value for node in ast.walk(tree) if isinstance(node, ast.Dict) for value in node.values]
+    written = {id(part) for value in given for part in ast.walk(value)}
+    used = (
+        ast.unparse(node)
+        for node in ast.walk(tree)
+        if isinstance(getattr(node, "ctx", None), ast.Load) and id(node) not in written
+    )
+    assert of_gates.intersection(name.removeprefix("reasons.") for name in used) == set()
+
+
+def test_a_reason_has_one_bearing():
+    found = [reason for gate in GATES.values() for reason in gate.bearings]
+    assert len(found) == len(set(found))

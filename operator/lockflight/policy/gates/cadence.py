@@ -212,5 +212,9 @@ GATE: Final = Gate(
     opens_by=Opening.TIME,
     delay="train",
     opens_on_route=lambda _status, _route: True,
-    bearings={reasons.DROPPED_FROM_TRAIN: Bearing.HAS_LEFT_ITS_TRAIN},
+    bearings={
+        reasons.POSTPONEMENT_PENDING: Bearing.UNSETTLES_ITS_TRAIN,
+        reasons.MOVED_TRAIN_UNKNOWN: Bearing.UNSETTLES_ITS_TRAIN,
+        reasons.DROPPED_FROM_TRAIN: Bearing.HAS_LEFT_ITS_TRAIN,
+    },
 )

@@ -46,7 +46,7 @@ from lockflight.policy.environments.effective import accepted_change_types, allo
 from lockflight.policy.environments.settings import EmergencyTerms, emergency_terms
 from lockflight.policy.environments.urgency import is_emergency
 from lockflight.policy.gates.assumed_change import assume_approved
-from lockflight.policy.gates.gate import Cause, Gate, Opening
+from lockflight.policy.gates.gate import Bearing, Cause, Gate, Opening
 from lockflight.policy.gates.unknown import plan_missing
 from lockflight.policy.snapshot import GateInput, PartialInput
 from lockflight.policy.terms.digests import change_digest
@@ -550,4 +550,5 @@ GATE: Final = Gate(
     forecasts_from_status=True,
     may_open_during_tests=False,
     assume_done=assume_approved,
+    bearings={reasons.CHANGE_REJECTED: Bearing.VOIDS_CHANGE},
 )

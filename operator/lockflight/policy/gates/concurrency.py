@@ -285,7 +285,8 @@ GATE: Final = Gate(
         reasons=frozenset({reasons.PAUSE_BETWEEN_CLUSTERS}),
     ),
     opens_on_route=lambda _status, _route: True,
-    bearings=dict.fromkeys(
+    bearings={reasons.OVERTAKEN: Bearing.VOIDS_ROLLBACK}
+    | dict.fromkeys(
         (reasons.TARGET_BUSY, reasons.QUEUED_BEHIND_PROMOTION, reasons.TEST_IN_PROGRESS), Bearing.ONLY_TODAY
     ),
     assume_done=_assume_done,

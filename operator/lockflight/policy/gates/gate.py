@@ -54,7 +54,7 @@ class Opening(Enum):
 
 
 class Bearing(Enum):
-    """What a reason means for the steps of the other gates."""
+    """What a reason means for other steps than those of its verdict."""
 
     ONLY_TODAY = auto()
     """Something is ahead in the queue, which says nothing to a promotion that waits for a later time anyway."""
@@ -64,6 +64,20 @@ class Bearing(Enum):
     """The promotion starts together with its blockers, so their wait takes the place of its own."""
     HAS_LEFT_ITS_TRAIN = auto()
     """It waits for a later train already, so nobody has to be warned that it misses this one."""
+    UNSETTLES_ITS_TRAIN = auto()
+    """It is not certain when the train leaves."""
+    OUTLASTS_UNSETTLED_TRAIN = auto()
+    """Its step comes after those, or the train would leave on its old day if its move is rejected."""
+    IS_BEHIND = auto()
+    """A higher version runs. Nobody is advised to go back only because this one has not got there."""
+    MAY_FOLLOW_MIGRATION = auto()
+    """After a failed migration, its steps lead to the fix, so the release's change is not canceled for it."""
+    VOIDS_ROLLBACK = auto()
+    """Whoever approved the rollback that it has ended could not know of what has been deployed since."""
+    VOIDS_CHANGE = auto()
+    """The change of the promotion that it has ended is of no use, even if that is still being implemented."""
+    CANNOT_BE_MADE_UP = auto()
+    """Only a reviewer can settle the debt of an emergency that has skipped the gate."""
 
 
 class Foreseen(NamedTuple):

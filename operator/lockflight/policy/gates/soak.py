@@ -23,7 +23,7 @@ from lockflight.policy.analysis.soak import deciding_analyses, result_of, soak_c
 from lockflight.policy.calendar.windows import FOREVER
 from lockflight.policy.environments.soak_time import current_interruption, resumed, soak_ends_at, soaked_time
 from lockflight.policy.gates.crashes import with_crashes
-from lockflight.policy.gates.gate import ONLY_DEPLOY, Gate, Opening, Skip
+from lockflight.policy.gates.gate import ONLY_DEPLOY, Bearing, Gate, Opening, Skip
 from lockflight.policy.snapshot import (
     Assumption,
     EffectiveEnvironment,
@@ -291,4 +291,5 @@ GATE: Final = Gate(
     leads_upstream=True,
     opens_on_route=lambda _status, _route: True,
     assume_done=_assume_done,
+    bearings={reasons.UNHEALTHY_UPSTREAM: Bearing.CANNOT_BE_MADE_UP},
 )

@@ -24,7 +24,7 @@ from lockflight.policy.environments.absence import service_in
 from lockflight.policy.environments.migrations import base_older_than
 from lockflight.policy.environments.running import TargetHistory
 from lockflight.policy.gates.fixes import with_fixes
-from lockflight.policy.gates.gate import ONLY_DEPLOY, Cause, Gate
+from lockflight.policy.gates.gate import ONLY_DEPLOY, Bearing, Cause, Gate
 from lockflight.policy.observed import if_read
 from lockflight.policy.snapshot import GateInput
 from lockflight.policy.terms.commands import promote_command
@@ -256,4 +256,5 @@ GATE: Final = Gate(
     guards_adoptions=False,
     refuses_beforehand=Cause.TARGET,
     asks_for=lambda _spec: ("no lower version than the one running", "the delivery team"),
+    bearings={reasons.DOWNGRADE: Bearing.IS_BEHIND, reasons.BASE_NOT_RUNNING: Bearing.MAY_FOLLOW_MIGRATION},
 )

@@ -16,7 +16,7 @@ from lockflight.api.changerequest import ChangeRequest
 from lockflight.api.common import RiskLevel, find
 from lockflight.api.environment import Environment
 from lockflight.api.promotion import Action, Outcome, Phase
-from lockflight.api.release import Release
+from lockflight.api.release import Release, ReleaseStatus
 from lockflight.policy.approvals.decisions import pattern_approvals
 from lockflight.policy.changes.back_out import back_out, back_out_until
 from lockflight.policy.changes.leaving import needs_normal_change
@@ -85,6 +85,16 @@ def change_refusal(s: PartialInput, now: datetime) -> NamedVerdict | None:
 def only_waits(refusal: NamedVerdict) -> bool:
     """Whether the operator lets the promotion wait, until the pattern is approved or edited, or the change is."""
     return refusal.gate == reasons.STANDARD_PATTERN
+
+
+def spends_change(refusal: NamedVerdict) -> bool:
+    """Whether the change itself is of no more use, and not only its schedule or its ticket."""
+    return refusal.gate == reasons.CHANGE_CONTROL and refusal.verdict.outcome is Outcome.DENIED
+
+
+def lacks_hotfix(status: ReleaseStatus) -> bool:
+    """Whether the release has reported ahead that it will be refused for what it would undo."""
+    return any(each.gate == reasons.VERSION and not each.waits for each in status.obstacles)
 
 
 def _release_refusals(s: PartialInput, now: datetime) -> Iterator[NamedVerdict]:

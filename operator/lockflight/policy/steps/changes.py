@@ -2,11 +2,8 @@
 
 from collections.abc import Iterator, Sequence
 from datetime import datetime
-from typing import Final
 
-from lockflight.api import reasons
 from lockflight.api.changerequest import ChangePhase, ChangeRequest
-from lockflight.api.common import find
 from lockflight.api.consequences import ConsequenceKind
 from lockflight.api.next_steps import DELIVERY_TEAM, NextStep, StepAction
 from lockflight.api.promotion import Action, Promotion
@@ -16,11 +13,7 @@ from lockflight.policy.changes.back_out import review_waits_until
 from lockflight.policy.changes.decision_request import DecisionRequest
 from lockflight.policy.changes.decision_steps import approval_step, confirmation_step
 from lockflight.policy.changes.edit_steps import (
-    completing_step,
-    incident_time_step,
     planning_step,
-    submit_step,
-    unless_too_late,
 )
 from lockflight.policy.changes.emergency import (
     describe_refusal,
@@ -29,35 +22,22 @@ from lockflight.policy.changes.emergency import (
     ratification_refused_by,
 )
 from lockflight.policy.changes.following import Follower
-from lockflight.policy.changes.leaving import cancel_step, make_way, normal_change_step
+from lockflight.policy.changes.leaving import cancel_step
 from lockflight.policy.changes.lifecycle import asked_to_accept, asked_to_approve, asked_to_confirm
 from lockflight.policy.changes.pause_steps import answer_steps, inherited_hold_steps, unhold_step
 from lockflight.policy.changes.pauses import is_planned_work
 from lockflight.policy.changes.readiness import why_not_ready
+from lockflight.policy.changes.unfit import steps_to_complete
 from lockflight.policy.environments.running import TargetHistory
-from lockflight.policy.environments.urgency import is_emergency
 from lockflight.policy.steps.deadlines import train_missed_by
 from lockflight.policy.steps.destinations import unused_in
 from lockflight.policy.steps.objects import Objects
-from lockflight.policy.terms.gate_steps import READING_AGAIN
 from lockflight.policy.terms.progress import is_in_all_clusters
 from lockflight.policy.terms.steps import (
     step,
     under_way,
 )
 from lockflight.policy.terms.undone_text import accept_command, awaiting_acceptance, describe_undone, what_it_would_do
-
-_NEEDS_NORMAL_CHANGE: Final = (
-    reasons.PATTERN_EXCEEDED,
-    reasons.NO_RUNNING_RELEASE,
-    reasons.RUNNING_CHART_UNAVAILABLE,
-    reasons.STANDARD_CHANGE_MISSING,
-    reasons.STANDARD_CHANGE_EXPIRED,
-    reasons.STANDARD_CHANGE_SUSPENDED,
-    reasons.CATALOG_REJECTED,
-    reasons.CHANGE_TYPE_NOT_ALLOWED,
-)
-_NO_EMERGENCY: Final = (reasons.CHANGE_TYPE_NOT_ALLOWED, reasons.SEVERITY_NOT_ALLOWED)
 
 
 def steps_to_authorize(change: ChangeRequest, release: Release | None) -> Iterator[NextStep]:
@@ -72,7 +52,7 @@ def steps_to_authorize(change: ChangeRequest, release: Release | None) -> Iterat
         return
     if change.spec.hold is not None and change.spec.cancel is None:
         yield unhold_step(change, f"it is on hold: {change.spec.hold.reason}")
-    yield from _steps_to_complete(change)
+    yield from steps_to_complete(change)
     if status.phase is not ChangePhase.REVIEW:
         yield from _pauses(change)
     yield from _decisions(change, release)
@@ -80,19 +60,6 @@ def steps_to_authorize(change: ChangeRequest, release: Release | None) -> Iterat
     if change.spec.activity is not None and change.spec.schedule is not None and status.phase is ChangePhase.SCHEDULED:
         what, start = f"the schedule of change {name}", change.spec.schedule.start
         yield step(StepAction.WAIT, None, what, change, why=status.waits_for, at=start)
-
-
-def is_refused_emergency(change: ChangeRequest) -> bool:
-    """Whether its environments accept no emergency like it, so that its own step is to make way for a normal change."""
-    approved = find(change.status.conditions, reasons.APPROVED)
-    return is_emergency(change) and approved is not None and approved.reason in _NO_EMERGENCY
-
-
-def _step_to_normal_change(change: ChangeRequest, reason: str, why: str) -> NextStep | None:
-    """The way from a standard or emergency change to a normal one; None if it can keep its type despite ``reason``."""
-    if is_emergency(change) and reason in _NO_EMERGENCY:
-        return make_way(change, why)
-    return normal_change_step(change, why) if reason in _NEEDS_NORMAL_CHANGE else None
 
 
 def unused_twins(follower: Follower, unused: Sequence[ChangeRequest]) -> list[NextStep]:
@@ -117,44 +84,6 @@ def _was_forestalled(change: ChangeRequest, environment: str, follower: Follower
     deployed = (each.status.plan for each in follower.promotions if each.metadata.uid == passage.promotion_uid)
     planned = [each.digest for each in change.status.plans if each.environment == environment]
     return all(plan.digest == digest for plan in deployed if plan is not None for digest in planned)
-
-
-def _steps_to_complete(change: ChangeRequest) -> Iterator[NextStep]:
-    """An edit voids approvals and submissions, so all fields are asked for at once, and before those."""
-    status = change.status
-    statements = {each.field: each for each in status.missing_statements or ()}
-    submission, approved = statements.pop("status.submissions", None), find(status.conditions, reasons.APPROVED)
-    reason, message = (approved.reason, approved.message) if approved else ("", "")
-    if overtaken := statements.get("spec.releaseRef"):
-        yield cancel_step(change, overtaken.message)
-        return
-    problems: list[NextStep] = []
-    if leaving := _step_to_normal_change(change, reason, message):
-        yield leaving
-    else:
-        problems = list(_unfit(change, reason, message, is_submitted=submission is None))
-        yield from problems
-        if statements:
-            yield unless_too_late(completing_step(change, list(statements.values())), change)
-    if submission is not None:
-        yield submit_step(change).with_fields(later=any(not each.later for each in problems) or None)
-
-
-def _unfit(change: ChangeRequest, reason: str, message: str, *, is_submitted: bool) -> Iterator[NextStep]:
-    """The step for a change that has no plan, or that its environments do not accept."""
-    name, status = change.metadata.name, change.status
-    if reason == reasons.NO_APPROVAL_RULE:
-        yield cancel_step(change, message)
-    elif reason == reasons.NO_PLAN and status.phase is ChangePhase.NEW and is_submitted:
-        yield planning_step(change)
-    elif reason == reasons.NO_PLAN:
-        # Secrets are only read for a release that has passed its tests.
-        what, is_later = f"remove what keeps change {name} from being planned", bool(status.not_passed)
-        yield step(StepAction.REPAIR, DELIVERY_TEAM, what, change, why=message, later=is_later or None)
-    elif reason == reasons.INCIDENT_IN_FUTURE:
-        yield incident_time_step(change).with_fields(why=message)
-    elif reason == reasons.CANNOT_EVALUATE:
-        yield under_way(READING_AGAIN, change, message)
 
 
 def _pauses(change: ChangeRequest) -> Iterator[NextStep]:

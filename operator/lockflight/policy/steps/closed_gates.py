@@ -2,8 +2,10 @@
 
 from collections.abc import Callable, Iterable, Iterator, Sequence
 from datetime import datetime
+from typing import Final
 
 from lockflight.api.changerequest import ChangeRequest
+from lockflight.api.common import Condition
 from lockflight.api.next_steps import NextStep, StepAction
 from lockflight.api.promotion import GateStatus, Promotion
 from lockflight.api.release import Release
@@ -12,6 +14,9 @@ from lockflight.policy.changes.route_status import train_gone_by
 from lockflight.policy.gates import GATES
 from lockflight.policy.gates.gate import Bearing, Gate
 from lockflight.policy.snapshot import PartialInput
+from lockflight.policy.terms.verdicts import Verdict
+
+_BEARINGS: Final = {reason: each for gate in GATES.values() for reason, each in gate.bearings.items()}
 
 
 def change_key(promotion: Promotion) -> tuple[str, str]:
@@ -24,10 +29,9 @@ def change_key(promotion: Promotion) -> tuple[str, str]:
     return namespace or stack, name
 
 
-def bearing_of(gate: GateStatus | NextStep) -> Bearing | None:
-    """What a closed gate, or the one behind a step, means for the other gates."""
-    name = gate.name if isinstance(gate, GateStatus) else gate.gate or ""
-    return GATES[name].bearings.get(gate.reason or "") if name in GATES else None
+def bearing_of(cause: GateStatus | NextStep | Verdict | Condition | None) -> Bearing | None:
+    """What the reason of a closed gate, of a step, or of a promotion's end means for other steps."""
+    return _BEARINGS.get(cause.reason or "") if cause is not None else None
 
 
 def at_its_time(gates: Sequence[GateStatus], ask: Callable[[], PartialInput | None], now: datetime) -> list[GateStatus]:

@@ -3,7 +3,6 @@
 from collections.abc import Callable, Sequence
 from datetime import datetime
 
-from lockflight.api import reasons
 from lockflight.api.change_records import Bypass
 from lockflight.api.changerequest import ChangeRequest
 from lockflight.api.environment import Environment
@@ -13,9 +12,11 @@ from lockflight.api.release import Release
 from lockflight.policy.changes.fixes.acceptance import undone_fixes
 from lockflight.policy.changes.following import Follower
 from lockflight.policy.changes.lapses import same_debts
-from lockflight.policy.gates import soak
+from lockflight.policy.gates import GATES
+from lockflight.policy.gates.gate import Bearing, Gate, Opening
 from lockflight.policy.gates.way_ahead import environments_ahead
 from lockflight.policy.promotion.refusals import release_refusal
+from lockflight.policy.steps.closed_gates import bearing_of
 from lockflight.policy.steps.destinations import (
     catching_up,
     runs_signed_off,
@@ -59,8 +60,13 @@ class DebtSteps:
             steps = self._passing_skipped(release, debt.upstream, debt.environment)
         elif debt.evidence:
             steps = [attest(release, kind) for kind in debt.evidence]
-        elif debt.gate == reasons.SOAK:
-            steps = self._soaking(release, debt.environment, change)
+        elif (
+            (gate := GATES.get(debt.gate))
+            and gate.opens_by is Opening.TIME
+            and gate.skip
+            and gate.skip.is_settled_once_open
+        ):
+            steps = self._until_open(gate, release, debt.environment, change)
         if any(each.action is StepAction.END for each in steps):
             return ()
         candidate = next((each.displaces for each in steps if each.displaces), None)
@@ -108,17 +114,14 @@ class DebtSteps:
         first = next(iter(environments_ahead(inputs, self._now)), skipped) if inputs else skipped
         return self._pass(self._objects.follower(release), first, destination)
 
-    def _soaking(self, release: Release, destination: str, change: ChangeRequest) -> Sequence[NextStep]:
-        """The wait for a soak time that is owed, or else the steps that get the release running upstream."""
+    def _until_open(self, gate: Gate, release: Release, destination: str, change: ChangeRequest) -> Sequence[NextStep]:
+        """The wait for a time that is owed, or else the steps that get the release running upstream."""
         if (inputs := self._objects.planned(release, destination)) is None:
             return ()
-        verdict, what = (
-            soak.evaluate(inputs, self._now),
-            f"the soak time that change {change.metadata.name} owes",
-        )
+        verdict, what = gate.evaluate(inputs, self._now), f"the {gate.delay} that change {change.metadata.name} owes"
         if verdict.retry_at is not None:
             return [step(StepAction.WAIT, None, what, change, why=verdict.message, at=verdict.retry_at)]
-        if verdict.reason == reasons.UNHEALTHY_UPSTREAM:
+        if bearing_of(verdict) is Bearing.CANNOT_BE_MADE_UP:
             return ()
         upstream = () if verdict.open else inputs.effective.promotes_from
         missing = (name for name in upstream if not runs_signed_off(release, name))

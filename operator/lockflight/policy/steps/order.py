@@ -3,14 +3,13 @@
 from collections.abc import Iterable
 from datetime import datetime
 
-from lockflight.api import reasons
 from lockflight.api.common import shortened
 from lockflight.api.next_steps import MAX_BARRED, MAX_STEPS, NextStep, StepAction
+from lockflight.policy.gates.gate import Bearing
+from lockflight.policy.steps.closed_gates import bearing_of
 
 _STOPS = (StepAction.END, StepAction.UNHOLD)
 """Everybody has to read of these first, because their own step may be in vain."""
-_UNSETTLED_TIME = (reasons.POSTPONEMENT_PENDING, reasons.MOVED_TRAIN_UNKNOWN)
-"""The hold of a train has to outlast these, or the train would leave on its old day if its move is rejected."""
 _MAX_WHAT, _MAX_WHY, _MAX_COMMAND, _MAX_KUBECTL, _MAX_NAME = 512, 1024, 2048, 4096, 253
 
 
@@ -30,10 +29,12 @@ def in_order(steps: Iterable[NextStep], now: datetime) -> tuple[NextStep, ...]:
             chosen if chosen.by == by else chosen.with_fields(by=by, time_zone=known.time_zone or each.time_zone)
         )
     taken = {(each.action, each.object.kind, each.object.name) for each in unique.values()}
-    is_time_unsettled = any(each.reason in _UNSETTLED_TIME and not each.later for each in unique.values())
+    is_time_unsettled = any(
+        bearing_of(each) is Bearing.UNSETTLES_ITS_TRAIN and not each.later for each in unique.values()
+    )
 
     def marked(each: NextStep) -> NextStep:
-        if is_time_unsettled and each.reason == reasons.TRAIN_HELD:
+        if is_time_unsettled and bearing_of(each) is Bearing.OUTLASTS_UNSETTLED_TRAIN:
             return each.with_fields(later=True)
         is_void = any((action, each.object.kind, each.object.name) in taken for action in _voided_by(each.action))
         return each.with_fields(later=True) if is_void else each

@@ -1,0 +1,105 @@
+"""What the reasons of a change's condition Approved ask of people."""
+
+from collections.abc import Iterator
+from typing import Final
+
+from lockflight.api import reasons
+from lockflight.api.changerequest import ChangePhase, ChangeRequest
+from lockflight.api.common import find
+from lockflight.api.next_steps import DELIVERY_TEAM, NextStep, StepAction
+from lockflight.policy.changes.edit_steps import (
+    completing_step,
+    incident_time_step,
+    planning_step,
+    submit_step,
+    unless_too_late,
+)
+from lockflight.policy.changes.leaving import cancel_step, make_way, normal_change_step
+from lockflight.policy.environments.urgency import is_emergency
+from lockflight.policy.terms.gate_steps import READING_AGAIN
+from lockflight.policy.terms.steps import (
+    step,
+    under_way,
+)
+
+_NEEDS_NORMAL_CHANGE: Final = (
+    reasons.PATTERN_EXCEEDED,
+    reasons.NO_RUNNING_RELEASE,
+    reasons.RUNNING_CHART_UNAVAILABLE,
+    reasons.STANDARD_CHANGE_MISSING,
+    reasons.STANDARD_CHANGE_EXPIRED,
+    reasons.STANDARD_CHANGE_SUSPENDED,
+    reasons.CATALOG_REJECTED,
+    reasons.CHANGE_TYPE_NOT_ALLOWED,
+)
+_NO_EMERGENCY: Final = (reasons.CHANGE_TYPE_NOT_ALLOWED, reasons.SEVERITY_NOT_ALLOWED)
+
+
+def is_refused_emergency(change: ChangeRequest) -> bool:
+    """Whether its environments accept no emergency like it, so that its own step is to make way for a normal change."""
+    return is_emergency(change) and _said(change)[0] in _NO_EMERGENCY
+
+
+def has_outlived_its_schedule(change: ChangeRequest) -> bool:
+    """Whether a new schedule is all that it lacks."""
+    return _said(change)[0] == reasons.SCHEDULE_ENDED
+
+
+def owes_only_debts(change: ChangeRequest) -> bool:
+    """Whether it stays in Review although it has been reviewed."""
+    return _said(change)[0] == reasons.REVIEW_OUTSTANDING
+
+
+def why_pattern_waits(change: ChangeRequest) -> str | None:
+    """Which approvals its pattern lacks; None if that is not what it waits for."""
+    reason, message = _said(change)
+    return message if reason == reasons.CATALOG_APPROVALS_MISSING else None
+
+
+def _said(change: ChangeRequest) -> tuple[str, str]:
+    approved = find(change.status.conditions, reasons.APPROVED)
+    return (approved.reason, approved.message) if approved else ("", "")
+
+
+def _step_to_normal_change(change: ChangeRequest, reason: str, why: str) -> NextStep | None:
+    """The way from a standard or emergency change to a normal one; None if it can keep its type despite ``reason``."""
+    if is_emergency(change) and reason in _NO_EMERGENCY:
+        return make_way(change, why)
+    return normal_change_step(change, why) if reason in _NEEDS_NORMAL_CHANGE else None
+
+
+def steps_to_complete(change: ChangeRequest) -> Iterator[NextStep]:
+    """An edit voids approvals and submissions, so all fields are asked for at once, and before those."""
+    status = change.status
+    statements = {each.field: each for each in status.missing_statements or ()}
+    submission, (reason, message) = statements.pop("status.submissions", None), _said(change)
+    if overtaken := statements.get("spec.releaseRef"):
+        yield cancel_step(change, overtaken.message)
+        return
+    problems: list[NextStep] = []
+    if leaving := _step_to_normal_change(change, reason, message):
+        yield leaving
+    else:
+        problems = list(_unfit(change, reason, message, is_submitted=submission is None))
+        yield from problems
+        if statements:
+            yield unless_too_late(completing_step(change, list(statements.values())), change)
+    if submission is not None:
+        yield submit_step(change).with_fields(later=any(not each.later for each in problems) or None)
+
+
+def _unfit(change: ChangeRequest, reason: str, message: str, *, is_submitted: bool) -> Iterator[NextStep]:
+    """The step for a change that has no plan, or that its environments do not accept."""
+    name, status = change.metadata.name, change.status
+    if reason == reasons.NO_APPROVAL_RULE:
+        yield cancel_step(change, message)
+    elif reason == reasons.NO_PLAN and status.phase is ChangePhase.NEW and is_submitted:
+        yield planning_step(change)
+    elif reason == reasons.NO_PLAN:
+        # Secrets are only read for a release that has passed its tests.
+        what, is_later = f"remove what keeps change {name} from being planned", bool(status.not_passed)
+        yield step(StepAction.REPAIR, DELIVERY_TEAM, what, change, why=message, later=is_later or None)
+    elif reason == reasons.INCIDENT_IN_FUTURE:
+        yield incident_time_step(change).with_fields(why=message)
+    elif reason == reasons.CANNOT_EVALUATE:
+        yield under_way(READING_AGAIN, change, message)
