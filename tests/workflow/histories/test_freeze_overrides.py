@@ -4,6 +4,7 @@ import pytest
 
 from tests.workflow.company import live
 
+NEW = "change new --assessment small --security-impact none --release"
 FREEZE = {
     "reason": "The books are being closed",
     "timeZone": "UTC",
@@ -47,3 +48,23 @@ async def test_nobody_is_asked_to_override_a_freeze_that_has_ended(company):
     await company.run("petra", "hold --env production --reason Outage")
     await company.until("2027-02-11")
     assert "payments/fix" not in await company.run("carl", "cab agenda")
+
+
+async def test_the_way_to_another_region_names_its_freeze_and_its_own_route(company):
+    company.decide("ChangeRequest", "payments", "fix", "carl", "cora")
+    company.cluster.put_namespace("payments-west", stack="payments", environment="west", tier="Production")
+    west = {"tier": "Production", "promotesFrom": ["production"], "autoPromote": False}
+    await company.create("Environment", "west", west)
+    await company.settle()
+    await company.approve_rules()
+    await company.run("jo", f"{NEW} payments-1.0.1 --env west --strategy Uninstall --name west")
+    company.decide("ChangeRequest", "payments", "west", "carl", "cora")
+    await company.settle()
+    first, _, why, *_ = (await company.run("jo", "why west")).splitlines()
+    assert "to promote payments-1.0.1 to west" in first
+    assert "it will wait for freeze payments/closing (The books are being closed) until 2027-02-10" in why
+
+    await company.run("jo", "promote payments-1.0.1 --env west")
+    said = await company.run("jo", "why payments-1.0.1-west --all")
+    assert "TrainNotDue" in said
+    assert "route: the usual one" in said

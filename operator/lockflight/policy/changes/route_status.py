@@ -103,7 +103,9 @@ def describe_route(release: Release | None, promotion: Promotion | None, *, is_a
             return None
     if release is None:
         return None
-    if release.status.route is not None:
+    # A promotion that waits at its gates has recorded any other route. That of its release may be for another region.
+    is_usual = promotion is not None and promotion.status.execution is None and bool(promotion.status.gates)
+    if release.status.route is not None and not is_usual:
         return release.status.route.message
     train = release.status.train if is_ahead or promotion is not None else None
     return f"the usual one, with train {train}" if train else None

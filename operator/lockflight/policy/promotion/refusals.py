@@ -56,6 +56,12 @@ def release_refusal(s: PartialInput, now: datetime) -> NamedVerdict | None:
     return next((refusal for each in s.in_each_cluster for refusal in _release_refusals(each, now)), None)
 
 
+def stop_ahead(s: PartialInput, now: datetime) -> str | None:
+    """The freezes in force for which the promotion would wait."""
+    verdict = evaluate_one(reasons.FREEZE, s, now)
+    return verdict.message if verdict.reason == reasons.FREEZE_ACTIVE else None
+
+
 def content_refusal(
     release: Release, environment: Environment, effective: EffectiveEnvironment, now: datetime
 ) -> NamedVerdict | None:
