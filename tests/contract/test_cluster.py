@@ -204,6 +204,16 @@ async def test_a_list_contains_one_kind_and_namespace(world: World) -> None:
     assert await world.port.list("Environment", here) == ()
 
 
+async def test_versions_are_those_of_the_selected_objects_as_they_are_now(world: World) -> None:
+    namespace = world.namespace()
+    one, _ = [await created(world, namespace, name) for name in ("one", "two")]
+    two = await world.port.label("FreezeWindow", namespace, "two", {"past": "yes"})
+    versions = {each.metadata.name: each.metadata.resource_version for each in (one, two)}
+    assert await world.port.versions("FreezeWindow", namespace) == versions
+    assert await world.port.versions("FreezeWindow", namespace, "!past") == {"one": versions["one"]}
+    assert await world.port.versions("Environment", namespace) == {}
+
+
 async def test_a_stream_is_ordered_by_name(world: World) -> None:
     namespace = world.namespace()
     for name in ("a-10", "a-02-01", "a-02"):

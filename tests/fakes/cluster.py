@@ -169,6 +169,13 @@ class FakeCluster:
                     continue
                 yield obj
 
+    async def versions(self, kind: str, namespace: str, selector: str = "") -> Mapping[str, str]:
+        self._check_request("list", kind, namespace, "")
+        listed = (
+            raw for key, raw in self._objects.items() if key[:2] == (kind, namespace) and is_selected(raw, selector)
+        )
+        return {raw["metadata"]["name"]: raw["metadata"].get("resourceVersion", "") for raw in listed}
+
     async def create(self, obj: Mapping[str, Any]) -> AnyObject | None:
         raw = _raw(obj)
         kind, namespace, name = raw["kind"], raw["metadata"]["namespace"], raw["metadata"]["name"]

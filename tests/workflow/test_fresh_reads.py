@@ -1,4 +1,4 @@
-"""Before a start, the gates decide on what the API server has just returned, with the exceptions listed here."""
+"""Before a start, the gates decide on what the API server has just returned, however far the watches are behind."""
 
 from collections.abc import Iterator
 from contextvars import ContextVar
@@ -7,88 +7,63 @@ from typing import Any
 
 import pytest
 
-from lockflight.workflow.gather import gatherer
+from lockflight.workflow.gather import confirm
 from lockflight.workflow.promotion import reconcile
-from lockflight.workflow.runtime.keys import Key, Reads
-from lockflight.workflow.runtime.store import Store
+from lockflight.workflow.runtime.keys import Index, Key, Reads
 from tests.workflow import test_standard as standard
 from tests.workflow.world import INTEGRATION, UAT, FakeWorld
 
-FROM_THE_STORE = {
-    # Which changes there are. Those of the promotion are then read by name, so a new one is only found late.
-    "BULK_CHANGES_FOR",
-    "CHANGES_FOR",
-    "CHANGES_NAMING",
-    "CHANGES_OF_RELEASE",
-    # Other changes: who goes first or together, debts, uses of a standard change, and access.
-    "ACCESS_FOR",
-    "CHANGES_FOLLOWING",
-    "CHANGES_REPLACING",
-    "CHANGES_TOGETHER",
-    "ChangeRequest",
-    "EMERGENCIES_FOR",
-    "OWING_FOR",
-    # Other promotions. The operator's own writes reach the store before their events do.
-    "EXECUTING_IN",
-    "OPEN_ROLLBACKS_IN",
-    "PROMOTIONS_INTO_TARGET",
-    "PROMOTIONS_OF_APPLICATION",
-    "PROMOTIONS_OF_RELEASE",
-    "PROMOTIONS_REVISING",
-    "Promotion",
-    "ROLLBACKS_OF_APPLICATION",
-    # Other releases. Those whose hold the release inherits are read by name.
-    "RELEASES_OF_APPLICATION",
-    "RELEASES_REQUIRING",
-    "applications",
-    # Other namespaces than the target, and the rules that the fresh lists could not parse.
+NOT_CONFIRMED = {
+    # The labels of other namespaces than the target, and whether a rule of the confirmed kinds does not parse.
     "Namespace",
     "namespaces of a stack",
     "objects that do not parse",
+    # They are dropped from the input unless somebody has decided for another person, and then they are confirmed.
+    "Delegation",
 }
-"""The indexes and kinds that are looked up without a request. Read new input of a gate from the API server instead."""
+"""Have gather/confirm.py confirm a new input of a gate, instead of adding it here."""
+
+
+def kind_in(index: Index | str) -> str:
+    """Each index is described by a text that begins with what it lists."""
+    kinds = {"promotions": "Promotion", "rollbacks": "Promotion", "releases": "Release", "applications": "Release"}
+    kinds |= dict.fromkeys(("changes", "bulk", "open"), "ChangeRequest")
+    return kinds.get(index.split()[0], index)
 
 
 @dataclass
 class _Gathering:
-    """One fresh read of the gates' input. A key without a name stands for a list."""
+    """One fresh read of the gates' input, up to its decision."""
 
-    from_server: set[Key] = field(default_factory=set)
+    confirmed: set[tuple[str, str]] = field(default_factory=set)
     from_store: list[Any] = field(default_factory=list)
-    until_decision: list[Any] = field(default_factory=list)
-    is_gathered: bool = False
 
-    def note(self, *topics: Any) -> None:
-        (self.until_decision if self.is_gathered else self.from_store).extend(topics)
-
-    def not_fresh(self) -> Iterator[str]:
-        """An object counts as fresh if it was just read, because that read updates the store."""
+    def not_confirmed(self) -> Iterator[str]:
         for topic in self.from_store:
-            if not isinstance(topic, Key):
-                yield getattr(topic[0], "name", topic[0])
-            elif self.from_server.isdisjoint({topic, Key(topic.kind, topic.namespace, "")}):
-                yield topic.kind
+            place = (topic.kind, topic.namespace) if isinstance(topic, Key) else (kind_in(topic[0]), topic[1])
+            if place not in self.confirmed:
+                yield place[0]
 
 
 @pytest.fixture
-def gatherings(fake: FakeWorld, monkeypatch: pytest.MonkeyPatch) -> list[_Gathering]:
-    """Notes what is asked of the API server and of the store, from each fresh read up to its decision."""
+def gatherings(monkeypatch: pytest.MonkeyPatch) -> list[_Gathering]:
+    """Notes what the API server confirms, and what is looked up in the store, from each fresh read to its decision."""
     current, decided = ContextVar[_Gathering | None]("gathering", default=None), list[_Gathering]()
-    decide, gather_fresh, evaluate = reconcile._decide_from_fresh_reads, gatherer.gather_fresh, reconcile._evaluate
-    note, find = Reads.note, Store.find
+    decide, evaluate, note, listing = (
+        reconcile._decide_from_fresh_reads,
+        reconcile._evaluate,
+        Reads.note,
+        confirm._confirm,
+    )
 
     async def deciding(*arguments, **named):
         with current.set(_Gathering()):
             return await decide(*arguments, **named)
 
-    async def gathered(*arguments):
-        before = len(fake.cluster.requests)
-        read = await gather_fresh(*arguments)
+    def confirming(deps, listed):
         if (gathering := current.get()) is not None:
-            requests = fake.cluster.requests[before:]
-            gathering.from_server = {Key(*(*each[1:], "")[:3]) for each in requests if each[0] in ("get", "list")}
-            gathering.is_gathered = True
-        return read
+            gathering.confirmed.add((listed.kind.__name__, listed.namespace))
+        return listing(deps, listed)
 
     def evaluated(*arguments):
         result = evaluate(*arguments)
@@ -99,23 +74,17 @@ def gatherings(fake: FakeWorld, monkeypatch: pytest.MonkeyPatch) -> list[_Gather
 
     def noted(self, *topics):
         if (gathering := current.get()) is not None:
-            gathering.note(*topics)
+            gathering.from_store += topics
         note(self, *topics)
 
-    def found(self, key):
-        if (gathering := current.get()) is not None:
-            gathering.note(key)
-        return find(self, key)
-
     monkeypatch.setattr(reconcile, "_decide_from_fresh_reads", deciding)
-    monkeypatch.setattr(gatherer, "gather_fresh", gathered)
+    monkeypatch.setattr(confirm, "_confirm", confirming)
     monkeypatch.setattr(reconcile, "_evaluate", evaluated)
     monkeypatch.setattr(Reads, "note", noted)
-    monkeypatch.setattr(Store, "find", found)
     return decided
 
 
-async def test_nothing_else_comes_from_the_store_before_a_start(fake: FakeWorld, gatherings: list[_Gathering]) -> None:
+async def test_a_start_looks_up_only_what_was_confirmed(fake: FakeWorld, gatherings: list[_Gathering]) -> None:
     await fake.environment("integration", INTEGRATION)
     await fake.environment("uat", UAT | {"promotesFrom": ["integration"], "exit": {"signOffs": [{"role": "business"}]}})
     await fake.environment("production", standard.CONTROLLED | {"promotesFrom": ["uat"]})
@@ -151,5 +120,25 @@ async def test_nothing_else_comes_from_the_store_before_a_start(fake: FakeWorld,
 
     assert [await fake.phase(each) for each in promotions] == ["Succeeded"] * 4
     assert len(gatherings) >= 8
-    assert [topic for each in gatherings for topic in each.until_decision] == []
-    assert {name for each in gatherings for name in each.not_fresh()} == FROM_THE_STORE
+    assert {name for each in gatherings for name in each.not_confirmed()} == NOT_CONFIRMED
+
+
+@pytest.mark.parametrize("is_raised", [True, False])
+async def test_a_start_gives_way_to_an_emergency_that_no_watch_has_reported(fake: FakeWorld, is_raised: bool) -> None:
+    await fake.environment("integration", INTEGRATION)
+    await fake.environment("production", standard.CONTROLLED | {"promotesFrom": ["integration"]})
+    planned, fix = await fake.release("1.0.0"), await fake.release("1.0.1")
+    await fake.promote(planned, "integration")
+    await fake.settle()
+    await fake.change("normal", planned)
+    promotion = await fake.promote(planned, "production")
+    await fake.settle()
+    await fake.approve("normal")
+    await fake.watch()
+
+    if is_raised:
+        incident = {"id": "INC-1", "severity": "Sev1", "openedAt": fake.clock.now().isoformat()}
+        await fake.change("urgent", fix, type="Emergency", incident=incident)
+    await fake.process.settle()
+
+    assert await fake.phase(promotion) == ("Waiting" if is_raised else "Succeeded")

@@ -15,7 +15,7 @@ from lockflight.policy.delivery import deployments, recoveries
 from lockflight.policy.environments.queue import expected_duration
 from lockflight.policy.terms.request import Request
 from lockflight.ports.metrics_servers import InvalidQueryError
-from lockflight.workflow.gather.snapshot import build_snapshot, cached_objects
+from lockflight.workflow.gather.snapshot import build_snapshot
 from tests.workflow.measured import EMERGENCIES, ERRORS, WATCH, MeasuredWorld, verified
 from tests.workflow.played_once import played_once
 from tests.workflow.test_standard import stack as catalog
@@ -38,7 +38,7 @@ async def test_a_healthy_release_is_verified_and_nothing_is_held_while_it_waits(
     assert await world.phase(promotion) == "Verifying"
     assert not world.process.deps.executions.uids
     deps = world.process.deps
-    snapshot = build_snapshot(deps, cached_objects(deps, Request.of(deps.store.get(Promotion, "payments", promotion))))
+    snapshot = build_snapshot(deps, Request.of(deps.store.get(Promotion, "payments", promotion)))
     assert expected_duration(snapshot).explanation.endswith("plus 3m for metrics")
     assert "errors: 2 of 3 measurements; 0 now" in (await world.status("Promotion", promotion))["waitsFor"]
     calls = len(world.helm.calls)

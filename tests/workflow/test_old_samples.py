@@ -12,7 +12,7 @@ from lockflight.policy.analysis.servers import DEFAULT_DELAY, MetricsServer
 from lockflight.policy.environments.queue import expected_duration
 from lockflight.policy.terms.request import Request
 from lockflight.ports.metrics_servers import NotedValues
-from lockflight.workflow.gather.snapshot import build_snapshot, cached_objects
+from lockflight.workflow.gather.snapshot import build_snapshot
 from tests.waiting import MAX_WAIT, until
 from tests.workflow.test_metrics import EMERGENCIES, ERRORS, MeasuredWorld, soaking, verified
 from tests.workflow.test_verifying import JOB
@@ -84,7 +84,7 @@ async def test_the_delay_of_a_server_counts_against_freezes_and_is_no_outage(wor
     await world.restart()
     promotion = await world.replace_release(verified(query=RATE, outageTimeout="1m"), 0, 0)
     deps = world.process.deps
-    snapshot = build_snapshot(deps, cached_objects(deps, Request.of(deps.store.get(Promotion, "payments", promotion))))
+    snapshot = build_snapshot(deps, Request.of(deps.store.get(Promotion, "payments", promotion)))
     assert expected_duration(snapshot).explanation.endswith("plus 12m for metrics")
     await world.minutes(11)
     assert (await world.condition("Promotion", promotion, "Succeeded"))["reason"] == "Measuring"

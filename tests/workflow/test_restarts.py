@@ -256,7 +256,9 @@ COST_OF_A_PROMOTION = Counter(
         "list Secret (Helm's storage)": 4,
         # Fresh reads before the intent, and after Helm's action, during which somebody may have said no.
         "get Promotion": 2,
-        "get Release": 2,
+        "list Promotion": 2,
+        "list Release": 2,
+        "list ChangeRequest": 4,
         "get Namespace": 2,
         "list Environment": 4,
         "list FreezeWindow": 4,
@@ -277,8 +279,9 @@ COST_AFTER_AN_APPROVAL = Counter(
     {
         # Fresh reads before the intent, and after Helm's action. The store is good enough to expect open gates.
         "get Promotion": 2,
-        "get Release": 2,
-        "get ChangeRequest": 2,
+        "list Promotion": 2,
+        "list Release": 2,
+        "list ChangeRequest": 4,
         "get Namespace": 2,
         "list Environment": 4,
         "list FreezeWindow": 4,
@@ -320,7 +323,9 @@ COST_OF_A_COMPONENT = Counter(
         "review SubjectAccessReview": 7,
         "list Secret (Helm's storage)": 1,
         "get Promotion": 1,
-        "get Release": 1,
+        "list Promotion": 1,
+        "list Release": 1,
+        "list ChangeRequest": 2,
         "get Namespace": 1,
         "list Environment": 2,
         "list FreezeWindow": 2,

@@ -14,7 +14,7 @@ from pydantic import ValidationError
 from lockflight.adapters.api_client import MERGE_PATCH, AlreadyExistsError, KubeClient, items_of, path_of
 from lockflight.adapters.replacing import Replacements
 from lockflight.adapters.target import Jobs, LiveObjects, PodLogs
-from lockflight.adapters.versioned import Items, VersionedLists, read_versions
+from lockflight.adapters.versioned import Items, VersionedLists
 from lockflight.api.common import (
     API_VERSION,
     BREAK_GLASS_ANNOTATIONS,
@@ -24,13 +24,9 @@ from lockflight.api.common import (
     STATIC_SUFFIX,
     VERSION,
 )
-from lockflight.api.environment import Environment
 from lockflight.api.kinds import BY_NAME
 from lockflight.api.models import AnyObject
-from lockflight.api.restored import server_uid
 from lockflight.api.schema import METADATA, METADATA_LIST
-from lockflight.memory import MIB
-from lockflight.memory.caches import SizedCache
 from lockflight.policy.access.guard import TargetNamespace, namespace_of
 from lockflight.policy.access.rbac import RbacObjects
 from lockflight.policy.access.selftest import NO_FILES, StaticPolicies, stamped_by_webhook
@@ -41,9 +37,6 @@ from lockflight.ports.kubernetes import Forgery, JobResult, Live, RefusedUpdate,
 from lockflight.ports.operator import Clock
 
 _RIGHTS_FOR = timedelta(seconds=10)
-_MAX_LARGE_LIST_BYTES = 16 * MIB
-_MANY_TARGETS = 16
-"""Environments with so many targets in their status are only transferred again after they have changed."""
 
 
 class KubeCluster:
@@ -52,14 +45,13 @@ class KubeCluster:
 
     def __init__(self, client: KubeClient, clock: Clock) -> None:
         self.on_unreadable: Callable[[str, Mapping[str, Any]], None] = lambda *_: None
-        """Gets kind and content of each object that a list leaves out. The watch may not have reported it yet."""
+        """Gets kind and content of each object that does not parse. The watch may not have reported it yet."""
         self._client = client
         self._clock = clock
         self._live = LiveObjects(client)
         self._replacements = Replacements(client, self._live)
         self._rbac = VersionedLists(client, RbacObjects)
         self._namespaced_rbac: tuple[Items, Mapping[str, RbacObjects]] = ((), {})
-        self._large_lists: SizedCache[str, tuple[AnyObject, ...]] = SizedCache(_MAX_LARGE_LIST_BYTES)
         self._jobs = Jobs(client, clock)
         self._logs = PodLogs(client)
         self._rights: OrderedDict[tuple[Any, ...], tuple[datetime, bool]] = OrderedDict()
@@ -67,22 +59,23 @@ class KubeCluster:
     async def get(self, kind: str, namespace: str, name: str) -> AnyObject | None:
         """A Lockflight object; None if it does not exist. Raises PortError, and ValueError if it cannot be parsed."""
         try:
-            return _parsed(kind, await self._client.get(_object_path(kind, namespace, name)))
+            raw = await self._client.get(_object_path(kind, namespace, name))
+            return _parsed(kind, raw)
         except GoneError:
             return None
+        except ValidationError:
+            self.on_unreadable(kind, raw)
+            raise
 
     async def list(self, kind: str, namespace: str | None = None, selector: str = "") -> Sequence[AnyObject]:
         """All objects of the kind that can be parsed, read in pages."""
-        path = _object_path(kind, namespace)
-        if not selector and (known := self._large_lists.get(path)) is not None:
-            versions = {(server_uid(obj.metadata), obj.metadata.resource_version) for obj in known}
-            if await read_versions(self._client, path) == versions:
-                return known
-            self._large_lists.pop(path, None)
-        objects = [obj async for obj in self.stream(kind, namespace, selector)]
-        if not selector and sum(len(o.status.targets) for o in objects if isinstance(o, Environment)) >= _MANY_TARGETS:
-            self._large_lists[path] = tuple(objects)
-        return tuple(objects)
+        return tuple([obj async for obj in self.stream(kind, namespace, selector)])
+
+    async def versions(self, kind: str, namespace: str, selector: str = "") -> Mapping[str, str]:
+        """The resourceVersion of each object by name, from a list of their metadata."""
+        query = {"labelSelector": selector} if selector else {}
+        items = self._client.all_items(_object_path(kind, namespace), query, accept=METADATA_LIST)
+        return {item["metadata"]["name"]: item["metadata"]["resourceVersion"] async for item in items}
 
     async def stream(self, kind: str, namespace: str | None = None, selector: str = "") -> AsyncIterator[AnyObject]:
         """The same objects, as their pages arrive."""

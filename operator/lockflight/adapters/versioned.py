@@ -78,11 +78,6 @@ class VersionedLists:
         return True
 
 
-async def read_versions(client: KubeClient, path: str) -> frozenset[tuple[str, str]]:
-    """UID and resource version of every object in a list, without their contents. Raises PortError."""
-    return _versions(items_of(await client.get(path, accept=METADATA_LIST)))
-
-
 def _as_kept(item: Mapping[str, Any], kind: str) -> Mapping[str, Any]:
     """With its kind, which items in a list lack, and without managedFields, which take about half of its memory."""
     metadata = {key: value for key, value in item["metadata"].items() if key != "managedFields"}

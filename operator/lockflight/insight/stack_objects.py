@@ -42,7 +42,6 @@ from lockflight.workflow.gather.claims import own_revisions
 from lockflight.workflow.gather.rule_lookup import calendar_of
 from lockflight.workflow.gather.snapshot import (
     build_snapshot,
-    cached_objects,
     effective_environment,
     in_cluster,
     releases_in_production,
@@ -180,7 +179,7 @@ class StackObjects:
         """The gates' input for each promotion that has yet to start, without the state of its target."""
         for each in TargetPromotions(self.store.list(Promotion, self.stack)).open:
             if each.status.execution is None and not each.spec.abort:
-                yield build_snapshot(self, cached_objects(self, Request.of(each)))
+                yield build_snapshot(self, Request.of(each))
 
     def outlook(self, release: Release, environment: str, request: Request | None = None) -> Outlook:
         """The gates' input for ``release`` and an environment. In a forecast, the release may have progressed.
@@ -191,7 +190,7 @@ class StackObjects:
         if request is None and (promotion := self.open_promotion(name, environment)) is not None:
             request = Request.of(promotion)
         request = request or Request(stack=self.stack, release=name, environment=environment, previewed_at=self._now)
-        s = build_snapshot(self, replace(cached_objects(self, request), release=release))
+        s = build_snapshot(self, request, release)
         s = with_objects(s, releases_by_name=ApplicationReleases({**s.objects.releases_by_name, name: release}))
         rights = self._reader.rights(questions(s))
         s = with_observed(

@@ -32,6 +32,10 @@ class Hub(Protocol):
         """The same objects, ordered by name within a namespace. Only one page of them is in memory at a time."""
         ...
 
+    async def versions(self, kind: str, namespace: str, selector: str = "") -> Mapping[str, str]:
+        """The resourceVersion of each object by name, without the objects. It includes those that do not parse."""
+        ...
+
     async def create(self, obj: Mapping[str, Any]) -> AnyObject | None:
         """Create a Lockflight object; None if the name already exists."""
         ...

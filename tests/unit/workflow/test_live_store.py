@@ -289,3 +289,15 @@ def test_only_an_ended_change_loses_its_full_list_of_changes(phase: ChangePhase,
 
 def test_a_promotion_is_open_until_it_has_ended() -> None:
     assert [is_open(promotion(phase=each)) for each in (None, Phase.WAITING, Phase.FAILED)] == [True, True, False]
+
+
+def test_a_late_event_does_not_bring_back_what_the_api_server_no_longer_has() -> None:
+    store = LiveStore()
+    store.put(version("1"))
+    store.remove_deleted(version("1"))
+    store.put(version("2"))
+    assert store.find(KEY) is None
+
+    store.put(version("4", uid="created-again"))
+    store.remove_deleted(version("1"))
+    assert store.find(KEY) == version("4", uid="created-again")

@@ -5,19 +5,16 @@ Those reads form one step, which shares what it has in common with other steps: 
 """
 
 import asyncio
-from collections.abc import Iterable, Iterator, Mapping
+from collections.abc import Iterable, Mapping
 from dataclasses import dataclass, replace
 from functools import partial
 
 from lockflight.api import reasons
 from lockflight.api.address import cluster_of
-from lockflight.api.changerequest import ChangeRequest
 from lockflight.api.common import STACK_LABEL, StoredDigest
-from lockflight.api.delegation import Delegation
 from lockflight.api.environment import Environment
 from lockflight.api.environment_rules import DATA_CLASS_LABEL, DriftMode
-from lockflight.api.freezewindow import FreezeWindow
-from lockflight.api.models import AnyObject, Living
+from lockflight.api.models import Living
 from lockflight.api.next_steps import PLATFORM_TEAM
 from lockflight.api.promotion import Action, Promotion, WaveStatus
 from lockflight.api.release import Release, ReleaseType
@@ -29,7 +26,6 @@ from lockflight.policy.approvals.lasting import rejected_change, rejection_subje
 from lockflight.policy.audit.facts import UnreadableRecordError
 from lockflight.policy.changes.adverse import was_deployed_since, with_voiding_events
 from lockflight.policy.changes.risk import running_digest
-from lockflight.policy.changes.route_status import earlier_candidates
 from lockflight.policy.environments.handovers import is_unwatched
 from lockflight.policy.environments.rollback import RollbackOrder, follows_history, order_of_promotion
 from lockflight.policy.environments.settings import drift_mode
@@ -54,12 +50,11 @@ from lockflight.policy.snapshot import (
     with_objects,
     with_observed,
 )
-from lockflight.policy.terms.builds import config_bases
 from lockflight.policy.terms.helm_history import replaced_revisions, running_revisions
 from lockflight.policy.terms.plan import Advice, Plan, PlanProblem, Ref, Revision, deployer_user
 from lockflight.policy.terms.request import Request
 from lockflight.policy.terms.rights import Signature
-from lockflight.ports.errors import GoneError, PortError, RefusedError, UnreachableError
+from lockflight.ports.errors import PortError, RefusedError, UnreachableError
 from lockflight.workflow.audit.rejections import rejected_tests, with_rejections
 from lockflight.workflow.audit.release_record import adverse_events, names_of, recorded_in_target, used_versions
 from lockflight.workflow.gather import clusters, live_objects, selftest
@@ -67,25 +62,21 @@ from lockflight.workflow.gather.adoption import find_adoption_problem
 from lockflight.workflow.gather.artifacts import with_artifact_facts
 from lockflight.workflow.gather.claims import own_revisions
 from lockflight.workflow.gather.clusters import problem_with_cluster
+from lockflight.workflow.gather.confirm import confirm_objects, relies_on_delegations
 from lockflight.workflow.gather.definitions import running_with_definitions
 from lockflight.workflow.gather.gone import plan_removal
 from lockflight.workflow.gather.ladder import read_access_ladder
 from lockflight.workflow.gather.lost_values import find_lost_values
 from lockflight.workflow.gather.passages import current_passages, current_targets
 from lockflight.workflow.gather.related_applications import read_neighbors
-from lockflight.workflow.gather.rule_objects import ask_rights, refresh_calendar, refresh_change_system
+from lockflight.workflow.gather.rule_objects import ask_rights
 from lockflight.workflow.gather.scans import with_recorded_scans
 from lockflight.workflow.gather.snapshot import (
-    Objects,
-    apply_baseline,
     build_snapshot,
-    cached_objects,
-    candidate_changes,
-    change_followed_by,
+    effective_environment,
     helm_releases_of_others,
     in_cluster,
     releases_in_production,
-    route_changes_of,
 )
 from lockflight.workflow.gather.tool_settings import judge_before_start
 from lockflight.workflow.gather.tools import find_tool_problem
@@ -101,7 +92,6 @@ from lockflight.workflow.plans.running_charts import with_running_charts
 from lockflight.workflow.plans.taking_over import find_claimed_objects
 from lockflight.workflow.runtime.caches import Planned
 from lockflight.workflow.runtime.deps import Deps
-from lockflight.workflow.runtime.keys import Index, Key
 
 _Labels = dict[Ref, Mapping[str, str]]
 
@@ -164,197 +154,69 @@ class Gathered:
 
 async def gather_cached(deps: Deps, request: Request) -> Gathered:
     """The input of the gates, with our own objects from the store. Use it to show status and to wait."""
-    return await _add_target_state(deps, cached_objects(deps, request), read_again=False)
+    return await _add_target_state(deps, build_snapshot(deps, request), read_again=False)
 
 
 async def gather_fresh(deps: Deps, promotion: Promotion, cluster: str | None = None) -> Gathered:
-    """The input of the gates, freshly read from the API server. Raises PortError; GoneError if it was deleted.
+    """The input of the gates, as the API server has it now. Raises PortError; GoneError if the promotion was deleted.
 
     ``cluster``: one that the promotion has already changed, if the environment has several.
     """
     with deps.shared_reads.step():
-        objects = await _read_objects(deps, promotion)
-        target_state = await _add_target_state(deps, objects, read_again=True, cluster=cluster)
-    s = target_state.snapshot
-    referred_to = (s.objects.calendar, *s.objects.tier_calendars, s.objects.standard_change, s.objects.change_system)
-    rules = (*objects.rules(), *(rule for rule in referred_to if rule is not None))
-    return replace(target_state, rules=tuple({rule.metadata.uid: rule for rule in rules}.values()))
+        return await gather_in_step(deps, promotion, cluster)
+
+
+async def gather_in_step(deps: Deps, promotion: Promotion, cluster: str | None = None) -> Gathered:
+    """The same within the caller's step of shared reads, so that several promotions cost little more than one."""
+    s = await _confirmed_input(deps, promotion)
+    own, baselines = s.objects, deps.store.list(Environment, deps.options.root_namespace)
+    rules: tuple[Living | None, ...] = (*own.environments, *baselines, *own.freezes, *own.delegations)
+    rules += (own.calendar, *own.tier_calendars, own.standard_change, own.change_system)
+    gathered = await _add_target_state(deps, s, read_again=True, cluster=cluster)
+    return replace(gathered, rules=tuple({rule.metadata.uid: rule for rule in rules if rule is not None}.values()))
 
 
 async def snapshot_without_helm(deps: Deps, request: Request) -> PartialInput:
     """What is needed to count approvals and sign-offs, from the store, without asking Helm or the registry."""
-    return await _add_rights(deps, build_snapshot(deps, cached_objects(deps, request)), fresh=False)
+    return await _add_rights(deps, build_snapshot(deps, request), fresh=False)
 
 
 async def fresh_snapshot_without_helm(deps: Deps, promotion: Promotion) -> PartialInput:
-    """The same, read from the API server again. Raises PortError; GoneError if the promotion was deleted."""
+    """The same, as the API server has it now. Raises PortError; GoneError if the promotion was deleted."""
     with deps.shared_reads.step():
-        return await _add_rights(deps, build_snapshot(deps, await _read_objects(deps, promotion)), fresh=True)
+        return await _add_rights(deps, await _confirmed_input(deps, promotion), fresh=True)
 
 
-async def _read_objects(deps: Deps, promotion: Promotion) -> Objects:
-    stack, root = promotion.metadata.namespace, deps.options.root_namespace
-    get, list_all = deps.shared_reads.of(deps.hub.get), deps.shared_reads.of(deps.hub.list)
-    candidates = candidate_changes(deps, Request.of(promotion))
-    singles = asyncio.gather(
-        get("Promotion", stack, promotion.metadata.name),
-        get("Release", stack, promotion.spec.release_ref.name),
-        *(get("ChangeRequest", c.metadata.namespace, c.metadata.name) for c in candidates),
-    )
-    signed_off = asyncio.gather(
-        *(get("Promotion", stack, name) for name in _promotions_with_sign_offs(deps, promotion))
-    )
-    lists = asyncio.gather(
-        list_all("Environment", stack),
-        list_all("Environment", root),
-        list_all("FreezeWindow", stack),
-        list_all("FreezeWindow", root),
-    )
-    (current, release, *changes), (environments, baselines, freezes, root_freezes), before, _ = await asyncio.gather(
-        singles, lists, signed_off, _refresh_standard_changes(deps, candidates)
-    )
-    if not isinstance(current, Promotion) or current.metadata.uid != promotion.metadata.uid:
-        msg = f"promotion {stack}/{promotion.metadata.name} was deleted"
-        raise GoneError(msg)
-    for obj in (current, release, *changes, *environments, *baselines, *freezes, *root_freezes, *before):
-        # The watch may not have delivered this state yet.
-        if obj is not None:
-            deps.store.put(obj)
-    objects = Objects(
-        request=Request.of(current),
-        release=release if isinstance(release, Release) else None,
-        environments=tuple(e for e in environments if isinstance(e, Environment)),
-        baselines=tuple(e for e in baselines if isinstance(e, Environment)),
-        changes=tuple(c for c in changes if isinstance(c, ChangeRequest)),
-        delegations=(),
-        freezes=_freezes_as_cached(deps, stack, (*root_freezes, *freezes)),
-    )
-    route_changes = await _read_route_changes(deps, objects)
-    all_changes = (*objects.changes, *route_changes)
-    delegations, followed, _ = await asyncio.gather(
-        _read_delegations(deps, stack, all_changes),
-        _read_followed_change(deps, objects.request),
-        _refresh_inherited_holds(deps, objects.release, all_changes),
-    )
-    objects = replace(objects, route_changes=route_changes, delegations=delegations, followed_change=followed)
-    environment = next((e for e in objects.environments if e.metadata.name == current.spec.environment_ref.name), None)
-    if environment is not None:
-        effective = apply_baseline(deps, environment, objects.baselines, objects.environments)
-        await refresh_calendar(deps, stack, effective)
-        await refresh_change_system(deps, effective)
-    return replace(
-        objects, release=_with_current_passages(deps, objects), environments=_with_current_targets(deps, objects)
-    )
+async def _confirmed_input(deps: Deps, promotion: Promotion) -> PartialInput:
+    """The status of a release or an environment may be behind the promotions, so what it says of them is renewed."""
+    request = await confirm_objects(deps, promotion)
+    release = deps.store.get(Release, request.stack, request.release)
+    environments = tuple(deps.store.list(Environment, request.stack))
+    if release is not None:
+        release = _with_current_passages(deps, release, environments)
+        if release.spec.type is ReleaseType.HOTFIX:
+            environments = tuple(_with_current_targets(deps, each) for each in environments)
+    s = build_snapshot(deps, request, release, environments)
+    return s if relies_on_delegations(deps, request) else with_objects(s, delegations=())
 
 
-def _with_current_targets(deps: Deps, objects: Objects) -> tuple[Environment, ...]:
-    """The environments. For a hotfix, those with several clusters have current targets, which prove its base."""
-    if objects.release is None or objects.release.spec.type is not ReleaseType.HOTFIX:
-        return objects.environments
-    return tuple(
-        each.with_fields(status=each.status.with_fields(targets=current_targets(deps, each))) if each.clusters else each
-        for each in objects.environments
-    )
+def _with_current_targets(deps: Deps, environment: Environment) -> Environment:
+    """With several clusters, the targets prove the base of a hotfix."""
+    if not environment.clusters:
+        return environment
+    return environment.with_fields(status=environment.status.with_fields(targets=current_targets(deps, environment)))
 
 
-def _with_current_passages(deps: Deps, objects: Objects) -> Release | None:
+def _with_current_passages(deps: Deps, release: Release, environments: Iterable[Environment]) -> Release:
     """The release, also with what ended its soak time or revoked a sign-off since it was last reconciled."""
-    release = objects.release
-    if release is None or not release.status.environments:
+    if not release.status.environments:
         return release
-    environments = {e.metadata.name: e for e in objects.environments}
-    effective = {n: apply_baseline(deps, e, objects.baselines, objects.environments) for n, e in environments.items()}
-    passages = current_passages(deps, release, environments, effective)
+    by_name = {each.metadata.name: each for each in environments}
+    effective = {name: effective_environment(deps, each) for name, each in by_name.items()}
+    passages = current_passages(deps, release, by_name, effective)
     if passages == release.status.environments:
         return release
     return release.with_fields(status=release.status.with_fields(environments=passages))
-
-
-def _promotions_with_sign_offs(deps: Deps, promotion: Promotion) -> Iterator[str]:
-    """The names of upstream promotions with sign-offs that this one relies on: one may just have been withdrawn."""
-    stack, name = promotion.metadata.namespace, promotion.spec.release_ref.name
-    release = deps.store.get(Release, stack, name)
-    proofs = {row.promotion_uid for row in release.status.environments if row.signed} if release is not None else set()
-    for other in deps.store.by_index(Promotion, Index.PROMOTIONS_OF_RELEASE, stack, name):
-        if other.metadata.uid in proofs and other.status.sign_offs and other.metadata.uid != promotion.metadata.uid:
-            yield other.metadata.name
-
-
-async def _read_route_changes(deps: Deps, objects: Objects) -> tuple[ChangeRequest, ...]:
-    """The changes that ask for a route, read from the API server unless they already were. Raises PortError."""
-    read = {change.metadata.name: change for change in objects.changes}
-    route_changes = [change.metadata for change in route_changes_of(deps, objects.release)]
-    unread = [meta for meta in route_changes if meta.name not in read]
-    get = deps.shared_reads.of(deps.hub.get)
-    read_changes = await asyncio.gather(*(get("ChangeRequest", m.namespace, m.name) for m in unread))
-    changes = [*(read[meta.name] for meta in route_changes if meta.name in read), *read_changes]
-    return tuple(change for change in changes if isinstance(change, ChangeRequest))
-
-
-async def _read_followed_change(deps: Deps, request: Request) -> ChangeRequest | None:
-    """The change that the promotion follows; None if it was deleted, even if the store still has it."""
-    if (follows := request.actual_promotion.spec.follows) is None:
-        return None
-    namespace, _, name = follows.change.rpartition("/")
-    change = await deps.shared_reads.of(deps.hub.get)("ChangeRequest", namespace or request.stack, name)
-    if change is None:
-        return None
-    deps.store.put(change)
-    return change_followed_by(deps, request)
-
-
-async def _refresh_inherited_holds(deps: Deps, release: Release | None, changes: Iterable[ChangeRequest]) -> None:
-    """Update in the store the releases whose hold this one inherits."""
-    if release is None:
-        return
-    stack = release.metadata.namespace
-    siblings = deps.store.siblings(stack, release.spec.application)
-    places = filter(None, (each.spec.replaces for each in changes))
-    candidates = [each for wanted in places for each in earlier_candidates(release, wanted, siblings)]
-    bases = (each for one in (release, *candidates) for each in config_bases(one, siblings))
-    names, get = {each.metadata.name for each in (*candidates, *bases)}, deps.shared_reads.of(deps.hub.get)
-    for obj in await asyncio.gather(*(get("Release", stack, name) for name in sorted(names))):
-        if obj is not None:
-            deps.store.put(obj)
-
-
-async def _refresh_standard_changes(deps: Deps, changes: Iterable[ChangeRequest]) -> None:
-    """Update the StandardChanges of ``changes`` in the store: two requests for each."""
-    keys = [
-        Key("StandardChange", namespace, change.spec.standard_change_ref.name)
-        for change in changes
-        if change.spec.standard_change_ref is not None
-        for namespace in (deps.options.root_namespace, change.metadata.namespace)
-    ]
-    get = deps.shared_reads.of(deps.hub.get)
-    objects = await asyncio.gather(*(get(key.kind, key.namespace, key.name) for key in keys))
-    for key, obj in zip(keys, objects, strict=True):
-        if obj is not None:
-            deps.store.put(obj)
-        else:
-            deps.store.remove(key)
-
-
-async def _read_delegations(deps: Deps, stack: str, changes: Iterable[ChangeRequest]) -> tuple[Delegation, ...]:
-    """The delegations of the stack and the root namespace, read only if somebody approved on behalf of another."""
-    if not any(approval.on_behalf_of for change in changes for approval in change.status.approvals):
-        return ()
-    namespaces = dict.fromkeys((deps.options.root_namespace, stack))
-    lists = await asyncio.gather(*(deps.shared_reads.of(deps.hub.list)("Delegation", each) for each in namespaces))
-    delegations = tuple(each for listed in lists for each in listed if isinstance(each, Delegation))
-    for each in delegations:
-        deps.store.put(each)
-    return delegations
-
-
-def _freezes_as_cached(deps: Deps, stack: str, read: Iterable[AnyObject]) -> tuple[FreezeWindow, ...]:
-    """The freezes just read; the cached tuple if nothing changed, because results are cached by that tuple."""
-    fresh = {f.metadata.uid: f for f in read if isinstance(f, FreezeWindow)}
-    cached = deps.store.list_cached(FreezeWindow, deps.options.root_namespace, stack)
-    versions = {f.metadata.uid: f.metadata.resource_version for f in cached}
-    if versions == {uid: f.metadata.resource_version for uid, f in fresh.items()}:
-        return cached
-    return tuple(fresh.values())
 
 
 async def _add_rights(deps: Deps, snapshot: PartialInput, *, fresh: bool) -> PartialInput:
@@ -396,13 +258,13 @@ async def _recorded_rejections(deps: Deps, s: PartialInput, release: Release) ->
     return ()
 
 
-async def _add_target_state(deps: Deps, objects: Objects, *, read_again: bool, cluster: str | None = None) -> Gathered:
+async def _add_target_state(deps: Deps, s: PartialInput, *, read_again: bool, cluster: str | None = None) -> Gathered:
     """The snapshot with the target namespace, Helm's storage, and the plan.
 
     If the environment has several clusters, all of them are read before the first deployment, and the current one
     (or ``cluster``) afterwards.
     """
-    snapshot = _with_context(deps, await _add_rights(deps, build_snapshot(deps, objects), fresh=read_again))
+    snapshot = _with_context(deps, await _add_rights(deps, s, fresh=read_again))
     environment, status = snapshot.environment, snapshot.request.status
     if environment is None or not (environment.clusters or status.waves):
         return await _read_target(deps, snapshot, read_again=read_again)

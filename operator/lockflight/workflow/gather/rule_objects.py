@@ -37,7 +37,6 @@ from lockflight.policy.calendar.freezes import approvals_to_lift
 from lockflight.policy.calendar.times import InvalidTime
 from lockflight.policy.changes.base_release import is_live
 from lockflight.policy.changes.standard_uses import with_uses
-from lockflight.policy.changes.tickets import required_system
 from lockflight.policy.environments.effective import merge_baseline
 from lockflight.policy.environments.upstream import declared_upstream
 from lockflight.policy.gates.rules import (
@@ -54,7 +53,6 @@ from lockflight.policy.terms.rights import Question, Rights
 from lockflight.ports.errors import PortError
 from lockflight.workflow.gather.rule_lookup import calendar_namespaces, calendar_of, uses_of
 from lockflight.workflow.runtime.deps import Deps
-from lockflight.workflow.runtime.keys import Key
 from lockflight.workflow.runtime.status import write_status
 from lockflight.workflow.runtime.store import is_open
 
@@ -385,38 +383,6 @@ def _status_fields(
         message = f"{status.missing}; until then, {effect}"
     now = deps.clock.now()
     return update, [condition(reasons.APPROVED, open_, reason, message, generation=rule.metadata.generation, now=now)]
-
-
-async def refresh_calendar(deps: Deps, stack: str, effective: EffectiveEnvironment) -> None:
-    """Update the calendar of an environment in the store: at most two requests. Raises PortError.
-
-    If it follows none, any calendar may have a critical date for its tier.
-    """
-    if effective.spec.calendar_ref is None:
-        list_all, namespaces = deps.shared_reads.of(deps.hub.list), (deps.options.root_namespace, stack)
-        for calendars in await asyncio.gather(*(list_all("ReleaseCalendar", each) for each in namespaces)):
-            for calendar in calendars:
-                deps.store.put(calendar)
-        return
-    name = effective.spec.calendar_ref.name
-    for namespace in calendar_namespaces(deps, stack, effective):
-        current = await deps.shared_reads.of(deps.hub.get)("ReleaseCalendar", namespace, name)
-        if current is not None:
-            deps.store.put(current)
-            return
-        deps.store.remove(Key("ReleaseCalendar", namespace, name))
-
-
-async def refresh_change_system(deps: Deps, effective: EffectiveEnvironment) -> None:
-    """Update the ChangeSystem of an environment in the store, if it requires one. Raises PortError."""
-    name, root = required_system(effective), deps.options.root_namespace
-    if name is None:
-        return
-    current = await deps.shared_reads.of(deps.hub.get)("ChangeSystem", root, name)
-    if current is not None:
-        deps.store.put(current)
-    else:
-        deps.store.remove(Key("ChangeSystem", root, name))
 
 
 async def assign_trains(

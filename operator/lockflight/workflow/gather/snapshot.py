@@ -1,7 +1,7 @@
 """Build a PartialInput from Lockflight's own objects, for the operator and ``lockflight plan``. Does no I/O."""
 
 from collections.abc import Iterable, Iterator, Mapping, Sequence
-from dataclasses import dataclass, fields, replace
+from dataclasses import replace
 from datetime import datetime
 from typing import Protocol
 
@@ -11,14 +11,12 @@ from lockflight.api.common import Tier, find
 from lockflight.api.delegation import Delegation
 from lockflight.api.environment import Environment
 from lockflight.api.freezewindow import FreezeWindow
-from lockflight.api.models import Living
 from lockflight.api.promotion import Action, Promotion
 from lockflight.api.release import Release
 from lockflight.policy.analysis.rules import metric_rules
 from lockflight.policy.analysis.servers import longest_delay
 from lockflight.policy.approvals.chart_values import persons_in_force
 from lockflight.policy.approvals.decisions import separation_unenforced
-from lockflight.policy.audit.chain import RULE_KINDS
 from lockflight.policy.changes import bulk
 from lockflight.policy.changes.adverse import standing_events
 from lockflight.policy.changes.asked_route import requested_route
@@ -72,64 +70,39 @@ from lockflight.workflow.runtime.store import Store
 _RULES = ("Environment", "FreezeWindow", "ReleaseCalendar")
 
 
-@dataclass(frozen=True, slots=True)
-class Objects:
-    """The objects from which a snapshot is built. They are read again before anything irreversible."""
+def build_snapshot(
+    context: ReadContext,
+    request: Request,
+    release: Release | None = None,
+    environments: tuple[Environment, ...] | None = None,
+) -> PartialInput:
+    """The input of the gates from the store, without anything from the target namespace or Helm.
 
-    request: Request
-    release: Release | None
-    environments: tuple[Environment, ...]
-    baselines: tuple[Environment, ...]
-    changes: tuple[ChangeRequest, ...]
-    freezes: tuple[FreezeWindow, ...]
-    delegations: tuple[Delegation, ...]
-    route_changes: tuple[ChangeRequest, ...] = ()
-    followed_change: ChangeRequest | None = None
-
-    def rules(self) -> tuple[Living, ...]:
-        """All rule objects, without duplicates."""
-        groups = (value for f in fields(self) if isinstance(value := getattr(self, f.name), tuple))
-        by_uid = {obj.metadata.uid: obj for group in groups for obj in group if obj.kind in RULE_KINDS}
-        return tuple(by_uid.values())
-
-
-def cached_objects(context: ReadContext, request: Request) -> Objects:
-    """The objects that concern ``request``, from the store."""
-    store, stack, root = context.store, request.stack, context.options.root_namespace
-    release = store.get(Release, stack, request.release)
-    return Objects(
-        request=request,
-        release=release,
-        route_changes=route_changes_of(context, release),
-        followed_change=change_followed_by(context, request),
-        environments=tuple(store.list(Environment, stack)),
-        baselines=tuple(store.list(Environment, root)),
-        changes=candidate_changes(context, request),
-        delegations=tuple(d for ns in dict.fromkeys((root, stack)) for d in store.list(Delegation, ns)),
-        freezes=store.list_cached(FreezeWindow, root, stack),
-    )
-
-
-def build_snapshot(context: ReadContext, objects: Objects) -> PartialInput:
-    """The input of the gates, without anything from the target namespace or Helm."""
-    request, release, store = objects.request, objects.release, context.store
+    ``release`` and ``environments`` take the place of the stored ones.
+    """
+    store, root = context.store, context.options.root_namespace
     stack, name = request.stack, request.environment
-    environment = next((each for each in objects.environments if each.metadata.name == name), None)
-    bulk_candidates = [change for change in objects.changes if change.spec.releases is not None]
-    bulk_change = bulk_candidates[0] if bulk_candidates and len(objects.changes) == 1 else None
+    stored = store.get(Release, stack, request.release)
+    release, environments = release or stored, environments or tuple(store.list(Environment, stack))
+    environment = next((each for each in environments if each.metadata.name == name), None)
+    changes, route_changes = candidate_changes(context, request), route_changes_of(context, stored)
+    change = changes[0] if len(changes) == 1 else None
+    bulk_change = change if change is not None and change.spec.releases is not None else None
+    # A bulk change is approved in its own namespace, so only delegations from there count.
+    delegating = dict.fromkeys((root,) if bulk_change else (root, stack))
     other_promotions = store.others_into_target(request)
-    standard = standard_change_of(context, objects.changes[0]) if len(objects.changes) == 1 else None
+    standard = standard_change_of(context, change) if change else None
     related = RelatedObjects(
         unreadable=_unreadable_references(store, request),
-        environments=objects.environments,
-        freezes=objects.freezes,
-        delegations=_delegations_that_count(objects, bulk_change),
+        environments=environments,
+        freezes=store.list_cached(FreezeWindow, root, stack),
+        delegations=tuple(each for namespace in delegating for each in store.list(Delegation, namespace)),
         standard_change=standard,
         standard_uses=untracked_uses_of(context, standard) if standard else (),
-        changes=tuple(filter(None, (bulk.part_for_stack(change, stack) for change in objects.changes))),
+        changes=tuple(filter(None, (bulk.part_for_stack(each, stack) for each in changes))),
         bulk_change=bulk_change,
-        followed_change=objects.followed_change,
-        route_changes=objects.route_changes if bulk_change is None else (),
+        followed_change=_change_followed_by(context, request),
+        route_changes=route_changes if bulk_change is None else (),
         environment_changes=_changes_of_requests(context, (request, *map(Request.of, other_promotions.open))),
         changes_with_debts=changes_with_debts(store, stack, name, release),
         releases_by_name=store.siblings(stack, release.spec.application) if release is not None else {},
@@ -137,14 +110,13 @@ def build_snapshot(context: ReadContext, objects: Objects) -> PartialInput:
         upstream_promotions=store.by_index(Promotion, Index.PROMOTIONS_OF_RELEASE, stack, request.release),
         orphaned_promotions=orphaned_promotions(context, stack, name),
     )
-    events = (
-        standing_events(release, {}, shown_events(context, release, objects.changes[0])) if standard and release else ()
-    )
+    events = standing_events(release, {}, shown_events(context, release, change)) if standard and release else ()
     effective, persons = None, context.options.persons
     if environment is not None:
-        effective = apply_baseline(context, environment, objects.baselines, objects.environments)
-        related = _with_rules(context, objects, related, effective)
-        persons = persons_in_force(persons, objects.baselines, [environment.spec.tier])
+        effective = effective_environment(context, environment, environments)
+        has_emergency = any(map(is_emergency, (*changes, *route_changes)))
+        related = _with_rules(context, request, related, effective, has_emergency=has_emergency)
+        persons = persons_in_force(persons, store.list(Environment, root), [environment.spec.tier])
     observed, settings = (
         Observed(rights=Rights(persons=persons), adverse_events=events),
         settings_of(context, effective),
@@ -217,13 +189,6 @@ def _unreadable_references(store: Store, request: Request) -> dict[str, str]:
     }
 
 
-def _delegations_that_count(objects: Objects, bulk_change: ChangeRequest | None) -> tuple[Delegation, ...]:
-    """A bulk change is approved in its own namespace, so only delegations from there count."""
-    if bulk_change is None:
-        return tuple(objects.delegations)
-    return tuple(each for each in objects.delegations if each.metadata.namespace == bulk_change.metadata.namespace)
-
-
 def settings_of(context: ReadContext, effective: EffectiveEnvironment | None = None) -> Settings:
     """What the gates of an environment have to know about the installation."""
     options, rules = context.options, [rule for _, rule in metric_rules(effective.spec)] if effective else []
@@ -236,19 +201,23 @@ def settings_of(context: ReadContext, effective: EffectiveEnvironment | None = N
 
 
 def _with_rules(
-    context: ReadContext, objects: Objects, related: RelatedObjects, effective: EffectiveEnvironment
+    context: ReadContext,
+    request: Request,
+    related: RelatedObjects,
+    effective: EffectiveEnvironment,
+    *,
+    has_emergency: bool,
 ) -> RelatedObjects:
     """With what the rules of the environment refer to."""
-    stack = objects.request.stack
-    has_emergency = any(map(is_emergency, (*objects.changes, *objects.route_changes)))
+    stack = request.stack
     return replace(
         related,
-        upstream=_upstream_environments(context, objects, effective),
-        destinations=tuple(_destinations(context, objects, effective)),
-        productions_ahead=tuple(each for _, each in _productions(context, objects, effective)) if has_emergency else (),
+        upstream=_upstream_environments(context, related, effective),
+        destinations=tuple(_destinations(context, request, related, effective)),
+        productions_ahead=tuple(each for _, each in _productions(context, related, effective)) if has_emergency else (),
         calendar=calendar_of(context, stack, effective),
         tier_calendars=tier_calendars(context, stack, effective),
-        unplaced=unplaced_stops(context, effective, objects.freezes),
+        unplaced=unplaced_stops(context, effective, related.freezes),
         change_system=next(iter(change_systems_of(context, [effective]).values()), None),
     )
 
@@ -262,13 +231,15 @@ def in_cluster[Input: PartialInput](s: Input, cluster: str) -> Input:
     return _where_it_acts(with_objects(replace(s, environment=environment), other_promotions=others))
 
 
-def effective_environment(context: ReadContext, environment: Environment) -> EffectiveEnvironment:
-    """An environment with the baseline of its tier applied, from the store."""
+def effective_environment(
+    context: ReadContext, environment: Environment, stack: tuple[Environment, ...] | None = None
+) -> EffectiveEnvironment:
+    """An environment with the baseline of its tier applied. The other environments are the store's, or ``stack``."""
     return apply_baseline(
         context,
         environment,
         tuple(context.store.list(Environment, context.options.root_namespace)),
-        tuple(context.store.list(Environment, environment.metadata.namespace)),
+        stack or tuple(context.store.list(Environment, environment.metadata.namespace)),
     )
 
 
@@ -373,7 +344,7 @@ def bulk_changes(context: ReadContext, stack: str) -> Iterator[tuple[ChangeReque
             yield bulk_change, own_part
 
 
-def change_followed_by(context: ReadContext, request: Request) -> ChangeRequest | None:
+def _change_followed_by(context: ReadContext, request: Request) -> ChangeRequest | None:
     """The change in the promotion's spec.follows."""
     follows = request.promotion.spec.follows if request.promotion else None
     return _find_change(context, request.stack, follows.change) if follows else None
@@ -463,11 +434,11 @@ def follower_of(
 
 
 def _productions(
-    context: ReadContext, objects: Objects, start: EffectiveEnvironment, *, needs_routes: bool = False
+    context: ReadContext, objects: RelatedObjects, start: EffectiveEnvironment, *, needs_routes: bool = False
 ) -> Iterator[tuple[Environment, EffectiveEnvironment]]:
     """The environments of tier Production to which ``start`` leads. One of that tier leads only to itself."""
-    for environment in (each for each in objects.environments if each.spec.tier is Tier.PRODUCTION):
-        effective = apply_baseline(context, environment, objects.baselines, objects.environments)
+    for environment in objects.productions:
+        effective = effective_environment(context, environment, objects.environments)
         if needs_routes and effective.spec.routes is None:
             continue
         if start.spec.tier is Tier.PRODUCTION:
@@ -478,7 +449,9 @@ def _productions(
             yield environment, effective
 
 
-def _destinations(context: ReadContext, objects: Objects, start: EffectiveEnvironment) -> Iterator[Destination]:
+def _destinations(
+    context: ReadContext, request: Request, objects: RelatedObjects, start: EffectiveEnvironment
+) -> Iterator[Destination]:
     """The environments with routes to which ``start`` leads."""
     for environment, effective in _productions(context, objects, start, needs_routes=True):
         if effective.spec.routes is not None:
@@ -489,7 +462,7 @@ def _destinations(context: ReadContext, objects: Objects, start: EffectiveEnviro
                 routes=effective.spec.routes,
                 calendar=calendar,
                 deployed=deployed,
-                unused_change=_unused_change(context, objects.request, effective.name),
+                unused_change=_unused_change(context, request, effective.name),
             )
 
 
@@ -503,7 +476,7 @@ def _unused_change(context: ReadContext, request: Request, environment: str) -> 
 
 
 def _upstream_environments(
-    context: ReadContext, objects: Objects, effective: EffectiveEnvironment
+    context: ReadContext, objects: RelatedObjects, effective: EffectiveEnvironment
 ) -> dict[str, EffectiveEnvironment]:
     """The environments that lead to this one, directly or through others."""
     by_name = {e.metadata.name: e for e in objects.environments}
@@ -512,7 +485,7 @@ def _upstream_environments(
     while pending:
         name = pending.pop()
         if name in by_name and name not in upstream:
-            upstream[name] = apply_baseline(context, by_name[name], objects.baselines, objects.environments)
+            upstream[name] = effective_environment(context, by_name[name], objects.environments)
             pending += upstream[name].promotes_from
     return upstream
 
@@ -626,7 +599,7 @@ def expected_snapshot(deps: _ContextWithLastSeen, promotion: Promotion) -> Parti
     observed = deps.last_seen.take_observed(promotion.metadata.uid)
     if observed is None:
         return None
-    s = build_snapshot(deps, cached_objects(deps, Request.of(promotion)))
+    s = build_snapshot(deps, Request.of(promotion))
     first, *others = (_as_last_read(s, cluster, last) for cluster, last in observed)
     return replace(first, other_clusters=tuple(others))
 

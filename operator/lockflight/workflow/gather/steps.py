@@ -27,7 +27,6 @@ from lockflight.workflow.gather.related_applications import running_targets
 from lockflight.workflow.gather.rule_lookup import calendar_of
 from lockflight.workflow.gather.snapshot import (
     build_snapshot,
-    cached_objects,
     effective_environment,
     follower_of,
     releases_in_production,
@@ -123,7 +122,7 @@ class _StoredObjects:
         request = Request(
             stack=meta.namespace, release=meta.name, environment=environment, action=action, previewed_at=context.now()
         )
-        s = build_snapshot(context, replace(cached_objects(context, request), release=release))
+        s = build_snapshot(context, request, release)
         if not is_complete(s):
             return None
         targets = (

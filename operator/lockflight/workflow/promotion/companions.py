@@ -28,16 +28,17 @@ async def check_companions(deps: Deps, snapshot: PartialInput) -> CheckedGates:
     others = snapshot.objects.companions.others if snapshot.objects.companions else ()
     has_begun = any(each.progress is Progress.DONE for each in others)
     checked = {}
-    for promotion in (each.promotion for each in others if each.promotion and each.progress is Progress.WAITING):
-        with suppress(GoneError):
-            read = (
-                gatherer.gather_cached(deps, Request.of(promotion))
-                if has_begun
-                else gatherer.gather_fresh(deps, promotion)
-            )
-            theirs, now = (await read).snapshot, deps.clock.now()
-            verdicts = without_rechecks(evaluate_all(theirs, now), now)
-            checked[promotion.metadata.uid] = status_with_gates(promotion.status, theirs, verdicts).gates
+    with deps.shared_reads.step():
+        for promotion in (each.promotion for each in others if each.promotion and each.progress is Progress.WAITING):
+            with suppress(GoneError):
+                read = (
+                    gatherer.gather_cached(deps, Request.of(promotion))
+                    if has_begun
+                    else gatherer.gather_in_step(deps, promotion)
+                )
+                theirs, now = (await read).snapshot, deps.clock.now()
+                verdicts = without_rechecks(evaluate_all(theirs, now), now)
+                checked[promotion.metadata.uid] = status_with_gates(promotion.status, theirs, verdicts).gates
     return checked
 
 

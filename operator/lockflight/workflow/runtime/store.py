@@ -1,6 +1,6 @@
 """An in-memory cache of all watched objects, with indexes.
 
-It can be stale: read from the API server again before anything irreversible.
+It can be stale: before anything irreversible, gather/confirm.py compares it with the API server.
 
 It notes what each reconciliation reads, also if nothing was found, and repeats that when one of these objects changes.
 A list of triggers would need an entry for every read, and a missing one would leave a release waiting. So read through
@@ -8,7 +8,7 @@ a narrow index instead of filtering a list.
 """
 
 import operator
-from collections import Counter, OrderedDict, defaultdict
+from collections import Counter, OrderedDict, defaultdict, deque
 from collections.abc import Callable, Collection, Iterator, Mapping, Sequence
 from contextlib import AbstractContextManager
 from typing import Any, NamedTuple, cast
@@ -19,6 +19,7 @@ from lockflight.api.evidence import Evidence
 from lockflight.api.models import AnyObject
 from lockflight.api.promotion import Promotion, VerificationStatus
 from lockflight.api.release import Boarded, Chart, Obstacle, Release, ResolvedComponent, Source
+from lockflight.api.restored import server_uid
 from lockflight.memory.sharing import Sharing
 from lockflight.policy.access.guard import TargetNamespace
 from lockflight.policy.analysis.watch import is_monitored, without_measurements
@@ -41,6 +42,7 @@ from lockflight.workflow.runtime.keys import (
 Place = tuple[type[AnyObject], str] | tuple[Index, str, str]
 """The objects of a kind in a namespace, or those with a value in an index."""
 _MAX_KEPT = 4096
+_MAX_DELETED = 1024
 _APPLICATION = Index.RELEASES_OF_APPLICATION
 _UNREADABLE = "objects that do not parse"
 _APPLICATIONS = "applications"
@@ -77,6 +79,7 @@ class Store:
         self._siblings: dict[tuple[str, str], ApplicationReleases] = {}
         self._others: dict[tuple[Index, str, str], dict[str | None, TargetPromotions]] = {}
         self._by_uid: dict[str, Promotion] = {}
+        self._deleted: deque[str] = deque(maxlen=_MAX_DELETED)
         self._reads = Reads()
         self._sharing = Sharing(Boarded, Chart, Condition, Evidence, Obstacle, Ref, ResolvedComponent, Source)
         self.unreadable_objects: dict[Key, str] = {}
@@ -111,11 +114,23 @@ class Store:
             self._index(removed, None)
         return removed
 
+    def remove_deleted(self, obj: AnyObject) -> None:
+        """Remove an object whose deletion the watch has yet to report. An earlier event does not bring it back."""
+        self._deleted.append(server_uid(obj.metadata))
+        if (stored := self.find(key_of(obj))) is not None and server_uid(stored.metadata) == server_uid(obj.metadata):
+            self.remove(key_of(obj))
+
     def get[T: AnyObject](self, kind: type[T], namespace: str, name: str) -> T | None:
         """An object by kind, namespace, and name."""
         self._reads.note(Key(kind.__name__, namespace, name))
         obj = self._buckets[kind.__name__, namespace].get(name)
         return obj if isinstance(obj, kind) else None
+
+    def has(self, key: Key, version: str) -> bool:
+        """Whether the object is known in this resourceVersion or a later one, even if it does not parse."""
+        if (obj := self.find(key)) is not None:
+            return not newer(version, obj.metadata.resource_version)
+        return key in self.unreadable_status and not newer(version, self.unreadable_status[key].version)
 
     def find(self, key: Key) -> AnyObject | None:
         """An object by its key."""
@@ -440,6 +455,8 @@ class LiveStore(Store):
         before = self.find(key)
         if before is not None and not newer(obj.metadata.resource_version, before.metadata.resource_version):
             return before
+        if before is None and server_uid(obj.metadata) in self._deleted:
+            return None
         was_unreadable = key in self.unreadable_objects
         super().put(obj)
         self._tell(key, before, obj)

@@ -7,7 +7,7 @@ from typing import Any
 import pytest
 
 from lockflight.api.auditrecord import AuditAction
-from lockflight.api.common import CANARY
+from lockflight.api.common import CANARY, Reason
 from lockflight.api.delegation import Delegation
 from lockflight.api.promotion import Phase, SignOff
 from lockflight.policy.approvals.lasting import rejection_entry
@@ -15,6 +15,7 @@ from lockflight.policy.audit.chain import AuditEntry
 from lockflight.policy.live.manifest_comparison import Drift
 from lockflight.policy.scans.keeping import image_subject
 from lockflight.policy.terms.helm_history import revisions_from_status
+from lockflight.policy.terms.past_labels import PAST_LABEL, PAST_OF_LABEL
 from lockflight.policy.terms.plan import DataUse, Plan, Ref
 from lockflight.policy.terms.request import Request
 from lockflight.ports.errors import GoneError, RefusedError, UnreachableError
@@ -90,7 +91,6 @@ async def test_a_change_a_route_or_a_release_that_was_just_deleted_no_longer_cou
         stack.cluster.delete("ChangeRequest", b.STACK, name)
     s = await stack.objects()
     assert (names(s.objects.changes), names(s.objects.route_changes)) == (["chg-77"], ["a", "chg-77"])
-    assert stack.cluster.requests.count(("get", "ChangeRequest", b.STACK, "chg-77")) == 1
     stack.cluster.delete("Release", b.STACK, stack.new.metadata.name)
     assert (await stack.objects()).release is None
 
@@ -106,6 +106,13 @@ async def test_the_rules_of_a_start_are_read_again_and_returned_for_the_record()
     gathered: Any = await gatherer.gather_fresh(stack.deps, stack.promotion)
     assert names(gathered.rules) == ["desk", "four-weekly", "patches", "production", "uat", "year-end"]
     assert gathered.snapshot.objects.standard_change.metadata.namespace == b.STACK
+
+
+async def test_the_calendar_of_the_platform_replaces_one_that_was_just_deleted() -> None:
+    stack = Stack(b.calendar(), calendarRef={"name": "four-weekly"})
+    stack.cluster.delete("ReleaseCalendar", b.STACK, "four-weekly")
+    central = stack.cluster.put(b.calendar(namespace=b.ROOT))
+    assert (await stack.objects()).objects.calendar == central
 
 
 @cases("on_behalf_of, count", {"for somebody else": ("dora@example", 1), "for themselves": (None, 0)})
@@ -139,20 +146,21 @@ async def test_a_role_that_was_just_taken_does_not_count_for_a_start() -> None:
     assert not await denied(stack.fresh())
 
 
-async def test_only_upstream_promotions_whose_sign_offs_are_relied_on_are_read_again() -> None:
-    signed = [SignOff(role="owner", decision="Approved", by="tess@example")]
-    stack = Stack(promotion=b.promotion(sign_offs=signed))
-    for name, sign_offs in (("relied-on", signed), ("earlier", signed), ("withdrawn", signed), ("unsigned", [])):
-        stack.put(b.promotion(name, to="uat", sign_offs=sign_offs))
-    passed = [
-        b.passage("uat", promotion_uid="uid-relied-on"),
-        b.passage("a", promotion_uid="uid-withdrawn", withdrawn="by tess"),
-        b.passage("b", promotion_uid="uid-unsigned"),
-    ]
-    stack.release(passed=passed)
-    await stack.objects()
-    read = [name for verb, kind, _, name in stack.cluster.requests if (verb, kind) == ("get", "Promotion")]
-    assert sorted(read) == [WAITING.metadata.name, "relied-on"]
+async def test_only_objects_that_have_changed_are_read_again() -> None:
+    stack = Stack(*(b.promotion(name, to="uat") for name in ("same", "withdrawn")), b.change())
+    stack.cluster.put(b.promotion("withdrawn", to="uat", sign_offs=[SignOff(role="owner", decision="Rejected")]))
+    s = await stack.objects()
+    assert [each.metadata.name for each in s.objects.upstream_promotions if each.status.sign_offs] == ["withdrawn"]
+    read = [name for verb, _, _, name in stack.cluster.requests if verb == "get"]
+    assert sorted(read) == [WAITING.metadata.name, "withdrawn"]
+
+
+@cases("own, is_read", {"it is brought back": (True, True), "another build is promoted": (False, False)})
+async def test_past_builds_are_confirmed_only_if(own: bool, is_read: bool) -> None:
+    stack, labels = Stack(), {PAST_LABEL: "Ordinary", PAST_OF_LABEL: "payments"}
+    past = stack.put(with_meta(stack.new if own else OLD, labels=labels))
+    stack.cluster.put(past.with_fields(spec=past.spec.with_fields(hold=Reason(reason="It leaks data"))))
+    assert bool((await stack.objects()).objects.releases_by_name[past.metadata.name].hold) == is_read
 
 
 async def test_a_release_that_was_just_replaced_upstream_no_longer_soaks() -> None:

@@ -12,7 +12,6 @@ from lockflight.api.standardchange import StandardChange
 from lockflight.policy.terms.rights import Question
 from lockflight.ports.errors import ConflictError, UnreachableError
 from lockflight.workflow.gather import rule_objects
-from lockflight.workflow.gather.rule_lookup import calendar_of
 from lockflight.workflow.gather.snapshot import effective_environment
 from lockflight.workflow.runtime.keys import Key, key_of
 from tests.unit.policy import builders as b
@@ -381,26 +380,6 @@ async def test_a_question_without_an_answer_is_left_out() -> None:
     site, questions = Rules(), [Question(b.STACK, name, (), "approve", "roles") for name in ("ann", "bo")]
     site.cluster.problems.append(UnreachableError("no answer"))
     assert (await rule_objects.ask_rights(site.deps, questions, fresh=False)).answers == {questions[1]: True}
-
-
-async def test_a_calendar_is_read_again_and_that_of_the_platform_replaces_a_deleted_one() -> None:
-    site = Rules(b.environment(**CALENDAR), b.calendar())
-    site.cluster.delete("ReleaseCalendar", b.STACK, "four-weekly")
-    central = site.cluster.put(b.calendar(namespace=b.ROOT))
-    await rule_objects.refresh_calendar(site.deps, b.STACK, site.effective())
-    assert calendar_of(site.deps, b.STACK, site.effective()) == central
-
-
-async def test_a_change_system_is_read_again() -> None:
-    control = {"normal": governance(), "changeSystemRef": {"name": "desk"}}
-    site, key = Rules(b.environment(changeControl=control)), Key("ChangeSystem", b.ROOT, "desk")
-    spec = {"type": "ServiceNow", "url": "https://desk.example", "secretRef": {"name": "desk"}}
-    system = site.cluster.put({"kind": key.kind, "metadata": {"name": "desk", "namespace": b.ROOT}, "spec": spec})
-    await rule_objects.refresh_change_system(site.deps, site.effective())
-    assert site.store.find(key) == system
-    site.cluster.delete(key.kind, b.ROOT, "desk")
-    await rule_objects.refresh_change_system(site.deps, site.effective())
-    assert site.store.find(key) is None
 
 
 async def test_a_use_of_a_standard_change_is_recorded_once_and_only_on_what_was_read() -> None:

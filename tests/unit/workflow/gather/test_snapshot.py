@@ -39,7 +39,7 @@ BULK, HOTFIX = bulk_change(), b.release(type="Hotfix", basedOn={"name": OLD.meta
 
 def built(*objects: Any, promotion: Any = DEPLOY) -> PartialInput:
     deps = Installation(*b.FIVE, OLD, NEW, *objects).deps
-    return snapshot.build_snapshot(deps, snapshot.cached_objects(deps, Request.of(promotion)))
+    return snapshot.build_snapshot(deps, Request.of(promotion))
 
 
 def names(objects: Any) -> list[str]:
@@ -171,7 +171,7 @@ def test_an_approval_of_a_bulk_change_or_of_a_route_wakes_the_promotion() -> Non
     for change in (BULK, b.emergency(environments=["uat"])):
         site = Installation(NEW, change)
         with site.store.tracking_reads(key_of(DEPLOY)):
-            snapshot.cached_objects(site.deps, Request.of(DEPLOY))
+            snapshot.candidate_changes(site.deps, Request.of(DEPLOY))
         assert site.store.readers(key_of(change), change, with_status(change, approvals=())) == {key_of(DEPLOY)}
 
 
@@ -320,7 +320,7 @@ def test_what_cannot_be_read_is_named() -> None:
         ("Environment", "other", "d"),
     ]:
         site.store.unreadable_objects[Key(kind, namespace, name)] = "it is invalid"
-    s = snapshot.build_snapshot(site.deps, snapshot.cached_objects(site.deps, Request.of(DEPLOY)))
+    s = snapshot.build_snapshot(site.deps, Request.of(DEPLOY))
     assert s.effective is not None
     kinds = [each.split()[0] for each in s.effective.problems if "cannot be read" in each]
     assert (s.objects.unreadable, kinds) == (
@@ -376,9 +376,7 @@ def test_the_expected_snapshot_has_the_last_answers_and_expects_new_approvers_to
     site = Installation(b.environment(target={"clusters": ["eu", "us"]}), NEW)
     assert snapshot.expected_snapshot(site.deps, DEPLOY) is None
     left, new = (Question(b.STACK, name, (), "approve", "roles") for name in ("ann", "bo"))
-    last = snapshot.in_cluster(
-        snapshot.build_snapshot(site.deps, snapshot.cached_objects(site.deps, Request.of(DEPLOY))), "us"
-    )
+    last = snapshot.in_cluster(snapshot.build_snapshot(site.deps, Request.of(DEPLOY)), "us")
     snapshot.remember_snapshot(site.deps, altered(last, rights=Rights({left: False}), adverse_events=("held",)))
     s: Any = snapshot.expected_snapshot(site.deps, DEPLOY)
     assert (s.observed.rights.may(left), s.observed.rights.may(new), s.environment.cluster) == (False, True, "us")
