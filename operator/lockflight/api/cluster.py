@@ -16,9 +16,12 @@ from lockflight.api.common import (
     Schema,
     Time,
     Uid,
+    find,
     rules,
 )
+from lockflight.api.reasons import GUARDED, OLDER_CHART
 from lockflight.api.restored import Restorable
+from lockflight.formats import statuses
 
 DEFAULT_KEY = "kubeconfig"
 
@@ -93,6 +96,12 @@ class ClusterStatus(Schema):
     credentials_expire: Time | None = Field(
         None, description="When they expire: the hub's in this cluster, or in mode Pull the agent's on the hub."
     )
+
+    @property
+    def has_older_chart(self) -> bool:
+        """Whether its policies are those of an earlier version than the operator that has tested them."""
+        guarded = find(self.conditions, GUARDED)
+        return guarded is not None and (guarded.reason == OLDER_CHART or statuses.has_older_chart(guarded.message))
 
 
 class Cluster(Restorable):

@@ -46,10 +46,8 @@ from lockflight.policy.terms.debts import SETTLED_BY_REVIEW, acceptance, describ
 from lockflight.policy.terms.internal_errors import internal_error_of
 from lockflight.policy.terms.migration_text import describe_failure, way_on
 from lockflight.policy.terms.names import promotion_name
-from lockflight.policy.terms.steps import add_command
 lazy from lockflight.operations.next_steps import Standstills, read_next_steps
 
-_LONG_MESSAGE = 80
 _COLOURS = {Outcome.PASSED: "green", Outcome.NOT_APPLICABLE: None, Outcome.WAITING: "yellow", Outcome.DENIED: "red"}
 
 
@@ -326,7 +324,7 @@ def _explain(app: App, current: Promotion, root: str, *, everything: bool) -> No
         output.line(text, 2)
     summary = promotion_view.summary(current, _environment_of(app, current))
     for text in (*summary, *describe_tools(current)):
-        output.line(_without_repetition(text, gates), 2)
+        output.line(text, 2)
     release = readable_release(app, current.spec.release_ref.name)
     for text in route_lines(release, current):
         output.line(text, 2)
@@ -357,15 +355,6 @@ def _explain(app: App, current: Promotion, root: str, *, everything: bool) -> No
         _show_path_ahead(current, release)
     if not (current.status.phase and current.status.phase.final):
         note_missing_operator(app, root)
-
-
-def _without_repetition(text: str, gates: Iterable[promotion_view.GateView]) -> str:
-    """The text without the commands and the long messages that are shown with their closed gates."""
-    for gate in (each.gate for each in gates if each.closed):
-        text = text.replace(add_command(gate.message, gate.steps or ()), gate.message)
-        if len(gate.message) > _LONG_MESSAGE:
-            text = text.replace(f"{gate.name}: {gate.message}", f"stopped at gate {gate.name}")
-    return text
 
 
 def _environment_of(app: App, promotion: Promotion) -> Environment | None:

@@ -77,6 +77,11 @@ def application(promotion: Promotion) -> str:
     return rows[0].helm_release.removesuffix(f"-{rows[0].name}") if rows else ""
 
 
+def has_older_chart(guarded: str) -> bool:
+    """What the reason OlderChart says, from the message of a cluster's condition Guarded without that reason."""
+    return ", but from an earlier version" in guarded
+
+
 def legacy_evidence(status: ReleaseStatus, promotions: Iterable[Promotion]) -> int:
     """``legacyEvidence`` for a status without it.
 

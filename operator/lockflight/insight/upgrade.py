@@ -36,8 +36,8 @@ from lockflight.policy.changes.bulk import part_for_stack
 from lockflight.policy.changes.lifecycle import missing_statements
 from lockflight.policy.changes.route_status import held_candidates
 from lockflight.policy.changes.standard import is_unfit
-from lockflight.policy.environments.clusters import OLDEST_TARGET_VERSION, SAME_POLICIES, target_upgrade_command
-from lockflight.policy.environments.effective import baseline_problems
+from lockflight.policy.environments.clusters import OLDEST_TARGET_VERSION, target_upgrade_command
+from lockflight.policy.environments.effective import NO_STANDARD_CHANGES, baseline_problems
 from lockflight.policy.gates.bypass import earlier_sign_offs
 from lockflight.policy.plans.definitions import goes_back
 from lockflight.policy.plans.stand_ins import scalars
@@ -227,7 +227,7 @@ def _invalid_environments(stack: StackObjects) -> Iterator[Finding]:
             problems = () if environment.spec.retired else stack.effective_environments[name].problems
         for problem in problems:
             fix = f"change it where it is maintained, or with kubectl -n {stack.stack} edit lfenv {name}"
-            if problem.startswith("spec.changeControl.standard is"):
+            if problem == NO_STANDARD_CHANGES:
                 fix = f"add changeControl.standard to the baseline in {stack.options.root_namespace}, or {fix}"
             yield _about(environment, Level.ATTENTION, reasons.ENVIRONMENT_INVALID, problem, fix)
 
@@ -543,11 +543,11 @@ def _target_clusters(installation: Installation, version: str) -> Iterator[Findi
             listing = f"helm --kube-context {cluster.metadata.name} list -n {root}"
             fix = f"see its version with {listing}; if it is older, run right after the operator's upgrade: {command}"
             yield _about(cluster, Level.ATTENTION, reasons.NOT_CHECKED, message, fix)
-        elif hub < oldest or (hub == oldest and guarded.message != SAME_POLICIES):
+        elif hub < oldest or (hub == oldest and cluster.status.has_older_chart):
             message = f"its chart lockflight-target is older than {oldest}, so {stop}"
             fix = f"right after the operator's upgrade: {command}"
             yield _about(cluster, Level.ATTENTION, reasons.POLICIES_NOT_ENFORCED, message, fix)
-        elif hub < parse_chart_version(version) or guarded.message != SAME_POLICIES:
+        elif hub < parse_chart_version(version) or cluster.status.has_older_chart:
             message = "its chart lockflight-target is one release behind, and keeps working"
             fix = f"afterwards, upgrade the stacks' charts in that cluster, and its own: {command}"
             yield _about(cluster, Level.INFO, reasons.OLDER_CHART, message, fix)

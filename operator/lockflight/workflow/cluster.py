@@ -8,7 +8,7 @@ from lockflight.api.address import cluster_of
 from lockflight.api.cluster import DEFAULT_KEY, Cluster, ClusterStatus, KubeconfigRef
 from lockflight.api.common import Condition, condition, find, merge
 from lockflight.policy.access.kubeconfig import ClusterAccess, KubeconfigError, read_kubeconfig
-from lockflight.policy.environments.clusters import SAME_POLICIES, clock_difference, how_to_replace, ready_condition
+from lockflight.policy.environments.clusters import clock_difference, how_to_replace, ready_condition
 from lockflight.ports.clusters import Contact
 from lockflight.ports.errors import PortError, RefusedError, UnreachableError
 from lockflight.ports.operator import Severity
@@ -189,8 +189,8 @@ def _guarded_condition(deps: Deps, cluster: Cluster) -> Condition | None:
     return condition(
         reasons.GUARDED,
         not failed,
-        reason if failed else reasons.POLICIES_ENFORCED,
-        "; ".join(failed) + fixes if failed else SAME_POLICIES + advice,
+        reason if failed else reasons.OLDER_CHART if result.outdated else reasons.POLICIES_ENFORCED,
+        "; ".join(failed) + fixes if failed else f"the admission policies are unchanged and enforced{advice}",
         generation=cluster.metadata.generation,
         now=deps.clock.now(),
     )

@@ -63,8 +63,8 @@ def test_the_board_says_once_that_the_archive_is_failing() -> None:
     assert run(FakeApi(*chain), "status").stderr.count("warning: s3.example refuses") == 1
 
 
-def _ended(phase: str, message: str) -> dict[str, Any]:
-    said = {"type": "Succeeded", "status": "False", "reason": phase, "message": message}
+def _ended(phase: str, message: str, reason: str = "") -> dict[str, Any]:
+    said = {"type": "Succeeded", "status": "False", "reason": reason or phase, "message": message}
     return {"phase": phase, "conditions": [{**said, "lastTransitionTime": "2026-11-24T10:00:00Z"}]}
 
 
@@ -488,11 +488,11 @@ def test_why_prints_the_long_message_of_a_gate_once() -> None:
         "2.4.0",
         "uat",
         gates=[_gate("Cadence", "Waiting", "TrainNotDue", message)],
-        **_ended("Waiting", f"Cadence: {message} (also closed: Soak)"),
+        **_ended("Waiting", f"Cadence: {message} (also closed: Soak)", "TrainNotDue"),
     )
     assert run(FakeApi(waiting), "why", "payments-2.4.0-uat").stdout.count(message) == 1
     shown = run(FakeApi(waiting), "why", "payments-2.4.0-uat", "--all").stdout
-    assert "  stopped at gate Cadence (also closed: Soak)\n" in shown
+    assert "  stopped at gate Cadence\n" in shown
 
 
 def test_an_unknown_name_lists_open_promotions_first_and_counts_the_rest() -> None:

@@ -112,9 +112,9 @@ def test_clusters_that_already_run_exactly_this_are_left_alone(
 
 
 def test_a_cluster_without_a_plan_holds_up_all() -> None:
-    problem = PlanProblem(reasons.RENDER_FAILED, "no such API")
+    problem = PlanProblem(reasons.RENDER_FAILED, "it uses no such API")
     found = planned_waves({"eu": world(), "us": world(plan=problem)})
-    assert found == replace(problem, message="in cluster us, no such API")
+    assert found == replace(problem, message="in cluster us, it uses no such API")
     assert planned_waves({"eu": world(), "us": world(plan=None)}) is None
 
 

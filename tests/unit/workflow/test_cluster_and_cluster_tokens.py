@@ -163,6 +163,7 @@ async def test_without_its_kubeconfig_all_that_is_known_of_a_cluster_is_forgotte
     ("result", "expected"),
     [
         (AdmissionStatus(), ("True", "PoliciesEnforced")),
+        (AdmissionStatus(outdated=True), ("True", "OlderChart")),
         (AdmissionStatus(problems=("changed",)), ("False", "PoliciesNotEnforced")),
         (AdmissionStatus(unknown=("no answer",)), ("False", "CannotEvaluate")),
     ],

@@ -1406,6 +1406,10 @@ spec:
                     format: date-time
                     pattern: ^[12][0-9]{3}-[0-9]{2}-[0-9]{2}T[0-9]{2}:[0-9]{2}:[0-9]{2}(\.[0-9]{1,9})?(Z|[+-](0[0-9]|1[0-4]):[0-5][0-9])$
                     type: string
+                  stuck:
+                    description: 'true: waitsFor names that error, and nothing has
+                      gone on since.'
+                    type: boolean
                 required:
                 - holder
                 - fencing

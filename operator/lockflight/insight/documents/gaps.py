@@ -121,7 +121,7 @@ def passages_without_promotion(
     period: tuple[datetime | None, datetime | None] = (None, None),
 ) -> list[Passage]:
     """The deployments of these releases whose promotions the document lacks, whoever has deleted them."""
-    if f"the promotions in {m.stack}" in m.unread:
+    if not m.has_promotions:
         return []
     (start, end), known = period, {each.metadata.uid for each in _objects(m)}
     return [

@@ -327,6 +327,8 @@ class Material:
     records: Sequence[AuditRecord] | None = None
     zone: ZoneInfo = _UTC
     """The time zone of the document: that of the release calendar, if there is one."""
+    has_promotions: bool = True
+    """Whether the reader may list them."""
     unread: Sequence[str] = ()
     """The objects that could not be read, such as "the freezes in lockflight-system"."""
     tiers: Mapping[str, str] = field(init=False)

@@ -26,12 +26,12 @@ class Lister(Protocol):
 
 def read_material(listed: Lister, stack: str, root: str, now: datetime, zone: ZoneInfo) -> Material:
     """The objects of a stack, and those in the operator's namespace ``root`` that concern it."""
-    unread: list[str] = []
+    unread: dict[tuple[type, str], str] = {}
 
     def read[T: Source](model: type[T], namespace: str, name: str) -> Sequence[T]:
         objects = listed(model, namespace)
         if objects is None:
-            unread.append(f"the {name} in {namespace}")
+            unread[model, namespace] = f"the {name} in {namespace}"
         return objects or ()
 
     def shared[T: Source](model: type[T], name: str) -> Sequence[T]:
@@ -50,7 +50,8 @@ def read_material(listed: Lister, stack: str, root: str, now: datetime, zone: Zo
             *(c for c in shared(ChangeRequest, "bulk changes") if any(r.stack == stack for r in c.spec.releases or ())),
         ],
         freezes=[*read(FreezeWindow, stack, "freezes"), *shared(FreezeWindow, "freezes")],
-        unread=tuple(unread),
+        has_promotions=(Promotion, stack) not in unread,
+        unread=tuple(unread.values()),
     )
 
 

@@ -286,9 +286,9 @@ class _Strategy:
 
     def approvals(self) -> Iterator[Block]:
         governed = [
-            (f"Rules of {name}{subject.removeprefix('Approval of rules')}", sentence)
+            fact
             for (name, _), by_stack in self._said.items()
-            for subject, sentence in common_facts(by_stack, [Topic.GOVERNANCE])
+            for fact in common_facts(by_stack, [Topic.GOVERNANCE], f"Rules of {name}")
         ]
         if governed:
             yield facts(*governed)

@@ -107,13 +107,15 @@ def has_trains(stage: Stage) -> bool:
     return is_late_tier and stage.calendar is not None and stage.calendar.spec.sprint is not None
 
 
-def common_facts(by_stack: Mapping[str, Sequence[Statement]], topics: Sequence[Topic]) -> Iterator[tuple[str, str]]:
+def common_facts(
+    by_stack: Mapping[str, Sequence[Statement]], topics: Sequence[Topic], title: str = ""
+) -> Iterator[tuple[str, str]]:
     """Each subject with its sentences: once if the stacks agree, and otherwise with the names of the stacks."""
     texts: dict[str, dict[str, str]] = {}
     for topic in topics:
         for stack, said in by_stack.items():
             for statement in (each for each in said if each.topic is topic):
-                of_subject = texts.setdefault(statement.subject, {})
+                of_subject = texts.setdefault(title or statement.subject, {})
                 of_subject[stack] = f"{of_subject.get(stack, '')} {statement.text}".lstrip()
     for subject, by_name in texts.items():
         for text, stacks in variants(by_name.items()).items():

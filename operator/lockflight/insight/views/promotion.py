@@ -164,7 +164,7 @@ def summary(promotion: Promotion, environment: Environment | None) -> Iterator[s
         yield "the operator has not processed it yet"
     elif instead is not None and phase is Phase.SUCCEEDED and _targets_of(promotion, environment):
         yield f"it was {'adopted' if status.adoption else 'deployed'}{' and verified' * status.is_checked} at the time"
-    elif result := current_result(promotion):
+    elif result := _stopping_gates(promotion) or current_result(promotion):
         yield result if instead is None else f"when it ended: {result}"
     if status.watch is not None:
         yield f"watch period {status.watch.state.value}: {describe_watch(status.watch)}"
@@ -172,6 +172,15 @@ def summary(promotion: Promotion, environment: Environment | None) -> Iterator[s
     if environment is not None and status.application and status.deployed_at:
         yield from describe_left_behind(environment, status.application)
     yield from notes(promotion)
+
+
+def _stopping_gates(promotion: Promotion) -> str:
+    """In place of a result that repeats the messages of closed gates, which are shown with their steps."""
+    result = find(promotion.status.conditions, reasons.SUCCEEDED)
+    gates = [each for each in promotion.status.gates if closed(each) and not _is_outdated(each, promotion)]
+    causes = [each for each in gates if result is not None and each.reason == result.reason]
+    main = next((each for each in causes if each.steps or each.behind_blockers), next(iter(causes), None))
+    return f"stopped at gate {main.name}" if main is not None else ""
 
 
 def notes(promotion: Promotion) -> Iterator[str]:

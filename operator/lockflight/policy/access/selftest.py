@@ -50,6 +50,8 @@ class PolicyComparison:
 
     differences: tuple[str, ...] = ()
     other_mutators: tuple[str, ...] = ()
+    subjects: Mapping[str, Names] = frozendict()
+    """What each difference is about."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -119,30 +121,34 @@ def compare_policies(
     for names in sorted(shipped.keys() - loaded):
         kind, name = names
         if names not in digests:
-            differences.append(f"{kind} {name} is missing")
+            differences[f"{kind} {name} is missing"] = names
         elif digests[names] != shipped[names]:
-            differences.append(f"{kind} {name} is {digests[names][:19]}, shipped is {shipped[names][:19]}")
+            differences[f"{kind} {name} is {digests[names][:19]}, shipped is {shipped[names][:19]}"] = names
     other_mutators = [
         f"{obj['kind']} {obj['metadata']['name']}"
         for obj in registered
         if obj.get("kind") in _MUTATORS and (obj["kind"], obj["metadata"]["name"]) not in shipped and _reaches(obj)
     ]
-    return PolicyComparison(tuple(differences), tuple(sorted(other_mutators)))
+    return PolicyComparison(tuple(differences), tuple(sorted(other_mutators)), differences)
 
 
 def _compare_files(
     shipped: Mapping[Names, str], registered: Mapping[Names, str], static: StaticPolicies
-) -> tuple[set[Names], list[str]]:
+) -> tuple[set[Names], dict[str, Names]]:
     """The policies that are in force because the API server loaded them from files, and what is wrong with the files.
 
     Each folder has all policies of its kind, so what the API shows besides is not needed, but still compared.
     """
-    fakes = [f"{kind} {name} was created through the API" for kind, name in registered if name.endswith(STATIC_SUFFIX)]
+    fakes = {
+        f"{kind} {name} was created through the API": (kind, name)
+        for kind, name in registered
+        if name.endswith(STATIC_SUFFIX)
+    }
     if fakes:
         # An old API server permits this, and whoever may create policies could answer in place of the files.
         return set(), fakes
     loaded: set[Names] = set()
-    differences = []
+    differences = {}
     expected = static_policies(shipped)
     for kind, digest, needed in (
         ("ValidatingAdmissionPolicy", static.validating, expected.validating),
@@ -153,16 +159,20 @@ def _compare_files(
             continue
         loaded |= missing
         if digest != needed:
-            differences.append(
-                f"{kind} {STATIC_POLICY}{STATIC_SUFFIX} shows that the API server loaded other policies from files "
-                f"({digest[:19]}) than this operator needs ({needed[:19]})"
+            name, versions = (
+                f"{STATIC_POLICY}{STATIC_SUFFIX}",
+                f"({digest[:19]}) than this operator needs ({needed[:19]})",
+            )
+            differences[f"{kind} {name} shows that the API server loaded other policies from files {versions}"] = (
+                kind,
+                name,
             )
     return loaded, differences
 
 
-def tampering_entry(root: str, chain: str, problem: str, since: datetime) -> AuditEntry:
+def tampering_entry(subject: Names, problem: str, since: datetime) -> AuditEntry:
     """The audit entry for a problem that began at ``since``. If it returns later, it is recorded again."""
-    kind, name = problem.split(" ")[:2] if chain == root else ("Namespace", chain)
+    kind, name = subject
     return AuditEntry(
         AuditAction.POLICY_TAMPERED,
         AuditSubject(kind=kind, namespace="", name=name, uid=canonical_digest([kind, name])[7:47]),

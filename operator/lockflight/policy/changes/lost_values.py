@@ -124,10 +124,11 @@ def _edit_environment(layers: Layers, what: str) -> NextStep:
 def _new_version(layers: Layers, what: str) -> NextStep:
     """It is no end, because an approver or a new environment can still let this version through."""
     release = layers.release
-    command = create_release_command(release.metadata.namespace, release.spec.application)
+    content = "--chart CHART"
     if release.spec.based_on is not None:
         option = "--based-on" if release.spec.type is ReleaseType.CONFIG else "--hotfix-of"
-        command = command.replace("--chart CHART", f"{option} {release.spec.based_on.name} --set PATH=VALUE")
+        content = f"{option} {release.spec.based_on.name} --set PATH=VALUE"
+    command = create_release_command(release.metadata.namespace, release.spec.application, content)
     return step(StepAction.REPAIR, DELIVERY_TEAM, what, release, command=command)
 
 

@@ -13,11 +13,6 @@ from lockflight.policy.terms.plan import PlanProblem
 
 OLDEST_TARGET_VERSION: Final = "0.5.0"
 """The oldest chart lockflight-target that the operator accepts: the first with the policies in admission/earlier."""
-SAME_POLICIES: Final = "the admission policies are unchanged and enforced"
-"""The whole message of condition Guarded if a cluster has the policies of the operator's own version.
-
-Nothing else tells ``upgrade check`` whether the cluster lags behind its hub, so every version has to use these words.
-"""
 _CLOCKS_AGREE: Final = timedelta(seconds=2)
 
 

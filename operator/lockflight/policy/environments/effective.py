@@ -53,6 +53,9 @@ from lockflight.policy.snapshot import EffectiveEnvironment
 from lockflight.policy.terms.baselines import merge_calendar, merge_soak, names_calendar
 from lockflight.policy.terms.plan import merge_data_rules as data_allowed
 
+NO_STANDARD_CHANGES: Final = (
+    "spec.changeControl.standard is given: must be absent, because the baseline accepts no standard changes"
+)
 _BASICS = {"require": Require.ALL, "soak": "0s", "on_failure": OnFailure.ROLLBACK, "timeout": "10m"}
 _MASKED = DataRules(allowed=(DataClass.SYNTHETIC, DataClass.ANONYMIZED))
 _BUILD = ("static-analysis", "unit-tests")
@@ -362,7 +365,7 @@ def _merge_standard(
     if own is None:
         return base
     if base is None:
-        problems.refuse("changeControl.standard", "given", "absent, because the baseline accepts no standard changes")
+        problems.problems.append(NO_STANDARD_CHANGES)
         return None
     limit = base.suspend_after_failures
     if own.suspend_after_failures and limit and own.suspend_after_failures > limit:

@@ -9,7 +9,6 @@ from lockflight.policy.environments.running import TargetHistory
 from lockflight.policy.environments.way_back import way_back
 from lockflight.policy.plans.adoption import withholds_secrets
 from lockflight.policy.snapshot import PartialInput
-from lockflight.policy.terms.commands import create_release_command
 from lockflight.policy.terms.helm_history import running_revisions
 from lockflight.policy.terms.plan import PlanProblem, Revision, short_digest
 from lockflight.policy.terms.progress import has_left_changes, is_in_all_clusters
@@ -23,8 +22,7 @@ def refuse_adoption(history: TargetHistory, release: Release, request: Request) 
     application = release.spec.application
     message = (
         f"Lockflight has already deployed or adopted {application} in {history.environment}, so "
-        f"{release.metadata.name} cannot become its starting point: deploy a new version, which begins with "
-        f"{create_release_command(release.metadata.namespace, application)}"
+        f"{release.metadata.name} cannot become its starting point"
     )
     return PlanProblem(reasons.ALREADY_MANAGED, message, final=True)
 

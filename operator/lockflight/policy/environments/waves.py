@@ -20,6 +20,7 @@ from lockflight.api.environment import Environment, HelmRevision, RemovedTarget,
 from lockflight.api.promotion import Action, Phase, Promotion, PromotionStatus, WaveStatus
 from lockflight.api.release import Release
 from lockflight.policy.analysis.watch import is_watching
+from lockflight.policy.environments.outage import CLUSTER_PROBLEMS
 from lockflight.policy.environments.revisions import revision_is_verified, rollback_targets
 from lockflight.policy.environments.targets import target_statuses
 from lockflight.policy.live.manifest_comparison import Drift
@@ -282,9 +283,12 @@ def planned_waves(snapshots: Mapping[str, PartialInput]) -> tuple[WaveStatus, ..
 
 
 def _problem_in(cluster: str, problem: PlanProblem) -> PlanProblem:
-    if cluster in problem.message:
+    if problem.reason in CLUSTER_PROBLEMS:
         return problem
-    return replace(problem, message=f"in cluster {cluster}, {problem.message}")
+    where = f"in cluster {cluster}, "
+    return replace(
+        problem, message=where + problem.message, without_command=problem.without_command and where + problem.cause
+    )
 
 
 @dataclass(frozen=True, slots=True)

@@ -363,16 +363,17 @@ class PlanProblem:
     final: bool = False
     advice: Advice | None = None
     """Takes the place of the step for the reason, which is in policy.gates.plan_problems."""
+    without_command: str | None = None
 
     @classmethod
     def advising(cls, reason: str, cause: str, advice: Advice, *, final: bool = False) -> PlanProblem:
         """A problem whose message ends with the advice, for the channels that show no steps."""
-        return cls(reason, f"{cause}; {advice}", final, advice)
+        return cls(reason, f"{cause}; {advice}", final, advice, cause if advice.command else None)
 
     @property
     def cause(self) -> str:
         """The message for a verdict, without the command that its step has."""
-        return self.message.removesuffix(f"; {self.advice}") if self.advice and self.advice.command else self.message
+        return self.without_command or self.message
 
 
 RELEASE_DIGEST_LABEL = f"{GROUP}/release-digest"

@@ -31,8 +31,10 @@ def undone_rows(change: ChangeRequest, stack: str | None = None) -> Iterator[tup
 
 
 def _is_obstacle(change: ChangeRequest, undone: UndoneFix) -> bool:
-    """Whether ``status.obstacles`` says the same, with the ways on."""
-    return undone.blocks and any(undone.message in each.message for each in change.status.obstacles)
+    """Whether ``status.obstacles`` says the same. The obstacle of a gate may not name each of several losses."""
+    blocking = [each for each in change.status.undoes or () if each.blocks and each.environment == undone.environment]
+    said = {(each.environment, each.reason) for each in change.status.obstacles}
+    return blocking == [undone] and (undone.environment, waiting_reason(blocking)) in said
 
 
 def awaiting_acceptance(change: ChangeRequest) -> tuple[UndoneFix, ...]:

@@ -418,15 +418,15 @@ def _forged_entry() -> Mapping[str, Any]:
 async def _record_problems(deps: Deps) -> None:
     """Record each problem in the audit trail once for as long as it lasts. Failures are retried with the next test."""
     results, root = deps.self_test, deps.options.root_namespace
-    differences = results.comparison.differences if results.comparison else ()
-    problems = [(root, text) for text in differences]
+    subjects = results.comparison.subjects if results.comparison else {}
+    problems = [(root, text) for text in subjects]
     problems += [
         (stack, text) for stack, rows in results.results.items() for probed in rows.values() for text in probed.problems
     ]
     results.since = {problem: results.since.get(problem) or deps.clock.now() for problem in problems}
     for (chain, text), since in results.since.items():
         try:
-            await deps.audit.seal(chain, tampering_entry(root, chain, text, since))
+            await deps.audit.seal(chain, tampering_entry(subjects.get(text, ("Namespace", chain)), text, since))
         except PortError as error:
             log.warning("could not record policy tampering in the audit trail", problem=str(error))
 

@@ -104,6 +104,8 @@ class Run:
 
         Raises NotLeaderError if another operator has taken over.
         """
+        if status.execution is not None and status.execution.stuck and status.waits_for != self.status.waits_for:
+            status = status.with_fields(execution=status.execution.with_fields(stuck=None))
         while True:
             try:
                 self.promotion = await write_status(self.deps, self.promotion, status, guarded=True)
@@ -366,16 +368,11 @@ async def seal_intent(run: Run, gathered: Gathered, removes: Sequence[str]) -> N
             await run.deps.audit.seal(run.promotion.metadata.namespace, each)
     except PortError as error:
         message = f"nothing is applied, because the audit trail cannot be written: {error}"
-        if not (run.status.waits_for or "").startswith(CANNOT_CONTINUE):
+        if not _is_stuck(run):
             run.deps.events.emit(run.promotion, Severity.WARNING, reasons.AUDIT_RECORD_MISSING, message)
         # Whatever the cause is, the promotion waits until it is fixed.
         raise UnreachableError(message) from error
-    waits_for = run.status.waits_for or ""
-    if (
-        waits_for != run.deployer
-        and not waits_for.startswith(CANNOT_CONTINUE)
-        and authorized_step(run.status.steps) is None
-    ):
+    if run.status.waits_for != run.deployer and not _is_stuck(run) and authorized_step(run.status.steps) is None:
         await run.save(run.status.with_fields(waits_for=run.deployer))
 
 
@@ -483,6 +480,10 @@ def _tool_progress(run: Run) -> tuple[str, str]:
     """What the running action waits for if Argo CD or Flux deploys, without and with the tool's own words."""
     action = run.deps.tool_actions.get(run.running.helm_release or ("", ""))
     return (action.subject, action.waits_for) if action is not None else ("", "")
+
+
+def _is_stuck(run: Run) -> bool:
+    return run.status.execution is not None and bool(run.status.execution.stuck)
 
 
 def _outage(run: Run) -> str | None:

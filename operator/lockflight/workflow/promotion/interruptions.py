@@ -56,7 +56,9 @@ async def _report(deps: Deps, promotion: Promotion, cause: str, now: datetime, *
         await end_promotion(deps, promotion, phase, phase.value, message, status=status)
         return
     message = truncate(f"{CANNOT_CONTINUE}: {cause}; {advice}", 512)
-    status = promotion.status.with_fields(waits_for=message, execution=execution.with_fields(interrupted_at=since))
+    status = promotion.status.with_fields(
+        waits_for=message, execution=execution.with_fields(interrupted_at=since, stuck=True)
+    )
     await write_status(deps, promotion, status, guarded=True)
     if execution.interrupted_at is None:
         deps.events.emit(promotion, Severity.WARNING, reasons.CANNOT_EVALUATE, message)

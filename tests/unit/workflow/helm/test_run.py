@@ -151,8 +151,8 @@ async def test_nothing_is_pinned_or_applied_without_an_audit_record():
     with pytest.raises(UnreachableError, match="nothing is pinned"):
         await run.seal_tool(APP, TOOL)
     assert bench.stored_row().tool is None
-    for waits_for in (None, "cannot continue yet: the audit trail"):
-        run.status = run.status.with_fields(waits_for=waits_for)
+    for stuck in (None, True):
+        run.status = run.status.with_fields(execution=run.status.execution.with_fields(stuck=stuck))
         with pytest.raises(UnreachableError, match="nothing is applied"):
             await seal_intent(run, Gathered(world()), ())
         assert bench.deps.events.reasons == ["AuditRecordMissing"]
@@ -161,11 +161,22 @@ async def test_nothing_is_pinned_or_applied_without_an_audit_record():
 @pytest.mark.parametrize(("before", "after"), [("a slot", "Helm"), ("cannot continue yet", "cannot continue yet")])
 async def test_the_approvals_are_sealed_before_the_deployment_that_they_permit(before, after):
     bench, snapshot = Bench(), world()
-    bench.promotion = bench.promotion.with_fields(status=bench.promotion.status.with_fields(waits_for=before))
+    execution = bench.promotion.status.execution.with_fields(stuck=before == after or None)
+    bench.promotion = bench.promotion.with_fields(
+        status=bench.promotion.status.with_fields(waits_for=before, execution=execution)
+    )
     bench.cluster.put(snapshot.change)
     await seal_intent(bench.run(), Gathered(snapshot), ())
     subjects = [each.spec.subject.kind for each in bench.cluster.records()]
     assert (subjects[0], subjects[-1], stored(bench).status.waits_for) == ("ChangeRequest", "Promotion", after)
+
+
+async def test_an_execution_is_no_longer_stuck_once_it_waits_for_something_else():
+    run = Bench().run()
+    await run.save(run.status.with_fields(execution=run.status.execution.with_fields(stuck=True)))
+    assert run.status.execution.stuck
+    await run.save(run.status.with_fields(waits_for="a pod"))
+    assert not run.status.execution.stuck
 
 
 @pytest.mark.parametrize("is_bulk", [False, True])
