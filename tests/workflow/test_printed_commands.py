@@ -6,15 +6,14 @@ import subprocess
 from collections.abc import Awaitable, Callable, Mapping
 from dataclasses import dataclass, field
 from datetime import timedelta
-from pathlib import Path
 
 import pytest
 
 from lockflight.api import reasons
 from lockflight.api.releasecalendar import ReleaseCalendar
-from lockflight.policy import gates
 from lockflight.policy.gates import GATES
 from lockflight.policy.notifications.news import announcements
+from tests.gates import examples
 from tests.printed import commands_in, problem_of
 from tests.unit.charts.helm import HELM
 from tests.unit.cli import fakes
@@ -27,6 +26,7 @@ from tests.workflow import (
     test_governance,
     test_hotfix,
     test_metrics,
+    test_provenance,
     test_requires,
     test_standard,
 )
@@ -34,6 +34,7 @@ from tests.workflow.reviews import GitWorld
 from tests.workflow.terminal import type_in, work
 from tests.workflow.test_drift import WATCHED, as_it_was, look, running, scaled
 from tests.workflow.test_notifications import ALL_NEWS, mail_channel, notifier
+from tests.workflow.tickets import waiting_for_ticket
 from tests.workflow.world import INTEGRATION, PRODUCTION, ROOT, UAT, FakeWorld
 
 NAMES = ("payments", "integration", "uat", "production", "stop", "baseline", "cve")
@@ -51,7 +52,7 @@ class Situation:
     typed: Mapping[str, str] = field(default_factory=dict)
 
 
-SITUATIONS: list[Situation] = []
+SITUATIONS = [Situation(each.gate, each.closes) for each in examples()]
 
 
 def closes(gate: str, person: str = "jo", **typed: str):
@@ -120,6 +121,28 @@ async def wrong_branch(world):
     for arguments in (["init", "-b", "release"], [*author, "commit", "--allow-empty", "-m", "Merge"]):
         subprocess.run(["git", *arguments], check=True, capture_output=True)  # noqa: ASYNC221
     return await to_integration(world, {**INTEGRATION, "entry": {"branches": ["release"]}})
+
+
+@closes(reasons.ARTIFACTS)
+async def tested_before_its_digest_was_known(world):
+    image = "registry.example/app:1.0"
+    await to_integration(world, values={"app": {"image": image}})
+    await world.settle()
+    world.images.push(image)
+    await world.environment("uat", {**UAT, "promotesFrom": ["integration"], "entry": {"images": {"require": "Digest"}}})
+    await world.advance(hours=1)
+    return await world.promote("payments-1.0.0", "uat")
+
+
+@closes(reasons.PROVENANCE, "petra")
+async def no_rule_for_the_chart(world):
+    return await to_integration(world, {**INTEGRATION, "entry": test_provenance.entry(match="other.example/*")})
+
+
+@closes(reasons.TICKET, "petra")
+async def change_system_is_down(world):
+    await (await waiting_for_ticket(world)).report("it does not answer")
+    return "p"
 
 
 @closes(reasons.EVIDENCE, "ci")
@@ -308,8 +331,12 @@ async def test_the_commands_of_a_closed_gate_have_their_effect(situation: Situat
     monkeypatch.chdir(tmp_path)
     monkeypatch.setenv("PATH", f"{HELM.parent}:{os.environ['PATH']}")
     world, promotion, gate = await closed_gate(situation)
+    of_steps = [step["command"] for step in gate.get("steps", ()) if "command" in step]
+    assert [each for each in of_steps if each in gate["message"]] == []
+    assert [words for each in of_steps for words in commands_in(each, NAMES) if problem_of(words)] == []
     commands = commands_in(f"{gate['message']}; {gate.get('next', '')}", NAMES)
     assert commands, gate
+    assert not of_steps or commands_in(gate["next"], NAMES), "the command of its next step is among those that run"
     for words in commands:
         releases, promotions, changes = (
             len(objects(world, kind)) for kind in ("Release", "Promotion", "ChangeRequest")
@@ -353,15 +380,8 @@ async def test_drift_that_the_gate_found_is_compared_once_the_target_is_free(fak
     assert set(reserved) == {False}
 
 
-def test_every_gate_that_prints_a_command_has_a_situation() -> None:
-    sources = {file.stem.replace("_", ""): file.read_text() for file in Path(gates.__file__).parent.glob("*.py")}
-    printing = {
-        gate
-        for gate in GATES
-        if any(start in sources[gate.lower()] for start in ("lockflight ", "kubectl ", "_command("))
-    }
-    # These only print commands that show or open something.
-    assert printing - {reasons.ARTIFACTS, reasons.TICKET} <= {situation.gate for situation in SITUATIONS}
+def test_every_gate_has_a_situation() -> None:
+    assert {situation.gate for situation in SITUATIONS} == set(GATES)
 
 
 async def sign_off_waits(world: FakeWorld) -> None:
