@@ -1,5 +1,6 @@
 """The reasons that no fixed seed has as the only obstacle, and why not. Take one off by adding a mistake or a seed."""
 
+from tests.gates import examples
 from tests.simulation.reasons import ANY_GATE, Reason
 
 
@@ -117,4 +118,7 @@ NEVER_ALONE = {
         Version="BaseMissing NotAHotfix RollbackUnseen RouteNotPermitted VersionReused",
         any_gate="CannotEvaluate",
     ),
+}
+NEVER_ALONE |= {
+    f"{each.gate}: {why}": _of(**{each.gate: names}) for each in examples() for why, names in each.never_alone.items()
 }

@@ -34,14 +34,22 @@ def commands() -> str:
 
 
 def gates() -> str:
-    """The table of gates, with the actions and tiers to which they apply."""
+    """Two tables of the gates: when each passes, as the first line of its file says, and where it applies."""
+    summaries = ((name, sys.modules[gate.evaluate.__module__].__doc__ or "") for name, gate in GATES.items())
+    links = [
+        f"| [{name}]({name.lower()}.md) | {text.splitlines()[0].removeprefix(f'Gate {name}: ').rstrip('.')} |"
+        for name, text in summaries
+    ]
     rows = [
         f"| {gate} | {' | '.join('yes' if kind in rule.kinds else '-' for kind in PromotionKind)} | "
         f"{'all' if rule.lowest_tier is Tier.LOCAL else f'{rule.lowest_tier} and above'} |"
         for gate, rule in GATES.items()
     ]
     columns = ["Covered rollback" if kind is PromotionKind.BACK_OUT else kind for kind in PromotionKind]
-    return f"| gate | {' | '.join(columns)} | tiers |\n|{'---|' * (len(columns) + 2)}\n" + "\n".join(rows) + "\n"
+    adoption = "An [adoption](../adopt.md#who-has-to-agree) has fewer gates than a deployment."
+    heading = f"\n## Which gate applies when\n\n{adoption}\n"
+    applying = (heading, f"| gate | {' | '.join(columns)} | tiers |", f"|{'---|' * (len(columns) + 2)}", *rows)
+    return "\n".join(("| gate | passes when |", "|---|---|", *links, *applying, ""))
 
 
 PAGES: Final[Mapping[Path, Callable[[], str]]] = {

@@ -5,6 +5,7 @@ from typing import Any
 import pytest
 
 from lockflight.policy.gates import GATES
+from tests.gates import with_all_gates
 from tests.unit.cli.fakes import FakeApi, data, environment, obj, promotion, release, run, target
 
 _RBAC = "/apis/rbac.authorization.k8s.io/v1"
@@ -38,11 +39,15 @@ def api(*more: Any) -> FakeApi:
         environment(
             "production",
             "Production",
-            changeControl=CAB | {"changeSystemRef": {"name": "servicenow"}},
-            soak="24h",
-            calendarRef={"name": "four-weekly"},
-            entry=ENTRY | {"artifacts": [{"match": "registry.example/*", "signers": ["release"]}]},
-            governance={"approvals": [{"role": "board", "count": 1}]},
+            **with_all_gates(
+                {
+                    "changeControl": CAB | {"changeSystemRef": {"name": "servicenow"}},
+                    "soak": "24h",
+                    "calendarRef": {"name": "four-weekly"},
+                    "entry": ENTRY | {"artifacts": [{"match": "registry.example/*", "signers": ["release"]}]},
+                    "governance": {"approvals": [{"role": "board", "count": 1}]},
+                }
+            ),
         ),
         release("2.4.0", source={"branch": "main", "tag": "v2.4.0"}, evidence=[]),
         target("uat", "UAT"),

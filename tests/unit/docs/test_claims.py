@@ -73,7 +73,14 @@ def test_every_invariant_says_what_is_checked_of_it() -> None:
 
 
 GUIDES = [ROOT / "CONTRIBUTING.md", ROOT / "docs/architecture.md", *sorted((ROOT / "docs/contributing").glob("*.md"))]
-MADE_UP = {"policy/gates/age.py", "docs/gates/age.md", "api/contact.py", "workflow/contact.py", "docs/kinds/contact.md"}
+MADE_UP = {
+    "policy/gates/age.py",
+    "docs/gates/age.md",
+    "tests/unit/policy/test_gate_age.py",
+    "api/contact.py",
+    "workflow/contact.py",
+    "docs/kinds/contact.md",
+}
 """What the guides have their readers create."""
 
 
@@ -153,7 +160,9 @@ def test_every_gate_of_a_claim_is_tested_by_one_of_its_tests() -> None:
         shown = "\n".join(tests[name] for name in claims("controls")[claim])
         gates = [name for name in re.findall(r"`(\w+)`", how) if name in GATES]
         missing += [
-            (claim, gate) for gate in gates if not re.search(rf"\b(reasons\.{constants[gate]}|{gate})\b", shown)
+            (claim, gate)
+            for gate in gates
+            if not re.search(rf"\b(reasons\.{constants.get(gate, gate)}|{gate})\b", shown)
         ]
     assert missing == []
 

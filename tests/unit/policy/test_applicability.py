@@ -12,6 +12,7 @@ from lockflight.policy.gates import GATES, evaluate_one
 from lockflight.policy.observed import RelatedApplication
 from lockflight.policy.snapshot import PartialInput
 from lockflight.policy.terms.plan import HelmStatus
+from tests.gates import examples, with_all_gates
 from tests.unit.policy.builders import (
     FIVE,
     NOW,
@@ -78,13 +79,14 @@ Concurrency      DRBX   DRBX         DRBX        DRBX  DRBX
 Drift            ----   DRB-         DRB-        DRB-  DRB-
 Admission        ----   ----         ----        DRBX  DRBX
 """
-TABLE = {row[0]: dict(zip(Tier, row[1:], strict=True)) for row in map(str.split, EXPECTED.strip().splitlines()[1:])}
+ROWS = [*EXPECTED.strip().splitlines()[1:], *(f"{each.gate} {each.applies}" for each in examples())]
+TABLE = {row[0]: dict(zip(Tier, row[1:], strict=True)) for row in map(str.split, ROWS)}
 
 
 @cache
 def asked(tier: Tier, action: str, change_type: str) -> PartialInput:
     """A promotion to an environment with all requirements, of a release with a new component."""
-    here, before = environment("here", tier.value, **EVERYTHING), environment("before", tier.value)
+    here, before = environment("here", tier.value, **with_all_gates(EVERYTHING)), environment("before", tier.value)
     goes_back = action in ("Rollback", "BackOut")
     name = "payments-2.3.1" if goes_back else "payments-2.4.0"
     wanted = release(
