@@ -124,7 +124,7 @@ async def wrong_branch(world):
 
 
 @closes(reasons.ARTIFACTS)
-async def tested_before_its_digest_was_known(world):
+async def passed_upstream_by_its_tag(world):
     image = "registry.example/app:1.0"
     await to_integration(world, values={"app": {"image": image}})
     await world.settle()
@@ -366,6 +366,14 @@ async def test_the_commands_of_a_closed_gate_have_their_effect(situation: Situat
         # Commands that change something are alternatives.
         if words is not commands[-1]:
             world, promotion, gate = await closed_gate(situation)
+
+
+async def test_promoting_a_release_again_lets_the_digest_of_its_image_pass(fake: FakeWorld) -> None:
+    waiting = await passed_upstream_by_its_tag(fake)
+    await fake.settle()
+    await type_in(fake, ["lockflight", "-n", fake.stack, "promote", "payments-1.0.0", "--env", "integration"], "jo")
+    await work(fake, 61)
+    assert await fake.phase(waiting) == "AwaitingSignOff"
 
 
 async def test_drift_that_the_gate_found_is_compared_once_the_target_is_free(fake: FakeWorld, monkeypatch) -> None:

@@ -13,12 +13,14 @@ from lockflight.api.configuration import CHECK_CONFIGURATION_ANNOTATION, Configu
 from lockflight.api.environment import Environment
 from lockflight.api.health import HealthState
 from lockflight.api.kinds import PROMOTION
+from lockflight.api.next_steps import StepAction
 from lockflight.api.promotion import Action, Phase, Promotion
 from lockflight.api.release import Release
 from lockflight.operations.errors import ForbiddenError, TimedOutError
 from lockflight.operations.objects import get, missing_operator, wait_for
 from lockflight.operations.session import Session
 from lockflight.policy.analysis.watch import is_watched
+from lockflight.policy.terms.companions import has_ended
 from lockflight.policy.terms.progress import failed_watch, has_left_changes
 
 _STATUS_FOLLOWS: Final = timedelta(minutes=1)
@@ -90,6 +92,16 @@ def why_deploy_again(
         return "its sign-off no longer counts, and only a new promotion can be signed off"
     is_deployment = promotion.spec.action is Action.DEPLOY
     return configuration_change(app, promotion, application, environment) if is_deployment else None
+
+
+def why_test_again(promotion: Promotion, peers: Sequence[Promotion]) -> str | None:
+    """Why a later environment waits for another promotion here; None if none does."""
+    waiting = (each for each in peers if each.spec.release_ref == promotion.spec.release_ref and not has_ended(each))
+    gates = (gate for each in waiting for gate in each.status.gates if gate.reason == reasons.IMAGE_NOT_TESTED_UPSTREAM)
+    is_asked = any(step.action is StepAction.PROMOTE for gate in gates for step in gate.steps or ())
+    components = promotion.status.plan.components if promotion.status.plan else ()
+    has_tags = any("@" not in image for each in components for image in each.images)
+    return "an image ran there by its tag, and a later environment needs its digest" if is_asked and has_tags else None
 
 
 def _has_lost_sign_off(promotion: Promotion, release: Release) -> bool:

@@ -12,7 +12,7 @@ from lockflight.api.promotion import Action, Phase, Promotion
 from lockflight.api.release import Release
 from lockflight.api.removals import RemovalOptions
 from lockflight.operations.builds import list_for_application
-from lockflight.operations.deployed import still_runs, why_deploy_again
+from lockflight.operations.deployed import still_runs, why_deploy_again, why_test_again
 from lockflight.operations.errors import AlreadyExistsError, CliError, ForbiddenError
 from lockflight.operations.foresight import Foresight
 from lockflight.operations.manifests import Manifest
@@ -195,7 +195,11 @@ def _existing_promotion(  # noqa: PLR0913
     running = (p for p in succeeded if still_runs(p, application, environment, peers, app.now()))
     deployed = next(chain(still_open, running), None)
     if deployed is not None:
-        return why_deploy_again(app, deployed, application, environment, release) or deployed
+        return (
+            why_deploy_again(app, deployed, application, environment, release)
+            or why_test_again(deployed, peers)
+            or deployed
+        )
     if action is Action.ROLLBACK:
         _refuse_rollback_to_running(app, peers, release, environment, change)
     return None
