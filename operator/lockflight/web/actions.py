@@ -154,12 +154,12 @@ def still_missing(
         if verdict.is_skipped_once_approved:
             skipped.append(named.gate)
             continue
-        # What only waits for the new change is said by its approvals, and would show its provisional name.
-        if new_change and verdict.is_behind_blockers and verdict.blockers == (name_of(new_change),):
-            continue
+        # The message would show the provisional name of the new change.
+        is_undecided = new_change is not None and name_of(new_change) in verdict.blockers
+        detail = "This is checked again once the change is approved." if is_undecided else verdict.with_command
         text = verdict_headline(named, visit.now, visit.zone).text
         if all(line.text != text for line in lines):
-            lines.append(Line(text, detail=verdict.with_command))
+            lines.append(Line(text, detail=detail))
     if skipped:
         lines.append(
             Line(f"Once approved, it skips {', '.join(skipped)}", detail="That has to be made up for afterward.")
