@@ -15,6 +15,7 @@ from tests.gates import OWN_REASONS
 SOURCES = ROOT / "operator" / "lockflight"
 EXEMPT = {"admission", "demo"}
 """Admission policies respond with reasons of the API server, such as Forbidden."""
+DECLARING = ("Reason", "reasons.Reason")
 CAMEL_CASE = re.compile(r"[A-Z][a-z]+([A-Z][a-z]*)*")
 DEFINED = {name: value for name, value in vars(reasons).items() if name.isupper() and isinstance(value, str)}
 DEFINED |= dict(OWN_REASONS)
@@ -73,7 +74,7 @@ def literal_reasons() -> Iterator[str]:
     positions = reason_positions(trees)
     for path, tree in trees.items():
         suspects = {id(part) for value in reason_expressions(tree, positions) for part in ast.walk(value)}
-        calls = (node for node in tree if isinstance(node, ast.Call) and getattr(node.func, "id", "") == "Reason")
+        calls = (node for node in tree if isinstance(node, ast.Call) and ast.unparse(node.func) in DECLARING)
         declared = {id(call.args[0]) for call in calls if path.startswith("policy/gates/")}
         for node in tree:
             if id(node) in declared or not isinstance(node, ast.Constant) or not isinstance(node.value, str):
