@@ -124,11 +124,12 @@ def _edit_environment(layers: Layers, what: str) -> NextStep:
 def _new_version(layers: Layers, what: str) -> NextStep:
     """It is no end, because an approver or a new environment can still let this version through."""
     release = layers.release
-    content = "--chart CHART"
-    if release.spec.based_on is not None:
-        option = "--based-on" if release.spec.type is ReleaseType.CONFIG else "--hotfix-of"
-        content = f"{option} {release.spec.based_on.name} --set PATH=VALUE"
-    command = create_release_command(release.metadata.namespace, release.spec.application, content)
+    stack, application, base = release.metadata.namespace, release.spec.application, release.spec.based_on
+    command = create_release_command(stack, application)
+    if base is not None:
+        create = f"lockflight -n {stack} release create --application {application} --version VERSION"
+        start = f"--based-on {base.name}" if release.spec.type is ReleaseType.CONFIG else f"--hotfix-of {base.name}"
+        command = f"{create} {start} --set PATH=VALUE --from-git"
     return step(StepAction.REPAIR, DELIVERY_TEAM, what, release, command=command)
 
 

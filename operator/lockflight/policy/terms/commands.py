@@ -35,13 +35,13 @@ def step_option(strategy: str) -> str:
     return "" if strategy in ("HelmRollback", "Uninstall") else " --step HOW"
 
 
-def create_release_command(stack: str, application: str = "APPLICATION", content: str = "--chart CHART") -> str:
+def create_release_command(stack: str, application: str = "APPLICATION") -> str:
     """The command that creates a new version of an application.
 
     A release cannot be edited, and gate Source refuses one that does not name its branch, so this reads it from Git.
     """
     create = f"lockflight -n {stack} release create --application {application}"
-    return f"{create} --version VERSION {content} --from-git"
+    return f"{create} --version VERSION --chart CHART --from-git"
 
 
 def emergency_rollback_command(stack: str, application: str, release: str, environment: str) -> str:
