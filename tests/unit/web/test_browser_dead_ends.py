@@ -77,7 +77,8 @@ def test_after_a_rollback_the_form_raises_a_new_change_with_its_rollback_plan(
     api.put(obj("FreezeWindow", "payments", "payday", freeze, {}))
 
     page = opened("jo", PROMOTE)
-    check(page, "Rolled back by jo at 12:0", "Refunds fail", "cannot be used, so this needs a new one", "Frozen")
+    check(page, "Rolled back by jo on 2026-12-01 at 12:0", "Refunds fail")
+    check(page, "cannot be used, so this needs a new one", "Frozen")
     page.get_by_label("What could go wrong").fill("The refunds are mended")
     page.get_by_label("Impact on security").fill("none")
     page.get_by_label("Expected downtime").fill("15m")
