@@ -1,5 +1,7 @@
 """A ratification is never called an approval, in objects and in records, and an approval never a ratification."""
 
+import csv
+import io
 import re
 
 import pytest
@@ -9,7 +11,7 @@ from lockflight.api.changerequest import ChangeRequest
 from lockflight.insight.documents.change import change_record
 from lockflight.insight.documents.model import Material
 from lockflight.insight.population import people, people_in
-from lockflight.insight.ratifications import Ratifications, ratifiers
+from lockflight.insight.ratifications import Ratifications, ratification_of
 from lockflight.policy.changes.ratifications import decision_words
 from lockflight.policy.changes.story import story_of
 from lockflight.writers import markdown
@@ -67,8 +69,30 @@ async def test_the_change_and_its_records_call_each_decision_the_same(role, step
     decisions = world.records(AuditAction.APPROVED, AuditAction.WITHDRAWN, AuditAction.REFUSED)
     assert list(decision_words(change)) == words
     assert [recorded.word_for(each.spec) or each.spec.action.value for each in decisions] == words
-    assert ratifiers(change) == recorded.by(change.metadata.uid) == tuple(f"{name} (cab)" for name in standing)
+    assert ratification_of(change) == recorded.of(change.metadata.uid)
+    assert ratification_of(change).in_favor == tuple(f"{name} (cab)" for name in standing)
     assert people(change, [], [])[1] == people_in(world.records())[1] == f"erin ({role})"
+
+
+@pytest.mark.parametrize("is_described", [True, False], ids=["today", "records of older versions"])
+@pytest.mark.parametrize(
+    ("decisions", "said"),
+    [
+        ([ALICE], "Ratification still owed, with 1 of 2 from cab; in favor: alice (cab)"),
+        ([ALICE, ("bob", "Rejected", "cab")], "Ratification refused by bob (cab); in favor: alice (cab)"),
+        ([ALICE, BOB], "Ratified by alice (cab), bob (cab)"),
+    ],
+)
+async def test_auditors_read_ratified_only_if_it_is(decisions, said: str, is_described: bool) -> None:
+    world = await emergency(ERIN, START, *decisions)
+    records = [each for each in world.records() if is_described or each.spec.action is not AuditAction.DESCRIBED]
+    api, day = FakeApi(*(each.dump() for each in records)), f"{world.clock.now():%Y-%m-%d}"
+    period = ("--from", day, "--to", day)
+
+    (row,) = csv.DictReader(io.StringIO(run(api, "audit", "population", *period, "-o", "csv").stdout))
+    assert (row["Ratification"], row["Ratified by"]) == (said, "alice (cab), bob (cab)" if BOB in decisions else "")
+    assert said in run(api, "audit", "overview", *period).stdout.partition("All changes")[2]
+    assert said in run(api, "audit", "show", "inc-1").stdout.replace("by:", "by")
 
 
 async def test_a_ratifier_is_no_approver_where_an_older_operator_did_not_note_who_counted() -> None:
@@ -76,7 +100,7 @@ async def test_a_ratifier_is_no_approver_where_an_older_operator_did_not_note_wh
     change = world.process.store.get(ChangeRequest, world.stack, "inc-1")
     uses = tuple(use.with_fields(approvals=None) for use in change.status.used_by)
     older = change.with_fields(status=change.status.with_fields(used_by=uses))
-    assert (people(older, [], [])[1], ratifiers(older)) == ("erin (cab, inferred)", ("alice (cab)",))
+    assert (people(older, [], [])[1], ratification_of(older).in_favor) == ("erin (cab, inferred)", ("alice (cab)",))
 
 
 async def test_the_change_record_calls_no_ratification_an_approval() -> None:

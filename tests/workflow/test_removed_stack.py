@@ -223,7 +223,7 @@ async def test_the_open_debts_of_a_removed_stack_are_exceptions(fake, tmp_path, 
     await remove_stack(fake)
     await (fake.restart() if is_operator_down else fake.settle())
     rows = await listed()
-    assert "| inc | not reviewed; not ratified |" in rows
+    assert "| inc | not reviewed; ratification still owed, with 0 of 1 from cab |" in rows
     assert f"| {RECORD}-2 | not reviewed |" in rows
     assert f"| {RECORD} |" not in rows
     assert "Ratification" in "".join((await sections(fake, tmp_path, "inc")).values())

@@ -1,14 +1,19 @@
-"""Who has ratified an emergency, according to the change or to the audit records."""
+"""Whether an emergency is ratified, and by whom, according to the change or to the audit records."""
 
 from collections.abc import Iterable, Iterator, Mapping, Sequence
+from dataclasses import dataclass
+from enum import StrEnum
 from typing import Any, Final
 
 from lockflight.api.auditrecord import AuditAction, AuditRecord, AuditRecordSpec
 from lockflight.api.changerequest import ChangeRequest
-from lockflight.api.common import ChangeType
+from lockflight.api.common import ChangeType, RoleCount
+from lockflight.api.environment_rules import RATIFICATION
 from lockflight.insight.population import approvals_of_start, describe_approval
+from lockflight.policy.approvals.required import has_quorum, merge_role_counts
+from lockflight.policy.audit.facts import RecordedDebt, ratification_debt
 from lockflight.policy.changes.counted import decider
-from lockflight.policy.changes.ratifications import RATIFIED, UsedEmergency, decision_words, ratifying_roles
+from lockflight.policy.changes.ratifications import RATIFIED, REFUSED, UsedEmergency, decision_words
 
 _CHOICES: Final = {
     AuditAction.APPROVED: "Approved",
@@ -20,16 +25,85 @@ _CHOICES: Final = {
 _Entry = Mapping[str, Any]
 
 
-def _standing(decisions: Iterable[tuple[_Entry, str]], word: str) -> tuple[str, ...]:
-    """Who has this as their last decision in a role."""
-    last = {(decider(entry), entry.get("role")): (entry, said) for entry, said in decisions}
-    return tuple(describe_approval(entry) for entry, said in last.values() if said == word)
+class State(StrEnum):
+    """What has become of a ratification."""
+
+    RATIFIED = "Ratified"
+    REFUSED = "Refused"
+    OWED = "Owed"
+    UNKNOWN = "Unknown"
+    """Somebody is in favor, but the records that were read do not say how many had to be."""
 
 
-def ratifiers(change: ChangeRequest) -> tuple[str, ...]:
-    """Who has ratified a change and not withdrawn that, each with their role."""
-    entries = (entry.dump() for entry in change.status.approvals)
-    return _standing(zip(entries, decision_words(change), strict=True), RATIFIED)
+@dataclass(frozen=True, slots=True)
+class Ratification:
+    """The ratification of an emergency that was used. Every view for auditors shows this, and counts nothing itself."""
+
+    state: State
+    in_favor: tuple[str, ...]
+    refusers: tuple[str, ...]
+    progress: str
+    """Such as "1 of 2 from cab". Empty if it would not explain what is missing."""
+
+    @property
+    def ratifiers(self) -> tuple[str, ...]:
+        """Nobody, unless it is ratified."""
+        return self.in_favor if self.state is State.RATIFIED else ()
+
+    @property
+    def sentence(self) -> str:
+        """Its state and who has decided, without a period."""
+        names = ", ".join(self.in_favor)
+        if self.state is State.RATIFIED:
+            return f"Ratified by {names}" if names else "Ratified"
+        beginning = {
+            State.REFUSED: f"Ratification refused by {', '.join(self.refusers)}",
+            State.OWED: "Ratification still owed" + (f", with {self.progress}" if self.progress else ""),
+            State.UNKNOWN: "Ratification not shown to be complete",
+        }[self.state]
+        return f"{beginning}; in favor: {names}" if names else beginning
+
+    @property
+    def cell(self) -> str:
+        """For the column "Ratified by" of a document."""
+        return ", ".join(self.ratifiers) or self.sentence
+
+    def data(self) -> dict[str, Any]:
+        """The ratification for programs."""
+        return {"state": self.state.value, "inFavor": list(self.in_favor), "refusedBy": list(self.refusers)}
+
+
+def _ratification(
+    decisions: Sequence[tuple[_Entry, str]], needs: Sequence[RoleCount], *, is_settled: bool | None
+) -> Ratification:
+    """Sum up decisions, each with its word.
+
+    ``is_settled`` is what the operator says of the debt. It knows whose decisions count, so they are only counted here
+    if it has said nothing. A refusal is final.
+    """
+    last = {(decider(entry), entry.get("role")): (entry, word) for entry, word in decisions}
+    in_favor = [entry for entry, word in last.values() if word == RATIFIED]
+    refusers = tuple(dict.fromkeys(describe_approval(entry) for entry, word in decisions if word == REFUSED))
+    by_role = {need.role: [decider(each) for each in in_favor if each.get("role") == need.role] for need in needs}
+    is_enough = bool(needs) and has_quorum(by_role, needs)
+    if refusers:
+        state = State.REFUSED
+    elif is_enough if is_settled is None else is_settled:
+        state = State.RATIFIED
+    else:
+        state = State.UNKNOWN if is_settled is None and in_favor and not needs else State.OWED
+    counts = (f"{min(len(by_role[need.role]), need.count)} of {need.count} from {need.role}" for need in needs)
+    progress = "" if is_enough else " and ".join(counts)
+    return Ratification(state, tuple(map(describe_approval, in_favor)), refusers, progress)
+
+
+def ratification_of(change: ChangeRequest) -> Ratification | None:
+    """According to the change itself; None if it has never owed one."""
+    debt = next((each for each in change.status.debts if each.gate == RATIFICATION), None)
+    if debt is None:
+        return None
+    decisions = list(zip((entry.dump() for entry in change.status.approvals), decision_words(change), strict=True))
+    return _ratification(decisions, debt.approvals or (), is_settled=debt.settled_by is not None)
 
 
 # From audit records
@@ -41,22 +115,20 @@ class Ratifications:
     def __init__(self, records: Iterable[AuditRecord] = ()) -> None:
         self._decisions: dict[str, list[AuditRecordSpec]] = {}
         self._rules: dict[tuple[object, object], _Entry] = {}
-        self._ends: dict[str, _Entry] = {}
+        self._debts: dict[str, RecordedDebt] = {}
         starts: dict[str, list[AuditRecordSpec]] = {}
         for spec in sorted((record.spec for record in records), key=lambda each: (each.at, each.sequence)):
             if spec.action in _CHOICES and spec.subject.kind == "ChangeRequest":
                 self._decisions.setdefault(spec.subject.uid, []).append(spec)
             elif spec.action is AuditAction.RULES_CHANGED and spec.subject.kind == "Environment":
                 self._rules[spec.subject.uid, spec.facts.get("generation")] = spec.facts.get("spec") or {}
-            elif spec.action is AuditAction.FINISHED and spec.subject.kind == "ChangeRequest":
-                self._ends[spec.subject.uid] = spec.facts
+            elif debt := ratification_debt(spec):
+                self._debts[spec.subject.uid] = debt
             elif spec.action in (AuditAction.APPLIED, AuditAction.STARTED):
                 starts.setdefault(str(_change_of(spec).get("uid")), []).append(spec)
-        self._emergencies = {
-            uid: self._emergency(uid, found)
-            for uid, found in starts.items()
-            if _change_of(found[0]).get("type") == ChangeType.EMERGENCY
-        }
+        used = {uid: found for uid, found in starts.items() if _change_of(found[0]).get("type") == ChangeType.EMERGENCY}
+        self._needs = {uid: self._needs_of(uid, found) for uid, found in used.items()}
+        self._emergencies = {uid: self._emergency(uid, found) for uid, found in used.items()}
 
     def word(self, change_uid: str, entry: _Entry, index: int, choice: str) -> str:
         """What the entry at ``index`` in the approvals of a change is called."""
@@ -71,23 +143,29 @@ class Ratifications:
         word = self.word(spec.subject.uid, _entry_of(spec), int(spec.facts.get("index", 0)), choice)
         return word if word != choice else None
 
-    def by(self, change_uid: str | None, word: str = RATIFIED) -> tuple[str, ...]:
-        """Who has ratified a change, or with ``REFUSED`` has refused to, each with their role."""
-        decisions = self._decisions.get(change_uid or "", ())
-        return _standing(((_entry_of(spec), self.word_for(spec) or "") for spec in decisions), word)
+    def of(self, change_uid: str | None) -> Ratification | None:
+        """The ratification of a change; None unless it is an emergency with a start among the records."""
+        if change_uid not in self._emergencies:
+            return None
+        decisions = [(_entry_of(spec), self.word_for(spec) or "") for spec in self._decisions.get(change_uid, ())]
+        debt = self._debts.get(change_uid)
+        return _ratification(decisions, self._needs[change_uid], is_settled=bool(debt.settled_by) if debt else None)
 
     def _emergency(self, uid: str, starts: Sequence[AuditRecordSpec]) -> UsedEmergency:
         first = _change_of(starts[0])
-        debts = self._ends.get(uid, {}).get("debts") or ()
         return UsedEmergency(
             counted=[approval for start in starts for approval in approvals_of_start(start, starts)],
             first_later=len(first.get("approvals") or ()),
-            roles=ratifying_roles(debts) or frozenset(role for start in starts for role in self._roles_at(start)),
+            roles=frozenset(need.role for need in self._needs[uid]),
             generation=first.get("generation"),
         )
 
-    def _roles_at(self, start: AuditRecordSpec) -> Iterator[str]:
-        """The ratifying roles in the environment and the baselines of a start. By default, those of normal changes."""
+    def _needs_of(self, uid: str, starts: Sequence[AuditRecordSpec]) -> Sequence[RoleCount]:
+        debt = self._debts.get(uid)
+        return (debt and debt.approvals) or merge_role_counts([*self._needs_at(start)] for start in starts)
+
+    def _needs_at(self, start: AuditRecordSpec) -> Iterator[RoleCount]:
+        """Who ratifies in the environment and the baselines of a start. By default, who approves normal changes."""
         versions = (self._rules.get((rule.get("uid"), rule.get("generation"))) for rule in start.facts.get("rules", ()))
         controls = [version.get("changeControl") or {} for version in versions if version]
         named = [
@@ -96,7 +174,7 @@ class Ratifications:
             for need in ((control.get("emergency") or {}).get("ratify") or {}).get("approvals") or ()
         ]
         usual = (need for control in controls for need in (control.get("normal") or {}).get("approvals") or ())
-        return (str(need.get("role")) for need in named or usual)
+        return (RoleCount.model_validate(need, extra="ignore") for need in named or usual)
 
 
 def _change_of(start: AuditRecordSpec) -> _Entry:

@@ -7,6 +7,7 @@ packs are checked offline from whole records.
 from collections.abc import Callable, Iterable
 
 from lockflight.api.auditrecord import AuditAction, AuditRecord, AuditRecordSpec
+from lockflight.policy.audit.facts import ratification_debt
 
 Choice = Callable[[AuditRecordSpec], bool]
 """Whether a record is needed. It is asked in the order of the chain. One record of a promotion stands for all."""
@@ -117,4 +118,6 @@ def _about_deployments(is_in_scope: Choice) -> Choice:
 def _is_shown(spec: AuditRecordSpec) -> bool:
     if spec.action is AuditAction.COMPARED:
         return "findings" in spec.facts
-    return spec.action not in (AuditAction.SCANNED, AuditAction.DESCRIBED)
+    if spec.action is AuditAction.DESCRIBED:
+        return ratification_debt(spec) is not None
+    return spec.action is not AuditAction.SCANNED

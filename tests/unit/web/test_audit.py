@@ -109,7 +109,9 @@ async def test_earlier_addresses_of_downloads_give_what_they_gave(ines: Browser,
 async def test_the_sheet_says_the_type_what_became_of_it_the_freeze_and_who_ratified(ines: Browser) -> None:
     answer = await ines.get(f"{BASE}/audit/changes.csv?quarter=2026-Q4&stack=payments&tier=Production")
     again, third, back = rows_of(await answer.read())
-    assert list(back)[9:] == ["Record", "Type", "What became of it", "During freeze", "Ratified by", "Completeness"]
+    assert list(back)[9:] == [
+        "Record", "Type", "What became of it", "During freeze", "Ratified by", "Completeness", "Ratification",
+    ]  # fmt: skip
     assert again["What became of it"].startswith("Replaced by 1.2.0 on 2026-10-02 at ")
     assert re.fullmatch(r"Rolled back by jo on .* UTC in an emergency: Refunds fail", third["What became of it"])
     assert [back[name] for name in ("Type", "Approved by", "Ratified by", "During freeze", "What became of it")] == [

@@ -28,7 +28,7 @@ from lockflight.insight.audit import records_of_change, rule_version, rules_on
 from lockflight.insight.chain_survey import ChainSurvey
 from lockflight.insight.documents.environment import period_text
 from lockflight.insight.population import HEADERS, people_in, unused_tickets, without_ticket
-from lockflight.insight.ratifications import Ratifications
+from lockflight.insight.ratifications import Ratification, Ratifications
 from lockflight.insight.record_choice import about_change, about_rules
 from lockflight.insight.views import audit as view
 from lockflight.insight.views.audit import left
@@ -187,9 +187,7 @@ def population(app: App, start: str, end: str, tier: str | None, root: str, arch
                 "from": f"{begin:%Y-%m-%dT%H:%M:%SZ}",
                 "to": f"{finish:%Y-%m-%dT%H:%M:%SZ}",
                 "tier": tier,
-                "changes": [
-                    each.row() | {"ratifiers": list(report.ratifications.by(each.change_uid))} for each in rows
-                ],
+                "changes": [each.row() | _ratification(report.ratifications.of(each.change_uid)) for each in rows],
                 "withoutTicket": [change.row() for change in without_ticket(rows)],
                 "ticketsWithoutDeployment": [
                     {**ticket.data(), "stack": record.spec.stack, "change": record.spec.subject.name}
@@ -211,6 +209,12 @@ def population(app: App, start: str, end: str, tier: str | None, root: str, arch
     if recorded.findings:
         msg = "the list may be incomplete: see the problems above"
         raise CliError(msg)
+
+
+def _ratification(ratification: Ratification | None) -> dict[str, object]:
+    if ratification is None:
+        return {"ratifiers": [], "ratification": None}
+    return {"ratifiers": list(ratification.ratifiers), "ratification": ratification.data()}
 
 
 @audit.command()
@@ -304,8 +308,8 @@ def show(app: App, change: str, root: str, archive: Archive | None) -> None:
             output.line(f"{name + ':':<13}{person}")
     ratifications = Ratifications(r for stack in {root, *selected} for r in chains.get(stack, []))
     changes = dict.fromkeys(r.spec.subject.uid for r in matching if r.spec.subject.kind == "ChangeRequest")
-    if ratifiers := [name for uid in changes for name in ratifications.by(uid)]:
-        output.line(f"Ratified by: {', '.join(ratifiers)}")
+    for ratification in filter(None, map(ratifications.of, changes)):
+        output.line(f"Ratified by: {ratification.cell}" if ratification.ratifiers else ratification.sentence)
     zone = zone_of_stack(app, root) or ZoneInfo("UTC")
     _show_account(app, change, chains.get(app.namespace, []), changes, zone)
     output.show_table(output.table(view.RECORD_HEADERS, [view.record_row(r, zone, ratifications) for r in matching]))

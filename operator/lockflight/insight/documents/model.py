@@ -16,7 +16,7 @@ from lockflight.api.freezewindow import FreezeWindow
 from lockflight.api.promotion import Attestation, Phase, Promotion
 from lockflight.api.release import Release, ReleaseType
 from lockflight.insight.population import HEADERS, people
-from lockflight.insight.ratifications import Ratifications, ratifiers
+from lockflight.insight.ratifications import Ratifications, ratification_of
 from lockflight.insight.text import on_one_line
 from lockflight.policy.audit.losses import Gap
 from lockflight.policy.changes.ratifications import decision_words
@@ -470,8 +470,11 @@ def sign_offs(promotions: Iterable[Promotion], empty: str | None = None) -> Bloc
 
 
 def involved(material: Material, changes: Iterable[ChangeRequest]) -> Block | None:
-    """Who raised, approved, released, and reviewed each change, and who ratified it if anybody did."""
-    rows = [(c.metadata.name, *people(c, material.promotions, material.records or ()), ratifiers(c)) for c in changes]
+    """Who raised, approved, released, and reviewed each change, and the ratification of an emergency."""
+    rows = [
+        (c.metadata.name, *people(c, material.promotions, material.records or ()), (r := ratification_of(c)) and r.cell)
+        for c in changes
+    ]
     headers = ("Change", *HEADERS, *(["Ratified by"] if any(cells[-1] for cells in rows) else []))
     return table(headers, (cells[: len(headers)] for cells in rows), "") if rows else None
 

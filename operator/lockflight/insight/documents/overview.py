@@ -164,8 +164,8 @@ def _changes(changes: Sequence[RecordedChange], ratifications: Ratifications, zo
     def notes(change: RecordedChange) -> Iterator[str]:
         if change.freezes:
             yield f"During freeze {', '.join(change.freezes)}"
-        if ratifiers := ratifications.by(change.change_uid):
-            yield f"Ratified by {', '.join(ratifiers)}"
+        if ratification := ratifications.of(change.change_uid):
+            yield ratification.sentence
         if change.fate is not None:
             yield change.fate.explain(zone)
 

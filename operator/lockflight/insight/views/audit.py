@@ -33,7 +33,7 @@ from lockflight.policy.terms.rejections import describe_accepted
 POPULATION_HEADERS: Final = (
     "At", "Kind", "Environment", "Application", "What", "Change", "By", "Approved by", "Outcome", "Record",
 )  # fmt: skip
-SHEET_HEADERS: Final = ("Type", "What became of it", "During freeze", "Ratified by", "Completeness")
+SHEET_HEADERS: Final = ("Type", "What became of it", "During freeze", "Ratified by", "Completeness", "Ratification")
 """The last columns of a spreadsheet."""
 COMPARISON_HEADERS: Final = ("Stack", "Records", "Last record", "Hash", "Compared with Helm's storage", "Not compared")
 RECORD_HEADERS: Final = ("At", "Action", "Subject", "By", "What", "Record")
@@ -302,11 +302,13 @@ def population_sheet(
 ) -> tuple[tuple[str, ...], list[tuple[str, ...]]]:
     """Headers and rows for a spreadsheet, which has no other place than a column to say whether it is complete."""
     headers, rows = _with_ticket_and_cluster(changes)
-    more = (
-        (each.type, each.fate and each.fate.explain(), list(each.freezes), list(ratifications.by(each.change_uid)))
-        for each in changes
-    )
-    rows = [(*row, *map(_cell, (*cells, completeness))) for row, cells in zip(rows, more, strict=True)]
+
+    def more(change: RecordedChange) -> Iterator[object]:
+        ratification = ratifications.of(change.change_uid)
+        yield from (change.type, change.fate and change.fate.explain(), list(change.freezes))
+        yield from (ratification and list(ratification.ratifiers), completeness, ratification and ratification.sentence)
+
+    rows = [(*row, *map(_cell, more(change))) for row, change in zip(rows, changes, strict=True)]
     return (*headers, *SHEET_HEADERS), rows
 
 

@@ -25,7 +25,6 @@ from lockflight.insight.views.audit import Scope, describe_outcome, ticket_excep
 from lockflight.insight.views.wording import Fact
 from lockflight.policy.audit.deliveries import is_back_out
 from lockflight.policy.changes.counted import decider, people_behind
-from lockflight.policy.changes.ratifications import REFUSED
 from lockflight.policy.changes.route_status import describe_lateness
 
 
@@ -256,15 +255,19 @@ class _Trail:
         }
         for change in (each for each in changes if each.type == ChangeType.EMERGENCY):
             review = reviews.get(change.change_uid or "", "not reviewed yet")
-            ratifiers = self._ratifications.by(change.change_uid)
-            refusal = _sentence("Ratification refused by", self._ratifications.by(change.change_uid, REFUSED))
-            ratification = "; ".join(filter(None, (", ".join(ratifiers), refusal)))
+            ratified = self._ratifications.of(change.change_uid)
             yield _entry(
                 change,
-                (change.change, change.approvers, change.outcome, review, change.kind.value, ratification),
+                (
+                    change.change,
+                    change.approvers,
+                    change.outcome,
+                    review,
+                    change.kind.value,
+                    ratified and ratified.cell,
+                ),
                 _sentence("Approved by", change.approvers),
-                _sentence("Ratified by", ratifiers),
-                refusal,
+                ratified.sentence if ratified else None,
                 describe_outcome(review),
             )
 
@@ -365,9 +368,8 @@ class _Trail:
             if not (self._scope.begin <= at < self._scope.end and self._is_in_tier(change.first, [environment])):
                 continue
             state: list[str | None] = ["reviewed" if change.is_reviewed else "not reviewed"]
-            if change.first.action is not AuditAction.UNAUTHORIZED:
-                state.append(_sentence("ratified by", self._ratifications.by(change.uid)) or "not ratified")
-                state.append(_sentence("ratification refused by", self._ratifications.by(change.uid, REFUSED)))
+            if ratification := self._ratifications.of(change.uid):
+                state.append(ratification.sentence[0].lower() + ratification.sentence[1:])
             known = "; ".join(filter(None, (*state, _sentence("skipped", sorted(change.skipped)))))
             summary = f"Change {change.name} had open debts when {stack}/{environment} was deleted"
             yield ExceptionEntry(at, (at, stack, environment, change.name, known), summary, (f"On record: {known}",))

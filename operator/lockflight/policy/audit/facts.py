@@ -10,8 +10,9 @@ from typing import Any, Final
 
 from pydantic import BaseModel, ConfigDict, TypeAdapter, ValidationError
 
-from lockflight.api.auditrecord import AuditRecordSpec, record_name
-from lockflight.api.common import ChangeType, Digest, ObjectName, Schema, Tier, Time
+from lockflight.api.auditrecord import AuditAction, AuditRecordSpec, record_name
+from lockflight.api.common import ChangeType, Digest, ObjectName, RoleCount, Schema, Tier, Time
+from lockflight.api.environment_rules import RATIFICATION
 from lockflight.api.evidence import EvidenceWord
 from lockflight.api.failures import Build, EvidenceFailure
 from lockflight.api.promotion import Action, Phase
@@ -172,6 +173,37 @@ class WaiverFacts(_Facts):
     """Of a record Waived. Who has waived is in the record itself."""
 
     entry: EvidenceWord
+
+
+class RecordedDebt(_Facts):
+    """A debt of a change."""
+
+    gate: str
+    settled_by: str | None = None
+    approvals: tuple[RoleCount, ...] | None = None
+
+
+class _Debts(_Facts):
+    debts: tuple[RecordedDebt, ...] = ()
+
+
+class _DescribedChange(_Facts):
+    status: _Debts = _Debts()
+
+
+class _DebtFacts(_Debts):
+    change_request: _DescribedChange = _DescribedChange()
+
+
+def ratification_debt(spec: AuditRecordSpec) -> RecordedDebt | None:
+    """The debt of a ratification in a change's record Described or Finished; None if it has none that can be read."""
+    if spec.subject.kind != "ChangeRequest" or spec.action not in (AuditAction.DESCRIBED, AuditAction.FINISHED):
+        return None
+    try:
+        facts = read_facts(_DebtFacts, spec)
+    except UnreadableRecordError:
+        return None
+    return next((each for each in facts.debts or facts.change_request.status.debts if each.gate == RATIFICATION), None)
 
 
 def read_facts[M: BaseModel](model: type[M], spec: AuditRecordSpec) -> M:

@@ -37,7 +37,6 @@ from lockflight.operations.reports import AuditReport, quarter_period
 from lockflight.operations.trail import read_trail
 from lockflight.policy.account import account_of
 from lockflight.policy.account.statements import by_label
-from lockflight.policy.changes.ratifications import REFUSED
 from lockflight.web import trail
 from lockflight.web.visit import Visit
 
@@ -201,8 +200,7 @@ def _story(visit: Visit, related: Sequence[AuditRecord], stack: str, name: str) 
         people["Released by"] = ", ".join(dict.fromkeys(who for each in starts for who in each.started_by))
     return {
         "people": people,
-        "ratifiers": [who for uid in uids for who in ratifications.by(uid)],
-        "refusers": [who for uid in uids for who in ratifications.by(uid, REFUSED)],
+        "ratifications": [*filter(None, map(ratifications.of, uids))],
         "rejecters": [] if done else [describe_approval({**r.facts, "by": r.by}) for r in rejections],
         "done": done,
         "taken_back": describe_taken_back((each.fate for each in done), visit.zone, visit.now),
