@@ -4,6 +4,7 @@ from collections.abc import Iterable, Iterator, Mapping, Sequence
 from dataclasses import dataclass, replace
 from datetime import datetime, tzinfo
 from enum import StrEnum
+from itertools import chain
 from typing import Any, Final
 
 from lockflight.api import reasons
@@ -184,6 +185,34 @@ class RecordedTicket:
 
 
 @dataclass(frozen=True, slots=True)
+class Hands:
+    """Who had a part in a change by hand."""
+
+    changed_by: tuple[str, ...]
+    guard_opened_by: tuple[str, ...]
+
+    def describe(self) -> str:
+        """What follows "Changed by"."""
+        opened = f"; guard opened by {', '.join(self.guard_opened_by)}" if self.guard_opened_by else ""
+        return ", ".join(self.changed_by) + opened
+
+
+def hands_in(findings: Iterable[AuditRecordSpec]) -> Hands:
+    """From the records Unauthorized of one change.
+
+    A finding about the namespace names who opened or loosened its guard. That is the change only if nothing else was
+    found. A writer's name is marked on the object, so it stands for the other differences of that object, too.
+    """
+    by_object: dict[str, list[str]] = {}
+    for spec in findings:
+        by_object.setdefault(str(spec.facts.get("object")), []).extend(filter(None, [spec.facts.get("changedBy")]))
+    of_guard = {name: found for name, found in by_object.items() if found and name.startswith("Namespace/")}
+    openers = tuple(dict.fromkeys(chain.from_iterable(of_guard.values())))
+    writers = [found or [_UNKNOWN] for name, found in by_object.items() if name not in of_guard]
+    return Hands(tuple(dict.fromkeys(chain.from_iterable(writers))), openers) if writers else Hands(openers, ())
+
+
+@dataclass(frozen=True, slots=True)
 class RecordedChange:
     """One change to an environment."""
 
@@ -216,6 +245,8 @@ class RecordedChange:
     """What became of the release that it brought, also after the period."""
     freezes: tuple[str, ...] = ()
     """The freezes that were active, and did not stop it."""
+    guard_opened_by: tuple[str, ...] = ()
+    """For a change by hand: who opened or loosened the guard. Somebody else may have made the change."""
 
     @property
     def at(self) -> datetime:
@@ -245,6 +276,11 @@ class RecordedChange:
         if self.record.spec.action is AuditAction.APPLIED:
             return (name_in(self.record, self.record.spec.facts.get("creator")),)
         return (LOCKFLIGHT,) if self.kind is RecordedKind.REVERT else self.by
+
+    @property
+    def who(self) -> str:
+        """``started_by`` as text, with who opened the guard."""
+        return Hands(self.started_by, self.guard_opened_by).describe()
 
     @property
     def reason(self) -> str | None:
@@ -292,6 +328,7 @@ class RecordedChange:
             "change": self.change,
             "type": self.type,
             "by": list(self.by),
+            "guardOpenedBy": list(self.guard_opened_by),
             "approvers": list(self.approvers),
             "outcome": self.outcome,
             "record": self.record.metadata.name,
@@ -407,9 +444,11 @@ def _joined(rows: Iterable[RecordedChange]) -> Iterable[RecordedChange]:
     for found in by_change.values():
         texts = list(dict.fromkeys(row.what for row in found))
         more = [f"and {len(texts) - _MAX_TEXTS} more"] if len(texts) > _MAX_TEXTS else []
-        names = tuple(dict.fromkeys(name for row in found for name in row.by))
-        known = tuple(name for name in names if name != _UNKNOWN)
-        yield replace(found[0], what="; ".join([*texts[:_MAX_TEXTS], *more]), by=known or names)
+        row = replace(found[0], what="; ".join([*texts[:_MAX_TEXTS], *more]))
+        if row.kind is RecordedKind.BY_HAND:
+            hands = hands_in(each.record.spec for each in found)
+            row = replace(row, by=hands.changed_by, guard_opened_by=hands.guard_opened_by)
+        yield row
 
 
 _UNKNOWN: Final = "unknown"
@@ -560,7 +599,7 @@ class _Context:
             what=f"{facts.get('object')}: {facts.get('what')}",
             change=spec.subject.name,
             type=None,
-            by=(str(facts["changedBy"]),) if facts.get("changedBy") else (_UNKNOWN,),
+            by=(),
             approvers=(),
             outcome=self._outcome(spec.stack, spec.subject.uid),
         )

@@ -328,12 +328,27 @@ def test_an_edited_bulk_change_is_a_finding(api: FakeApi) -> None:
     assert f"{ROOT}-0000000001" in result.stdout
 
 
+@pytest.mark.parametrize(("scaled", "who"), [(True, "unknown; guard opened by ines"), (False, "ines")])
+def test_who_opened_the_guard_is_not_blamed_for_what_somebody_else_changed(scaled: bool, who: str) -> None:
+    where = {"environment": "production", "application": "payments"}
+    opened = {"object": "Namespace/payments", "what": "emergency access", "changedBy": "ines"}
+    found = [opened, *[{"object": "Deployment/app", "what": "spec.replicas is 5"}] * scaled]
+    entries = [
+        entry(AuditAction.UNAUTHORIZED, "ChangeRequest", "unauthorized-1", None, f"findings/{number}", **facts, **where)
+        for number, facts in enumerate(found)
+    ]
+    api, period = FakeApi(*manifests(entries)), ("--from", "2026-11-01", "--to", "2026-11-30")
+    assert f",unauthorized-1,{who}," in run(api, "audit", "population", *period, "-o", "csv").stdout
+    assert run(api, "audit", "overview", *period).stdout.count(f"| {who} |") == 2
+    assert run(api, "audit", "show", "unauthorized-1").stdout.startswith(f"Changed by:  {who}\n")
+
+
 def test_everything_found_about_one_unauthorized_change_is_one_row() -> None:
     where = {"environment": "production", "application": "payments"}
     found = (
         {"object": "Deployment app", "what": "spec.replicas is 4", **where},
         {"object": "Deployment app", "what": "was written by gus", "changedBy": "gus", **where},
-        {"object": "Namespace payments", "what": "emergency access", "changedBy": "ines", **where},
+        {"object": "Namespace/payments", "what": "emergency access", "changedBy": "ines", **where},
     )
     entries = [
         entry(AuditAction.UNAUTHORIZED, "ChangeRequest", "unauthorized-1", None, f"findings/{number}", **facts)
@@ -343,11 +358,11 @@ def test_everything_found_about_one_unauthorized_change_is_one_row() -> None:
         FakeApi(*manifests(entries)), "audit", "population", "--from", "2026-11-01", "--to", "2026-11-30", "-o", "json"
     )
     (row,) = data(result)["changes"]
-    assert (row["change"], row["by"]) == ("unauthorized-1", ["gus", "ines"])
+    assert (row["change"], row["by"], row["guardOpenedBy"]) == ("unauthorized-1", ["gus"], ["ines"])
     shown = run(FakeApi(*manifests(entries)), "audit", "show", "unauthorized-1").stdout
-    assert shown.startswith("Changed by:  gus, ines\nAT ")
+    assert shown.startswith("Changed by:  gus; guard opened by ines\nAT ")
     assert row["what"] == (
-        "Deployment app: spec.replicas is 4; Deployment app: was written by gus; Namespace payments: emergency access"
+        "Deployment app: spec.replicas is 4; Deployment app: was written by gus; Namespace/payments: emergency access"
     )
 
 

@@ -27,7 +27,7 @@ from lockflight.cli.writers.files import Delivery, deliver, document_options
 from lockflight.insight.audit import records_of_change, rule_version, rules_on
 from lockflight.insight.chain_survey import ChainSurvey
 from lockflight.insight.documents.environment import period_text
-from lockflight.insight.population import HEADERS, people_in, unused_tickets, without_ticket
+from lockflight.insight.population import HEADERS, hands_in, people_in, unused_tickets, without_ticket
 from lockflight.insight.ratifications import Ratification, Ratifications
 from lockflight.insight.record_choice import about_change, about_rules
 from lockflight.insight.views import audit as view
@@ -300,9 +300,9 @@ def show(app: App, change: str, root: str, archive: Archive | None) -> None:
     if app.as_data:
         output.show_data(app, [record.spec.dump() for record in matching])
         return
-    by_hand = [r.spec.facts.get("changedBy") for r in matching if r.spec.action is AuditAction.UNAUTHORIZED]
+    by_hand = [r.spec for r in matching if r.spec.action is AuditAction.UNAUTHORIZED]
     if by_hand:
-        output.line(f"{'Changed by:':<13}{', '.join(dict.fromkeys(filter(None, by_hand))) or 'unknown'}")
+        output.line(f"{'Changed by:':<13}{hands_in(by_hand).describe()}")
     for name, person in zip(HEADERS, people_in(matching), strict=True):
         if person != "-" or not by_hand:
             output.line(f"{name + ':':<13}{person}")

@@ -281,7 +281,7 @@ def population_row(row: RecordedChange) -> tuple[str, ...]:
         row.application or "-",
         row.what,
         row.change or "-",
-        _cell(list(row.by)),
+        _cell(row.who),
         _cell(list(row.approvers)),
         row.outcome or "-",
         row.record.metadata.name,

@@ -150,10 +150,8 @@ def _sentence(beginning: str, names: Iterable[str]) -> str | None:
 def _by_hand(changes: Iterable[RecordedChange]) -> Iterator[ExceptionEntry]:
     for change in changes:
         if change.kind is RecordedKind.BY_HAND:
-            cells = change.by, change.outcome, change.record.metadata.name
-            yield _entry(
-                change, cells, change.what, _sentence("Changed by", change.by), describe_outcome(change.outcome)
-            )
+            cells = change.who, change.outcome, change.record.metadata.name
+            yield _entry(change, cells, change.what, f"Changed by {change.who}", describe_outcome(change.outcome))
 
 
 def _late(changes: Iterable[RecordedChange]) -> Iterator[ExceptionEntry]:
