@@ -295,6 +295,11 @@ class RecordedChange:
         return next((each.get("message") for each in passed), None)
 
     @property
+    def approved_by(self) -> str:
+        """The approvers as text, or for a standard change without any, its pattern with who approved that."""
+        return ", ".join(self.approvers) or self.pre_approval or ""
+
+    @property
     def change_key(self) -> tuple[str, str] | None:
         """Namespace and name of its change. A bulk change is in the operator's namespace."""
         namespace, _, name = (self.change or "").rpartition("/")

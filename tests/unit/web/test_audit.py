@@ -163,6 +163,7 @@ async def test_the_page_calls_the_operator_lockflight_and_keeps_text_as_text(ine
     page = await (await ines.get(f"{BASE}/audit?tier=all")).text()
     assert "Started by Lockflight" in page
     assert "serviceaccount" not in page
+    assert {row["By"] for row in rows_of(await downloaded(ines, page, "CSV"))} == {"Lockflight", "jo"}
     assert "Rejected by alice (cab) in change rejected: No &lt;b&gt;load&lt;/b&gt; test" in page
 
 

@@ -171,7 +171,7 @@ def _changes(changes: Sequence[RecordedChange], ratifications: Ratifications, zo
 
     cells = [
         (each.at, each.kind.value, each.record.spec.stack, each.place, each.application, each.what, each.change,
-         each.who, each.approvers, each.outcome, each.record.metadata.name, each.type, ". ".join(notes(each)))
+         each.who, each.approved_by, each.outcome, each.record.metadata.name, each.type, ". ".join(notes(each)))
         for each in changes
     ]  # fmt: skip
     headers = (

@@ -282,7 +282,7 @@ def population_row(row: RecordedChange) -> tuple[str, ...]:
         row.what,
         row.change or "-",
         _cell(row.who),
-        _cell(list(row.approvers)),
+        _cell(row.approved_by),
         row.outcome or "-",
         row.record.metadata.name,
     )
