@@ -338,7 +338,7 @@ def test_who_opened_the_guard_is_not_blamed_for_what_somebody_else_changed(scale
         for number, facts in enumerate(found)
     ]
     api, period = FakeApi(*manifests(entries)), ("--from", "2026-11-01", "--to", "2026-11-30")
-    assert f",unauthorized-1,{who}," in run(api, "audit", "population", *period, "-o", "csv").stdout
+    assert f'"unauthorized-1","{who}",' in run(api, "audit", "population", *period, "-o", "csv").stdout
     assert run(api, "audit", "overview", *period).stdout.count(f"| {who} |") == 2
     assert run(api, "audit", "show", "unauthorized-1").stdout.startswith(f"Changed by:  {who}\n")
 

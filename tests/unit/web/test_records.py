@@ -19,6 +19,7 @@ from tests.scans import SUMMARIES
 from tests.unit.cli.fakes import FakeApi, run
 from tests.unit.web.bank import NOW, ROOT, at, bank, change, digest, obj
 from tests.unit.web.conftest import Open
+from tests.unit.web.quarter import sealed
 from tests.unit.web.test_pages import text
 
 RECORD = "unauthorized-production-payments"
@@ -107,6 +108,22 @@ async def test_changed_rules_say_so_if_company_wide_records_are_missing(
 ) -> None:
     found = await shown([_company_wide_rules()[index] for index in kept], where)
     assert cause in found.partition("This list may lack company-wide rules")[2]
+
+
+@pytest.mark.parametrize("where", [QUARTER, "/audit"])
+@pytest.mark.parametrize(
+    ("approved", "effect"),
+    [(None, "Not approved: version 1 stayed in force"), (2, "Took effect on 2026-"), (3, "in force until version 3")],
+)
+async def test_changed_rules_say_what_became_of_an_edit(shown: Shown, where: Any, approved: int, effect: str) -> None:
+    rule = AuditSubject(kind="ReleaseCalendar", namespace=ROOT, name="bank", uid="uid-bank")
+    edit = {"generation": 2, "staysInForce": 1, "creator": "jo", "editors": ["petra"]}
+    entries = [AuditEntry(AuditAction.RULES_CHANGED, rule, "generation/2", facts=edit)]
+    if approved:
+        replaced = {"generation": approved, "replaces": 1}
+        entries.append(AuditEntry(AuditAction.TOOK_EFFECT, rule, f"generation/{approved}", facts=replaced))
+    found = await shown(sealed(ROOT, [(NOW - timedelta(days=1), each) for each in entries]), where)
+    assert effect in found.partition("one of jo, petra")[2]
 
 
 def test_the_history_of_an_environment_lists_the_changed_rules_that_apply_to_it() -> None:

@@ -13,6 +13,7 @@ from lockflight.api.scans import ScanReliance
 from lockflight.insight.audit import RuleVersion
 from lockflight.insight.chain_survey import ChainSurvey
 from lockflight.insight.documents.environment import period_text
+from lockflight.insight.documents.rules import author_of
 from lockflight.insight.population import (
     RecordedChange,
     RecordedTicket,
@@ -451,22 +452,8 @@ def record_row(record: AuditRecord, zone: tzinfo, ratifications: Ratifications |
     )
 
 
-def editor_of(record: AuditRecord) -> str | None:
-    """Who made a version of a rule; None if the record does not say."""
-    return _who(record) if record.spec.by or record.spec.facts.get("editors") else None
-
-
 def _who(record: AuditRecord) -> str:
-    spec = record.spec
-    if spec.by:
-        return spec.by
-    editors = spec.facts.get("oneOf")
-    if spec.action is AuditAction.RULES_CHANGED and spec.facts.get("editors"):
-        # The API server does not list a rule's creator among its editors, so the creator is always a possible one.
-        editors = [*filter(None, [spec.facts.get("creator")]), *spec.facts["editors"]]
-    if not editors:
-        return "operator"
-    return f"one of {', '.join(editors)}" if len(editors) > 1 else str(editors[0])
+    return author_of(record) or "operator"
 
 
 def _what(record: AuditRecord) -> str:

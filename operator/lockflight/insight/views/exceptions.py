@@ -254,16 +254,10 @@ class _Trail:
         for change in (each for each in changes if each.type == ChangeType.EMERGENCY):
             review = reviews.get(change.change_uid or "", "not reviewed yet")
             ratified = self._ratifications.of(change.change_uid)
+            ratifiers = ratified.cell if ratified else None
             yield _entry(
                 change,
-                (
-                    change.change,
-                    change.approvers,
-                    change.outcome,
-                    review,
-                    change.kind.value,
-                    ratified and ratified.cell,
-                ),
+                (change.change, change.approvers, change.outcome, review, change.kind.value, ratifiers),
                 _sentence("Approved by", change.approvers),
                 ratified.sentence if ratified else None,
                 describe_outcome(review),

@@ -15,7 +15,7 @@ from lockflight.api.common import Tier
 from lockflight.api.kinds import AUDIT_RECORD
 from lockflight.insight.audit import records_of_change, rule_version, rules_on
 from lockflight.insight.documents.model import Table
-from lockflight.insight.documents.rules import changed_rules
+from lockflight.insight.documents.rules import author_of, changed_rules
 from lockflight.insight.population import (
     HEADERS,
     count_by_kind,
@@ -243,6 +243,6 @@ async def rules(visit: Visit) -> web.Response:
         name=name,
         day=day,
         missing=[finding.message for finding in view.left(chains)],
-        versions=[(version, view.editor_of(version.record)) for version in versions],
+        versions=[(version, author_of(version.record)) for version in versions],
         command=f"lockflight -n {stack} audit rules --env {name} --on {day}",
     )
