@@ -9,8 +9,17 @@ from lockflight.api.changerequest import ChangeRequest
 from lockflight.api.promotion import Action, Phase, Promotion
 from lockflight.api.release import Release
 from lockflight.api.releasecalendar import ReleaseCalendar, TrainStatus
+from lockflight.api.routes import RouteKind
 from lockflight.policy.calendar.trains import past_trains
-from lockflight.policy.delivery import Deployment, deployments, median_duration, per_deployment, rollbacks, started_at
+from lockflight.policy.delivery import (
+    Deployment,
+    Rollback,
+    deployments,
+    median_duration,
+    per_deployment,
+    rollbacks,
+    started_at,
+)
 
 WITHOUT_TRAIN: Final = "outside trains"
 """The row for deployments that do not belong to a train, such as emergencies."""
@@ -107,21 +116,26 @@ def maturity(  # noqa: PLR0913
 ) -> Maturity:
     """Calculate the metrics of ``trains``. ``production`` names the production environments.
 
-    A deployment or rollback belongs to the train during whose production period it started, if any. Passages
-    belong to the train that deployed the release to production. What began before the first train counts only from
-    ``since`` on.
+    A deployment belongs to the train that it took, if any, and a rollback to that of the deployment before it while
+    that train is in production. Passages belong to the train that deployed the release to production. What began
+    before the first train counts only from ``since`` on.
     """
     all_promotions, production = tuple(promotions), tuple(production)
     rows = {t.name: TrainMetrics(t.name) for t in trains} | {WITHOUT_TRAIN: TrainMetrics(WITHOUT_TRAIN)}
     train_by_release: dict[str, str] = {}
-    for deployment in deployments(all_promotions, releases, changes, production):
-        if (train := _train_at(trains, deployment.started_at, since)) is not None:
+    first = min((*(train.production for train in trains), *filter(None, [since])), default=None)
+    placed = [
+        (each, _train_of(each, releases.get(each.promotion.spec.release_ref.name), _open_at(trains, each.started_at)))
+        for each in deployments(all_promotions, releases, changes, production)
+    ]
+    for deployment, train in placed:
+        if first is not None and first <= deployment.started_at:
             rows[train] = _add_deployment(rows[train], deployment)
             train_by_release.setdefault(deployment.promotion.spec.release_ref.name, train)
     for rollback in rollbacks(all_promotions, changes, production):
-        if (train := _train_at(trains, rollback.started_at, since)) is not None:
-            so_far = rows[train]
-            rows[train] = replace(
+        if first is not None and first <= rollback.started_at:
+            so_far = rows[_train_of_rollback(rollback, placed, _open_at(trains, rollback.started_at))]
+            rows[so_far.train] = replace(
                 so_far, rollbacks=so_far.rollbacks + 1, emergencies=so_far.emergencies + rollback.emergency
             )
     for promotion in all_promotions:
@@ -138,11 +152,35 @@ def maturity(  # noqa: PLR0913
     return Maturity(metrics, total, tuple(_reasons_against(metrics, total, thresholds)))
 
 
-def _train_at(trains: Sequence[TrainStatus], instant: datetime, since: datetime | None) -> str | None:
-    """The name of the row in which something counts that began then; None before the report's period."""
-    if (since is None or instant < since) and not any(train.production <= instant for train in trains):
-        return None
-    return next((train.name for train in trains if train.production <= instant < train.production_until), WITHOUT_TRAIN)
+def _open_at(trains: Sequence[TrainStatus], instant: datetime) -> list[TrainStatus]:
+    """The trains that could enter production then. Their periods can overlap."""
+    return [train for train in trains if train.production <= instant < train.production_until]
+
+
+def _train_of(deployment: Deployment, release: Release | None, open_trains: Sequence[TrainStatus]) -> str:
+    """The one in which it replaced a candidate, or that it names, or else the first whose cut-off it has met."""
+    route = deployment.promotion.status.route
+    takes_train = route is None or route.kind is RouteKind.TRAIN or route.needs_train
+    if deployment.emergency or not takes_train or not open_trains:
+        return WITHOUT_TRAIN
+    if route and route.replaces and any(train.name == route.replaces.train for train in open_trains):
+        return route.replaces.train
+    created, named = (release.metadata.creation_timestamp, release.spec.train) if release else (None, None)
+    met = [train.name for train in open_trains if created is None or created < train.cut_off]
+    return named if named is not None and named in met else next(iter(met), open_trains[-1].name)
+
+
+def _train_of_rollback(
+    rollback: Rollback, placed: Sequence[tuple[Deployment, str]], open_trains: Sequence[TrainStatus]
+) -> str:
+    target = rollback.environment, rollback.promotion.status.application
+    earlier = (
+        train
+        for each, train in reversed(placed)
+        if each.started_at <= rollback.started_at and (each.environment, each.promotion.status.application) == target
+    )
+    train = next(earlier, WITHOUT_TRAIN)
+    return train if any(each.name == train for each in open_trains) else WITHOUT_TRAIN
 
 
 def _add_deployment(row: TrainMetrics, deployment: Deployment) -> TrainMetrics:

@@ -7,6 +7,7 @@ import pytest
 
 from lockflight.api.promotion import Phase, Promotion, VerificationStatus
 from lockflight.api.release import Release
+from lockflight.api.routes import RouteKind, RouteStatus
 from lockflight.insight.maturity import WITHOUT_TRAIN, Maturity, Thresholds, maturity
 from lockflight.policy.calendar.trains import train_status, trains
 from tests.unit.policy.builders import calendar, change, hours, promotion, release
@@ -120,6 +121,24 @@ def test_an_emergency_rollback_is_an_emergency_and_the_rollback_of_an_emergency_
 )
 def test_a_deployment_belongs_to_the_train_at_its_start(at: datetime, train: str) -> None:
     assert [row.train for row in judge(went("2.0.0", at)).trains if row.deployments] == [train]
+
+
+def test_where_trains_overlap_a_deployment_and_its_rollback_count_for_the_train_that_it_took() -> None:
+    long = TRAINS[0].with_fields(production_until=TRAINS[1].production_until)
+    standard = went("2.1.1", on(1, 4))
+    route = RouteStatus(kind=RouteKind.STANDARD, message="goes as a standard change")
+    promotions = [
+        went("2.0.0", on(1)),
+        went("2.1.0", on(1, 1)),
+        went("2.0.0", on(1, 2), action="Rollback"),
+        standard.with_fields(status=standard.status.with_fields(route=route)),
+    ]
+    built = [made("2.0.0", long.cut_off - hours(1)), made("2.1.0", long.cut_off), made("2.1.1", long.cut_off)]
+    releases = {each.metadata.name: each for each in built}
+    found = maturity([long, TRAINS[1]], promotions, releases, {}, ["production"], Thresholds(), since=None)
+    assert [(row.train, row.deployments, row.failed, row.rollbacks) for row in found.trains] == [
+        ("2026.12", 1, 0, 0), ("2026.13", 1, 1, 1), (WITHOUT_TRAIN, 1, 0, 0),
+    ]  # fmt: skip
 
 
 def test_only_started_deployments_of_the_period_count() -> None:

@@ -37,11 +37,11 @@ DELIVERY_ACTIONS: Final = (*_OF_PROMOTIONS, *_LINKS)
 
 
 def origin_facts(release: Release) -> dict[str, Any]:
-    """For the record Applied: the type of the release, and when its lead time began."""
+    """For the record Applied: the type of the release, the train that it names, and when its lead time began."""
     source = release.spec.source.dump({"committed_at"}) if release.spec.source else {}
     created_at = release.metadata.creation_timestamp
     created = {"createdAt": f"{created_at.astimezone(UTC):%Y-%m-%dT%H:%M:%SZ}"} if created_at else {}
-    return release.spec.dump({"type"}) | source | created
+    return release.spec.dump({"type", "train"}) | source | created
 
 
 def course_facts(promotion: Promotion) -> dict[str, Any]:
@@ -220,7 +220,7 @@ def _is_same(recorded: Release, existing: Release | None) -> bool:
 def _release(start: AuditRecordSpec) -> dict[str, Any]:
     facts = start.facts
     origin = facts.get("origin") or {}
-    spec = _only(facts, "application", "version") | _only(origin, "type")
+    spec = _only(facts, "application", "version") | _only(origin, "type", "train")
     if not origin and (facts.get("commit") or {}).get("hotfix"):
         spec["type"] = ReleaseType.HOTFIX
     if source := _only(origin, "committedAt"):
@@ -257,7 +257,7 @@ def _with_record(status: dict[str, Any], spec: AuditRecordSpec) -> dict[str, Any
             return status | ({"watch": _only(facts, "state", "until", "finishedAt")} if "until" in facts else {})
         case AuditAction.FINISHED:
             parts = [_only(each, "name", "helmRelease", "state", "revision") for each in facts.get("components") or ()]
-            ended = _only(status, "application", "change", "authorization", "watch", "adoption")
+            ended = _only(status, "application", "change", "authorization", "route", "watch", "adoption")
             course = facts.get("course") or older.course(status, spec)
             return ended | {"phase": facts["phase"], "components": parts} | course
     return status
@@ -269,4 +269,6 @@ def _unpacked(outline: bytes) -> Any:
 
 def _permit(start: AuditRecordSpec) -> dict[str, Any]:
     permit = start.facts.get("authorization") or older.authorization(start)
-    return {"authorization": _only(permit, "changeType", "incident", "backOut", "undoesInstallation")}
+    route = _only(start.facts.get("route") or {}, "kind", "needsTrain", "replaces")
+    authorization = _only(permit, "changeType", "incident", "backOut", "undoesInstallation")
+    return {"authorization": authorization} | ({"route": route | {"message": ""}} if route else {})
