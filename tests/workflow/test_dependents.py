@@ -346,3 +346,18 @@ async def test_all_objects_are_up_to_date_without_further_changes(
     fake.process.add_everything()
     await fake.process.settle()
     assert [without_times(obj.model_dump(mode="json", by_alias=True)) for obj in await fake.objects()] == before
+
+
+async def test_a_change_that_awaits_its_review_is_not_woken_by_later_deployments(fake: FakeWorld) -> None:
+    await fake.environment("production", PRODUCTION)
+    for version in ("1.0.0", "2.0.0", "3.0.0"):
+        fake.process.worked.clear()
+        release = await fake.release(version)
+        await fake.change(release, release, "Manual")
+        promotion = await fake.promote(release, "production")
+        await fake.settle()
+        await fake.approve(release)
+        await fake.settle()
+        assert await fake.phase(promotion) == "Succeeded"
+    assert (await fake.raw("ChangeRequest", "payments-1.0.0"))["status"]["phase"] == "Review"
+    assert Key("ChangeRequest", "payments", "payments-1.0.0") not in fake.process.worked

@@ -432,8 +432,7 @@ def _used(  # noqa: PLR0913
     """Return the state of a change that was used: Implement, Review, or Closed."""
     uses = uses_with_setbacks(change, promotions)
     until = back_out_until(change, {use.promotion_uid for use in uses if use.rollback})
-    finished = {use.environment for use in change.status.used_by if use.finished}
-    remaining = [name for name in change.spec.environments if name not in finished]
+    remaining = _remaining(change)
     is_over = change.debts_only is not None or (until is not None and now >= until)
     # A canceled, rejected, or expired change cannot be used again, but what was deployed still needs a review.
     has_expired = count.expired and change.spec.type is not ChangeType.STANDARD
@@ -461,13 +460,21 @@ def _used(  # noqa: PLR0913
     return state
 
 
+def awaits_only_review(change: ChangeRequest, promotions: Sequence[Promotion]) -> bool:
+    """Whether it has succeeded in all its environments, and none of its ``promotions`` keeps it in phase Implement."""
+    return bool(change.status.used_by) and not _remaining(change) and not any(map(_delays_review, promotions))
+
+
+def _remaining(change: ChangeRequest) -> list[str]:
+    """The environments in which it has not succeeded."""
+    finished = {use.environment for use in change.status.used_by if use.finished}
+    return [name for name in change.spec.environments if name not in finished]
+
+
 def needs_no_review(change: ChangeRequest, uses: Sequence[Use]) -> bool:
     """Whether it is a standard change that has succeeded. It closes by itself when it covers no rollback anymore."""
-    is_complete = {use.environment for use in change.status.used_by if use.finished}.issuperset(
-        change.spec.environments
-    )
     had_setbacks = any((*_setbacks(uses), *_doubts(change, uses)))
-    return change.spec.type is ChangeType.STANDARD and is_complete and not had_setbacks
+    return change.spec.type is ChangeType.STANDARD and not _remaining(change) and not had_setbacks
 
 
 def _delays_review(promotion: Promotion) -> bool:

@@ -29,9 +29,10 @@ from lockflight.policy.changes.back_out import first_rollback
 from lockflight.policy.changes.base_failures import with_base_failures
 from lockflight.policy.changes.base_release import is_overtaken
 from lockflight.policy.changes.bulk import next_free_slot, schedule_conflicts
-from lockflight.policy.changes.change import observed_approvals
+from lockflight.policy.changes.change import current_uses, observed_approvals
 from lockflight.policy.changes.emergency import owes_ratification
 from lockflight.policy.changes.leaving import needs_normal_change
+from lockflight.policy.changes.lifecycle import awaits_only_review
 from lockflight.policy.changes.override import change_is_exempt, freezes_to_override, target_in
 from lockflight.policy.changes.pauses import with_inherited_pauses
 from lockflight.policy.changes.repairs import requested_repair, with_problems_for
@@ -87,6 +88,7 @@ async def gather_change(deps: Deps, change: ChangeRequest) -> ChangeInputs:
     }
     effective = {name: effective_environment(deps, environment) for name, environment in environments.items()}
     promotions = deps.store.by_index(Promotion, Index.PROMOTIONS_UNDER, stack, change.metadata.name)
+    change = _with_finished_uses(change, promotions)
 
     being_removed = _environments_being_removed(change, promotions)
     to_assess = {name: environment for name, environment in environments.items() if name not in being_removed}
@@ -127,12 +129,23 @@ async def gather_change(deps: Deps, change: ChangeRequest) -> ChangeInputs:
         pattern=await _evaluate_standard_change(deps, planned, assessed, effective),
         ratification=ratification,
         next_debt_check=next_debt_check,
-        targets=await gather_targets(deps, change),
+        # The gates read all releases and promotions of the application, each of which would wake it until its review.
+        targets=() if awaits_only_review(change, promotions) else await gather_targets(deps, change),
         change_systems=change_systems_of(deps, effective.values(), change),
         train=train,
         reversals=reversals_in(assessed),
         is_overtaken=_is_overtaken_everywhere(assessed, effective),
     )
+
+
+def _with_finished_uses(change: ChangeRequest, promotions: Sequence[Promotion]) -> ChangeRequest:
+    """The change with the uses that have just succeeded with its stored plan, which need not be made once more."""
+    planned = {(plan.environment, plan.digest) for plan in change.status.plans if plan.more_changes is not None}
+    uses = tuple(
+        use.with_fields(finished=True) if now.finished and (use.environment, use.plan_digest) in planned else use
+        for use, now in zip(change.status.used_by, current_uses(change, promotions), strict=True)
+    )
+    return change.with_fields(status=change.status.with_fields(used_by=uses)) if uses else change
 
 
 async def with_plans(  # noqa: PLR0913

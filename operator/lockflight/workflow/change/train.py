@@ -7,6 +7,7 @@ from lockflight.policy.approvals.train_window import TrainWindow, common_window,
 from lockflight.policy.changes.bulk import part_for_stack
 from lockflight.policy.changes.past import releases_of
 from lockflight.policy.terms.request import Request
+from lockflight.workflow.gather.rule_lookup import calendar_of
 from lockflight.workflow.gather.snapshot import build_snapshot, effective_environment
 from lockflight.workflow.runtime.deps import Deps
 
@@ -27,8 +28,10 @@ def train_of(deps: Deps, change: ChangeRequest) -> TrainWindow | None:
         )
         for environment in filter(None, remaining):
             effective = effective_environment(deps, environment)
-            if effective.spec.change_control is not None:
-                request = Request(stack=stack, release=release_name, environment=environment.metadata.name)
-                s = build_snapshot(deps, request)
-                windows.append(train_window_of_target(s, part, deps.clock.now()))
+            if effective.spec.change_control is None:
+                continue
+            if calendar_of(deps, stack, effective) is None:
+                return None
+            request = Request(stack=stack, release=release_name, environment=environment.metadata.name)
+            windows.append(train_window_of_target(build_snapshot(deps, request), part, deps.clock.now()))
     return common_window(windows)
