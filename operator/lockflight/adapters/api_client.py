@@ -17,10 +17,10 @@ from urllib.parse import quote, urlencode
 from weakref import WeakSet
 
 import aiohttp
-from kubernetes.aio.client import ApiClient, Configuration
 
 from lockflight.adapters import network
 from lockflight.adapters.kube_middleware import KubeMiddleware
+from lockflight.adapters.kubernetes_library import ApiClient, Configuration
 from lockflight.api.schema import read_json
 from lockflight.policy.access.api_answers import NO_ANSWER, Failure, Meaning, pause_before_retry, read_failure
 from lockflight.policy.access.paging import Paging
@@ -91,6 +91,19 @@ class _SilenceError(UnreachableError):
 def path_of(*parts: str) -> str:
     """A URL path with all parts quoted."""
     return "/" + "/".join(quote(part, safe="") for part in parts)
+
+
+Parser = Callable[[bytes], dict[str, Any]]
+
+
+def parse_answer(text: bytes) -> dict[str, Any]:
+    """The object in an answer of the API server. Raises UnreachableError if that is not JSON."""
+    try:
+        obj = read_json(text)
+    except ValueError as error:
+        msg = "the response of the API server is not JSON"
+        raise UnreachableError(msg) from error
+    return obj if isinstance(obj, dict) else {}
 
 
 async def _refuse_redirects(request: aiohttp.ClientRequest, send: aiohttp.ClientHandlerType) -> aiohttp.ClientResponse:
@@ -203,11 +216,12 @@ class KubeClient:
         *,
         accept: str = _JSON,
         impersonate: str | None = None,
+        parse: Parser = parse_answer,
     ) -> dict[str, Any]:
         """Read an object. Retries if the server is busy or does not answer. Raises PortError."""
 
         async def read() -> dict[str, Any]:
-            return parse_answer(await self._send("GET", path, query=query, accept=accept, impersonate=impersonate))
+            return parse(await self._send("GET", path, query=query, accept=accept, impersonate=impersonate))
 
         answer = None
         try:
@@ -258,13 +272,20 @@ class KubeClient:
                 yield item
 
     async def pages(
-        self, path: str, query: Mapping[str, str] | None = None, *, accept: str = _JSON, impersonate: str | None = None
+        self,
+        path: str,
+        query: Mapping[str, str] | None = None,
+        *,
+        accept: str = _JSON,
+        impersonate: str | None = None,
+        parse: Parser = parse_answer,
     ) -> AsyncIterator[dict[str, Any]]:
         """The pages of a list. Raises PortError."""
         paging = Paging(path, query or {}, UnreachableError)
         while paging.query is not None:
             try:
-                page = paging.take(await self.get(path, paging.query, accept=accept, impersonate=impersonate))
+                answer = await self.get(path, paging.query, accept=accept, impersonate=impersonate, parse=parse)
+                page = paging.take(answer)
             except _BusyError as error:
                 if error.failure.meaning is not Meaning.EXPIRED:
                     raise
@@ -460,16 +481,6 @@ def _with_own_connections(api: ApiClient) -> ApiClient:
     rest = other.rest_client = copy(api.rest_client)
     rest.pool_manager, rest.retry_client, rest.maxsize = None, None, 0
     return other
-
-
-def parse_answer(text: bytes) -> dict[str, Any]:
-    """The object in an answer of the API server. Raises UnreachableError if that is not JSON."""
-    try:
-        obj = read_json(text)
-    except ValueError as error:
-        msg = "the response of the API server is not JSON"
-        raise UnreachableError(msg) from error
-    return obj if isinstance(obj, dict) else {}
 
 
 def _error(failure: Failure, status: int, request: str) -> PortError:

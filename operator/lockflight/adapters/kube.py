@@ -14,7 +14,7 @@ from pydantic import ValidationError
 from lockflight.adapters.api_client import MERGE_PATCH, AlreadyExistsError, KubeClient, items_of, path_of
 from lockflight.adapters.replacing import Replacements
 from lockflight.adapters.target import Jobs, LiveObjects, PodLogs
-from lockflight.adapters.versioned import Items, VersionedLists
+from lockflight.adapters.versioned import Items, VersionedLists, read_versions
 from lockflight.api.common import (
     API_VERSION,
     BREAK_GLASS_ANNOTATIONS,
@@ -74,8 +74,7 @@ class KubeCluster:
     async def versions(self, kind: str, namespace: str, selector: str = "") -> Mapping[str, str]:
         """The resourceVersion of each object by name, from a list of their metadata."""
         query = {"labelSelector": selector} if selector else {}
-        items = self._client.all_items(_object_path(kind, namespace), query, accept=METADATA_LIST)
-        return {item["metadata"]["name"]: item["metadata"]["resourceVersion"] async for item in items}
+        return await read_versions(self._client, _object_path(kind, namespace), query)
 
     async def stream(self, kind: str, namespace: str | None = None, selector: str = "") -> AsyncIterator[AnyObject]:
         """The same objects, as their pages arrive."""

@@ -10,12 +10,13 @@ from email.message import EmailMessage
 from ipaddress import ip_address
 from typing import Final
 
-from lockflight.adapters import network, oauth, outside
+from lockflight.adapters import network, outside
 from lockflight.adapters.answers import Service
-from lockflight.adapters.mail import Login, LoginRefusedError, hand_over
 from lockflight.policy.notifications.addresses import Address, AddressError, MailOAuth, check_ip
 from lockflight.policy.notifications.payloads import Post
 from lockflight.ports.errors import BusyError, RefusedError, UnreachableError
+lazy from lockflight.adapters import oauth
+lazy from lockflight.adapters.mail import Login, LoginRefusedError, hand_over
 
 _SECONDS: Final = 10.0
 _MAX_BYTES: Final = 65_536

@@ -7,7 +7,9 @@ import asyncio
 import hashlib
 import operator
 from collections.abc import Callable, Iterable, Mapping, MutableMapping, Sequence
-from typing import Any, Final
+from typing import Any, Final, TypedDict
+
+from pydantic import TypeAdapter, ValidationError
 
 from lockflight.adapters.api_client import KubeClient, items_of, parse_answer
 from lockflight.api.schema import METADATA_LIST
@@ -76,6 +78,40 @@ class VersionedLists:
             return False
         self._confirmed[path] = digest, objects
         return True
+
+
+class _Version(TypedDict):
+    name: str
+    resourceVersion: str
+
+
+class _Item(TypedDict):
+    metadata: _Version
+
+
+class _VersionsPage(TypedDict):
+    metadata: dict[str, Any]
+    items: list[_Item] | None
+
+
+_VERSIONS_PAGE: Final = TypeAdapter(_VersionsPage)
+
+
+async def read_versions(client: KubeClient, path: str, query: Mapping[str, str]) -> dict[str, str]:
+    """The resourceVersion of each object of a list, by name. Raises PortError."""
+    pages = client.pages(path, query, accept=METADATA_LIST, parse=_parse_versions)
+    return {
+        item["metadata"]["name"]: item["metadata"]["resourceVersion"] async for page in pages for item in items_of(page)
+    }
+
+
+def _parse_versions(text: bytes) -> dict[str, Any]:
+    """Most of the text is managedFields. Passing over them takes a fifth of the time."""
+    try:
+        return dict(_VERSIONS_PAGE.validate_json(text))
+    except ValidationError:
+        # Such as an object that is nested too deep.
+        return parse_answer(text)
 
 
 def _as_kept(item: Mapping[str, Any], kind: str) -> Mapping[str, Any]:

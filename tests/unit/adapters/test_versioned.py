@@ -4,9 +4,11 @@ import json
 from collections.abc import Mapping
 from typing import Any, cast
 
+import pytest
+
 from lockflight.adapters import versioned
 from lockflight.adapters.api_client import KubeClient
-from lockflight.adapters.versioned import VersionedLists
+from lockflight.adapters.versioned import VersionedLists, read_versions
 
 POLICIES = {"/policies": "Policy"}
 
@@ -73,3 +75,25 @@ async def test_the_lists_of_many_namespaces_do_not_displace_a_large_one() -> Non
     for number in range(1100):
         await lists.items({f"/namespaces/{number}/roles": "Role"})
     assert await lists.items(POLICIES, large=True) is first
+
+
+class Pages:
+    """Answers with one page of metadata."""
+
+    def __init__(self, items: str) -> None:
+        self.text = f'{{"metadata":{{"resourceVersion":"9"}},"items":{items}}}'.encode()
+
+    async def pages(self, path, query, *, accept, parse):
+        yield parse(self.text)
+
+
+@pytest.mark.parametrize("levels", [1, 5000])
+async def test_versions_are_read_whatever_else_the_metadata_has(levels: int) -> None:
+    fields = '{"f:a":' * levels + "{}" + "}" * levels
+    rest = f'"annotations":{{"name":"b","resourceVersion":"8"}},"managedFields":[{{"fieldsV1":{fields}}}]'
+    server = Pages(f'[{{"metadata":{{"name":"a","resourceVersion":"7",{rest}}}}}]')
+    assert await read_versions(cast("KubeClient", server), "/promotions", {}) == {"a": "7"}
+
+
+async def test_a_list_without_objects_has_no_versions() -> None:
+    assert await read_versions(cast("KubeClient", Pages("null")), "/promotions", {}) == {}
