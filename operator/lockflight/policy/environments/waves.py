@@ -108,19 +108,35 @@ def _by_address(promotions: Iterable[Promotion]) -> Mapping[str, Sequence[Promot
     return found
 
 
+_Statuses = Callable[[str, Sequence[TargetStatus], Sequence[Promotion], Mapping[str, Release]], Sequence[TargetStatus]]
+"""``target_statuses`` at an address. A caller can remember the results."""
+
+
+def _anew(
+    _address: str, shown: Sequence[TargetStatus], promotions: Sequence[Promotion], releases: Mapping[str, Release]
+) -> Sequence[TargetStatus]:
+    return target_statuses(shown, promotions, releases)
+
+
 def environment_targets(
-    environment: Environment, promotions: Sequence[Promotion], releases: Mapping[str, Release]
+    environment: Environment,
+    promotions: Sequence[Promotion],
+    releases: Mapping[str, Release],
+    statuses: _Statuses = _anew,
 ) -> tuple[TargetStatus, ...]:
     """What runs in the environment: one row for each application and cluster."""
-    return targets_and_copies(environment, promotions, releases)[0]
+    return targets_and_copies(environment, promotions, releases, statuses)[0]
 
 
 def targets_and_copies(
-    environment: Environment, promotions: Sequence[Promotion], releases: Mapping[str, Release]
+    environment: Environment,
+    promotions: Sequence[Promotion],
+    releases: Mapping[str, Release],
+    statuses: _Statuses = _anew,
 ) -> tuple[tuple[TargetStatus, ...], tuple[TargetStatus, ...]]:
     """What runs in the environment, and what is left behind: an application runs where it was deployed last."""
     rows, removals = (
-        _installed(environment, promotions, releases),
+        _installed(environment, promotions, releases, statuses),
         last_removals(environment.status.removed_targets or (), promotions),
     )
     # One promotion reaches its clusters one after the other, which makes none of them the newer place.
@@ -142,7 +158,7 @@ def targets_and_copies(
 
 
 def _installed(
-    environment: Environment, promotions: Sequence[Promotion], releases: Mapping[str, Release]
+    environment: Environment, promotions: Sequence[Promotion], releases: Mapping[str, Release], statuses: _Statuses
 ) -> list[TargetStatus]:
     """One row for each application and namespace."""
     existing = {promotion.metadata.uid for promotion in promotions}
@@ -158,7 +174,7 @@ def _installed(
     return [
         row
         for address in sorted({*shown, *into})
-        for row in target_statuses(shown[address], into.get(address, ()), releases)
+        for row in statuses(address, shown[address], into.get(address, ()), releases)
         if row.deployed_at > removed_at.get((row.application, row.namespace), _LONG_AGO)
     ]
 

@@ -2,9 +2,10 @@
 
 import asyncio
 from collections import Counter
-from collections.abc import Iterable, Iterator, Mapping
+from collections.abc import Iterable, Iterator, Mapping, Sequence
 from dataclasses import replace
 from datetime import datetime
+from functools import partial
 
 from lockflight.api.common import STACK_LABEL, Tier
 from lockflight.api.environment import Environment, TargetStatus
@@ -19,6 +20,7 @@ from lockflight.policy.environments.related_applications import (
     verified_together_in,
 )
 from lockflight.policy.environments.rollback_order import GoingBack, ahead_of, is_moving
+from lockflight.policy.environments.targets import target_statuses
 from lockflight.policy.environments.waves import environment_targets, promotions_in
 from lockflight.policy.observed import RelatedApplication
 from lockflight.policy.snapshot import PartialInput
@@ -30,7 +32,7 @@ from lockflight.workflow.gather.live_objects import read_revisions
 from lockflight.workflow.runtime.context import ReadContext
 from lockflight.workflow.runtime.deps import Deps
 from lockflight.workflow.runtime.keys import Index
-from lockflight.workflow.runtime.store import is_open
+from lockflight.workflow.runtime.store import Place, is_open
 
 
 async def read_neighbors(deps: Deps, s: PartialInput, *, fresh: bool) -> Mapping[str, RelatedApplication]:
@@ -177,7 +179,18 @@ def running_targets(deps: ReadContext, environment: Environment) -> tuple[Target
         # Only immutable fields are used: application and version.
         with deps.store.without_tracking():
             releases = {name: r for name in names if (r := deps.store.get(Release, stack, name)) is not None}
-        return environment_targets(environment, promotions, releases)
+        return environment_targets(environment, promotions, releases, at_address)
+
+    def at_address(
+        address: str, shown: Sequence[TargetStatus], promotions: Sequence[Promotion], releases: Mapping[str, Release]
+    ) -> tuple[TargetStatus, ...]:
+        """Each deployment asks for all targets, but changes only its own."""
+        of_promotions = (releases.get(each.spec.release_ref.name) for each in promotions)
+        applications = sorted({each.spec.application if each else "" for each in of_promotions})
+        indexes = (Index.PROMOTIONS_OF_APPLICATION, Index.RELEASES_OF_APPLICATION)
+        places: list[Place] = [(Environment, stack), *((i, stack, each) for each in applications for i in indexes)]
+        key = ("target", stack, name, address, *applications)
+        return deps.store.cached(key, places, partial(target_statuses, shown, promotions, releases))
 
     inputs = ((Promotion, stack), (Release, stack), (Environment, stack))
     return deps.store.cached(("targets", stack, name), inputs, make)
