@@ -358,13 +358,15 @@ async def _read_bound_target(
 ) -> Gathered:
     """The snapshot with what runs in a namespace that belongs to the stack, and with the plan for it."""
     stack, target = snapshot.stack, environment.target_namespace(release.spec.application)
+    # Neither the access ladder nor the classes of data stop what has begun.
+    is_starting = read_again and not ((phase := snapshot.request.status.phase) is not None and phase.executing)
     may, revisions, plan, admission, related, ladder = await asyncio.gather(
         _deployer_may(deps, target),
         _read_revisions(deps, snapshot, release, target, fresh=read_again),
         _make_plan(deps, snapshot, release, environment, effective, fresh=read_again),
         _admission_self_test(deps, snapshot, effective, fresh=read_again),
         read_neighbors(deps, snapshot, fresh=read_again),
-        read_access_ladder(deps, stack, release.spec.application, target, effective, fresh=read_again),
+        read_access_ladder(deps, stack, release.spec.application, target, effective, fresh=is_starting),
     )
     snapshot = with_observed(
         snapshot, deployer_has_access=may, admission=admission, related_applications=related, ladder=ladder
@@ -407,7 +409,7 @@ async def _read_bound_target(
         plan = await _starting_point_problem(deps, snapshot, release, effective, plan) or plan
     if isinstance(plan, PlanProblem):
         return Gathered(with_observed(snapshot, plan=plan))
-    data_labels = await read_data_classes(deps, target, plan.plan, fresh=read_again, known=labels)
+    data_labels = await read_data_classes(deps, target, plan.plan, fresh=is_starting, known=labels)
     snapshot = with_observed(snapshot, plan=plan.plan, data_labels=data_labels)
     if snapshot.adopts or snapshot.request.has_begun:
         snapshot = replace(snapshot, observed=snapshot.observed.with_nothing_in_the_way())
