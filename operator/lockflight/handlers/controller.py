@@ -99,8 +99,8 @@ class Enqueuer:
         if was_only_labeled(self._deps, key, old):
             return
         if _has_only_other_steps(old, new):
-            # No reconciliation reads them, but they may have new deadlines.
-            self._add(_steps_key(new), at_once=None)
+            # No reconciliation reads them, but they may have new deadlines. A refresh knows those that it writes.
+            self._add(_steps_key(new) - self._deps.backlog.running.keys(), at_once=None)
             return
         _interrupt(self._deps, old, new)
         keys = self._deps.store.readers(key, old, new) | _steps_key(new or old)

@@ -70,7 +70,7 @@ def for_status(steps: Iterable[NextStep]) -> tuple[NextStep, ...] | None:
 
 
 def _fitted(step: NextStep) -> NextStep:
-    fields = dict(step) | {
+    fields = vars(step) | {
         "what": shortened(step.what, _MAX_WHAT),
         "why": shortened(step.why, _MAX_WHY) if step.why else None,
         "barred": tuple(each[:_MAX_NAME] for each in step.barred[:MAX_BARRED]) if step.barred else None,

@@ -2,11 +2,10 @@
 
 from collections import defaultdict
 from collections.abc import Callable, Iterable, Iterator
-from contextlib import contextmanager
+from contextlib import AbstractContextManager, contextmanager
 from contextvars import ContextVar
-from dataclasses import dataclass
 from enum import StrEnum
-from typing import Final
+from typing import Final, NamedTuple
 
 from lockflight.api import reasons
 from lockflight.api.auditrecord import AuditRecord
@@ -42,8 +41,7 @@ NEXT_STEPS = "NextSteps"
 """The other one. It stands for the next steps of the release with that name, and of its promotions and changes."""
 
 
-@dataclass(frozen=True, slots=True, order=True)
-class Key:
+class Key(NamedTuple):
     """Kind, namespace and name of one object."""
 
     kind: str
@@ -234,7 +232,7 @@ class Reads:
         before, topics = set(self._topics.get(key, ())), set[Topic]()
         raised = True
         try:
-            with _reading((key, topics)):
+            with _Reading(key, topics):
                 yield
             raised = False
         finally:
@@ -255,12 +253,9 @@ class Reads:
                     # Immediately, because a change may arrive before the reconciliation ends.
                     self._readers[topic].add(key)
 
-    @contextmanager
-    def collected(self) -> Iterator[set[Topic]]:
+    def collected(self) -> AbstractContextManager[set[Topic]]:
         """Collect reads inside the block, for a cached result: pass them to :meth:`note` whenever it is used."""
-        topics = set[Topic]()
-        with _reading((None, topics)):
-            yield topics
+        return _Reading(None, set())
 
     def readers(self, topics: Iterable[Topic]) -> set[Key]:
         """The keys that read any of ``topics``."""
@@ -279,13 +274,20 @@ class Reads:
             self._topics.pop(key, None)
 
 
-@contextmanager
-def _reading(reader: _Reader) -> Iterator[None]:
-    token = _CURRENT.set(reader)
-    try:
-        yield
-    finally:
-        _CURRENT.reset(token)
+class _Reading:
+    """Notes the reads in a block. It is entered hundreds of times for one deployment, so it is no generator."""
+
+    __slots__ = ("_reader", "_token")
+
+    def __init__(self, key: Key | None, topics: set[Topic]) -> None:
+        self._reader = key, topics
+
+    def __enter__(self) -> set[Topic]:
+        self._token = _CURRENT.set(self._reader)
+        return self._reader[1]
+
+    def __exit__(self, *_: object) -> None:
+        _CURRENT.reset(self._token)
 
 
 # Which changes of an object matter to those who read it.

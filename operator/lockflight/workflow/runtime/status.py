@@ -58,7 +58,7 @@ async def write_status[T: Living](deps: Deps, obj: T, status: object, *, guarded
         return obj
     old, new = obj.status, obj.with_fields(status=within_limits(status, obj.status)).status
     # Most of a status is the very same as before, and dumping it is what takes time.
-    replaced = {name for name, value in new if value is not getattr(old, name)}
+    replaced = {name for name, value in vars(new).items() if value is not getattr(old, name)}
     patch = merge_patch(old.dump(replaced), new.dump(replaced))
     if not patch:
         return obj
