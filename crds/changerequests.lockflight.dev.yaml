@@ -1739,6 +1739,163 @@ spec:
                       type: object
                     maxItems: 64
                     type: array
+                  formerCovers:
+                    description: Oldest first. The minutes of a meeting read what was covered on its day from here.
+                    items:
+                      description: What the change covered when people decided, before another release came to run there.
+                      properties:
+                        covers:
+                          description: status.covers until then, without authors. Empty if there was no room for it.
+                          items:
+                            description: 'The releases that a deployment brings to one environment: the new one, and all
+                              since the running one.'
+                            properties:
+                              absence:
+                                description: 'If none was running: how the application had left.'
+                                properties:
+                                  application:
+                                    description: Name of the application.
+                                    maxLength: 253
+                                    type: string
+                                  handedOver:
+                                    description: 'true: it kept running.'
+                                    enum:
+                                    - true
+                                    type: boolean
+                                  leftAt:
+                                    description: When the removal or the handover began.
+                                    format: date-time
+                                    pattern: ^[12][0-9]{3}-[0-9]{2}-[0-9]{2}T[0-9]{2}:[0-9]{2}:[0-9]{2}(\.[0-9]{1,9})?(Z|[+-](0[0-9]|1[0-4]):[0-5][0-9])$
+                                    type: string
+                                  promotionUID:
+                                    description: UID of its Promotion.
+                                    maxLength: 64
+                                    type: string
+                                  version:
+                                    description: The version that ran last, if that is known.
+                                    maxLength: 253
+                                    type: string
+                                required:
+                                - application
+                                - leftAt
+                                - promotionUID
+                                type: object
+                              authors:
+                                description: Creators and authors of all these releases. They cannot decide.
+                                items:
+                                  description: Somebody who created releases, or is an author of their source.
+                                  properties:
+                                    name:
+                                      description: The creator, or the author as source.authors names them.
+                                      maxLength: 512
+                                      type: string
+                                    versions:
+                                      description: Versions of the releases, lowest first. In covers, only the highest.
+                                      items:
+                                        maxLength: 253
+                                        type: string
+                                      maxItems: 1024
+                                      type: array
+                                  required:
+                                  - name
+                                  - versions
+                                  type: object
+                                maxItems: 1024
+                                type: array
+                              comparisons:
+                                description: The comparison in Git with each running release that names its commit.
+                                items:
+                                  description: The commits between a running release and the new one.
+                                  properties:
+                                    base:
+                                      description: Commit or tag of the running release.
+                                      maxLength: 128
+                                      type: string
+                                    head:
+                                      description: Commit or tag of the new release.
+                                      maxLength: 128
+                                      type: string
+                                    url:
+                                      description: The comparison on the Git server. Absent if the kind of server is not
+                                        known.
+                                      maxLength: 1024
+                                      pattern: ^https?://\S+$
+                                      type: string
+                                  required:
+                                  - base
+                                  - head
+                                  type: object
+                                maxItems: 32
+                                type: array
+                              environment:
+                                description: Name of the environment. For a bulk change, stack/environment.
+                                maxLength: 253
+                                type: string
+                              lacksWorkItems:
+                                description: 'true: after a rollback, it brings builds whose work items are only in the
+                                  archive.'
+                                type: boolean
+                              moreVersions:
+                                description: Number of versions not listed.
+                                format: int64
+                                type: integer
+                              moreWorkItems:
+                                description: Number of work items not listed.
+                                format: int64
+                                type: integer
+                              since:
+                                description: Versions that were running. Empty if none was, so that all earlier releases
+                                  count.
+                                items:
+                                  maxLength: 253
+                                  type: string
+                                maxItems: 32
+                                type: array
+                              versions:
+                                description: Versions of the releases, highest first, including those that were deleted.
+                                items:
+                                  maxLength: 253
+                                  type: string
+                                maxItems: 256
+                                type: array
+                              workItems:
+                                description: Work items of the releases, those of the highest version first.
+                                items:
+                                  description: An entry in the scope of a release.
+                                  properties:
+                                    id:
+                                      description: ID in the issue tracker.
+                                      maxLength: 64
+                                      type: string
+                                    title:
+                                      description: One-line summary.
+                                      maxLength: 256
+                                      type: string
+                                    version:
+                                      description: The first version that has it.
+                                      maxLength: 253
+                                      type: string
+                                  required:
+                                  - id
+                                  - title
+                                  - version
+                                  type: object
+                                maxItems: 256
+                                type: array
+                            required:
+                            - environment
+                            type: object
+                          maxItems: 128
+                          type: array
+                        decisions:
+                          description: Number of entries in status.approvals until it covered something else.
+                          format: int64
+                          type: integer
+                      required:
+                      - decisions
+                      type: object
+                    maxItems: 8
+                    type: array
                   incomplete:
                     description: What could not be read, so that events may be missing.
                     maxLength: 512

@@ -134,6 +134,7 @@ SLOW = (
     "tests/workflow/histories/test_precedence_among_services.py",
     "tests/workflow/histories/test_pruned_reports.py",
     "tests/workflow/histories/test_reach_of_holds.py",
+    "tests/workflow/histories/test_records_of_the_past.py",
     "tests/workflow/histories/test_rejected_sign_offs.py",
     "tests/workflow/histories/test_rollback_lead_time.py",
     "tests/workflow/histories/test_route_limits.py",

@@ -6,11 +6,14 @@ from typing import Annotated, Final, Literal
 from pydantic import Field
 
 from lockflight.api.common import Comment, Digest, Label, ObjectName, Schema, Time, Uid
+from lockflight.api.coverage import Coverage
 
 MAX_EVENTS: Final = 64
 MAX_STAGES: Final = 96
 MAX_CHECKS: Final = 256
 MAX_REVISIONS: Final = 16
+MAX_FORMER_COVERS: Final = 8
+MAX_FORMER_ENVIRONMENTS: Final = 128
 MAX_EDITED_FIELDS: Final = 16
 MAX_EDITED_TEXT: Final = 512
 MAX_SEEN_SPEC: Final = 49_152
@@ -170,6 +173,15 @@ class SeenVersion(Schema):
     )
 
 
+class FormerCoverage(Schema):
+    """What the change covered when people decided, before another release came to run there."""
+
+    decisions: int = Field(description="Number of entries in status.approvals until it covered something else.")
+    covers: Annotated[tuple[Coverage, ...], Field(max_length=MAX_FORMER_ENVIRONMENTS)] = Field(
+        (), description="status.covers until then, without authors. Empty if there was no room for it."
+    )
+
+
 class ChangeHistory(Schema):
     """What happened to the releases of this change before. It is for information: approvals are not bound to it."""
 
@@ -192,6 +204,9 @@ class ChangeHistory(Schema):
         None, description="The latest edits and new plans that came after an approval, oldest first."
     )
     more_revisions: int | None = Field(None, description="Number of earlier ones that revisions leaves out.")
+    former_covers: Annotated[tuple[FormerCoverage, ...], Field(max_length=MAX_FORMER_COVERS)] | None = Field(
+        None, description="Oldest first. The minutes of a meeting read what was covered on its day from here."
+    )
     seen: SeenVersion | None = None
 
 

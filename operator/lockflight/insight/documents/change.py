@@ -43,7 +43,7 @@ from lockflight.insight.population import describe_approval, people
 from lockflight.insight.views.change import diff_command, object_name
 from lockflight.insight.views.drift import running_now
 from lockflight.policy.account import account_of
-from lockflight.policy.account.course import course_of
+from lockflight.policy.account.course import course_of, holds_of
 from lockflight.policy.account.outcome import describe_use
 from lockflight.policy.account.statements import Account, Part, Statement, Weight, by_label, moment
 from lockflight.policy.changes.counted import counted_approvals
@@ -90,11 +90,17 @@ def change_record(change: ChangeRequest, m: Material, pattern: StandardChange | 
         _emergency(change),
         _findings(change),
         section("Review", _review(change)),
-        trail(records, m.records),
+        trail(records and _with_holds(change, records, m.records or ()), m.records),
         section("Digests", _digests(account, m.zone)),
         zone=m.zone,
     )
     return replace(record, opens_with_summary=True)
+
+
+def _with_holds(change: ChangeRequest, own: Sequence[AuditRecord], records: Sequence[AuditRecord]) -> list[AuditRecord]:
+    hashes = {each.hash for each in holds_of(change, (each.spec for each in records))}
+    holds = (each for each in records if each.spec.hash in hashes)
+    return sorted((*own, *holds), key=lambda each: (each.spec.at, each.spec.stack, each.spec.sequence))
 
 
 def _facts(statements: Iterable[Statement]) -> Facts:

@@ -26,6 +26,7 @@ from lockflight.policy.calendar.freezes import is_lifted
 from lockflight.policy.changes.answers import open_deferrals
 from lockflight.policy.changes.counted import decider
 from lockflight.policy.changes.ratifications import VOID_WITHDRAWAL, decision_words, describe_decision
+from lockflight.policy.changes.revisions import covers_at
 from lockflight.policy.terms.edits import rejection_of
 from lockflight.policy.terms.undone_text import awaiting_acceptance
 
@@ -257,7 +258,9 @@ def minutes_document(  # noqa: PLR0913
         section(
             "Decisions",
             table(headers, rows, "No decisions were recorded on this day."),
-            covered_table(changes.values()),
+            covered_table(
+                changes.values(), covers=lambda each: covers_at(each, by_subject[each.metadata.uid][-1].index)
+            ),
             _removed_decisions(items),
         ),
         _subjects({**changes, **{each.change.metadata.uid: each.change for each in reviewed}}.values(), zone),

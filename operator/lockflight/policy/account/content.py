@@ -9,6 +9,7 @@ from lockflight.api.release import Release
 from lockflight.policy.account.statements import Part, Statement, detail, key, unusual
 from lockflight.policy.approvals.coverage import describe_authors, describe_work_items
 from lockflight.policy.changes.removals import LOSSES, describe_removals
+from lockflight.policy.changes.revisions import covers_on_record
 from lockflight.policy.custody.line import custody_rows, custody_topics
 from lockflight.policy.scans.summary import scan_rows, scan_topics
 from lockflight.policy.terms.git_links import without_login
@@ -20,7 +21,7 @@ def content_statements(change: ChangeRequest, release: Release | None, stack: st
     """``release`` adds its source, and what it may do to objects that exist."""
     status = change.status
     yield from _release(release) if release is not None else ()
-    covers = [each for each in status.covers if is_in_stack(each.environment, stack)]
+    covers = [each for each in covers_on_record(change) if is_in_stack(each.environment, stack)]
     yield from coverage_statements(covers)
     if release is not None and release.spec.scope and not any(each.work_items for each in covers):
         yield detail(Part.CONTENT, "Scope", ", ".join(f"{item.id} {item.title}" for item in release.spec.scope))

@@ -13,6 +13,7 @@ from lockflight.policy.account.outcome import began_at, describe_use, use_result
 from lockflight.policy.account.statements import Account
 from lockflight.policy.account.way import describe_checks, describe_stage
 from lockflight.policy.approvals.conditions import author_of, condition_of, remark_of
+from lockflight.policy.audit.facts import HoldFacts, UnreadableRecordError, read_facts
 from lockflight.policy.changes.answers import answers_to
 from lockflight.policy.changes.ratifications import RATIFIED, decision_words
 from lockflight.policy.changes.stages import MISSING, PENDING, SIGN_OFF_MISSING, SIGN_OFF_VOID, SIGNED_OFF
@@ -22,6 +23,7 @@ from lockflight.policy.terms.rejections import describe_accepted
 _LOCKFLIGHT: Final = "Lockflight"
 _OUTSTANDING: Final = (PENDING, MISSING, SIGN_OFF_MISSING)
 _ACCESS: Final = {AuditAction.ACCESS_GRANTED: "Access granted", AuditAction.ACCESS_ENDED: "Access ended"}
+_HOLDS: Final = {AuditAction.PUT_ON_HOLD: "Release put on hold", AuditAction.RESUMED: "Hold of the release ended"}
 _LONG_AGO: Final = datetime.min.replace(tzinfo=UTC)
 
 _Times = Mapping[tuple[str, str], datetime]
@@ -47,7 +49,7 @@ class Act:
 def course_of(account: Account, promotions: Sequence[Promotion], records: Iterable[AuditRecordSpec]) -> list[Act]:
     """All acts in the order of time. One without a time follows the act to which it belongs.
 
-    People's entries carry no time. ``records`` have that of submissions and of temporary access, and together with the
+    People's entries carry no time. ``records`` have that of submissions, holds, and temporary access, and together with the
     ``promotions`` that of sign-offs.
     """
     change, meta = account.change, account.change.metadata
@@ -80,11 +82,33 @@ def course_of(account: Account, promotions: Sequence[Promotion], records: Iterab
     acts += (act for each in promotions if each.metadata.uid in stages for act in _objections(each, times))
     of_change = (each for each in records if each.subject.uid == meta.uid and each.action in _ACCESS)
     acts += (Act(_ACCESS[each.action], _LOCKFLIGHT, each.instant) for each in of_change)
+    acts += (_hold_act(each) for each in holds_of(change, records))
     last, order = _LONG_AGO, []
     for act in acts:
         last = act.at or last
         order.append(last)
     return [act for _, act in sorted(zip(order, acts, strict=True), key=lambda pair: pair[0])]
+
+
+def holds_of(change: ChangeRequest, records: Iterable[AuditRecordSpec]) -> list[AuditRecordSpec]:
+    """The records of holds on the change's release, and of their ends, until the change has ended."""
+    meta, records = change.metadata, tuple(records)
+    has_ended = change.status.phase is not None and change.status.phase.ended
+    until = max((each.instant for each in records if each.subject.uid == meta.uid), default=None) if has_ended else None
+    stages = (change.status.history.stages if change.status.history else None) or ()
+    # An earlier release may have had the same name.
+    built_at = next((each.at for each in stages if each.environment is None), None) or _LONG_AGO
+    release = ("Release", meta.namespace, change.spec.release)
+    holds = (each for each in records if each.action in _HOLDS and built_at <= each.instant <= (until or each.instant))
+    return [each for each in holds if (each.subject.kind, each.subject.namespace, each.subject.name) == release]
+
+
+def _hold_act(record: AuditRecordSpec) -> Act:
+    try:
+        comment = read_facts(HoldFacts, record).comment or ""
+    except UnreadableRecordError as error:
+        comment = str(error)
+    return Act(_HOLDS[record.action], record.by or "?", record.instant, comment=comment)
 
 
 def _asked_by(stage: StageResult) -> str:

@@ -3,19 +3,29 @@
 from collections.abc import Iterable, Iterator
 from dataclasses import replace
 from datetime import tzinfo
+from typing import Final
 
 from lockflight.api.changerequest import Approval, ChangeRequest
 from lockflight.api.history import EditedField, Revision
 from lockflight.policy.account.statements import Part, Statement, moment, unusual
 from lockflight.policy.changes.revisions import FAILURES, revisions_of
 
+_FAILURE: Final = "a failure or a rejection was reported for its release"
+
 
 def revision_statements(change: ChangeRequest, zone: tzinfo | None) -> Iterator[Statement]:
-    """One statement for the new plans, and one for each edit that came after an approval."""
+    """What has voided approvals: failures, new plans, and each edit."""
     status, revisions = change.status, revisions_of(change)
     approvals = [each for each in status.approvals if each.decision == "Approved"]
-    if outdated := [each for each in approvals if each.plan_digest != status.plan_digest]:
-        causes = (_describe_causes(each, zone) for each in revisions if each.causes)
+    outdated = [each for each in approvals if each.plan_digest != status.plan_digest]
+    # The digest of a plan includes what is known against its release. Then nothing else is deployed than before.
+    for failure in (each for each in revisions if each.causes == (FAILURES,)):
+        if voided := [each for each in outdated if each.plan_digest == failure.former_plan]:
+            text = f"{_FAILURE} {_after(voided)}{_time(failure, zone)}"
+            yield unusual(Part.WAY, "Approvals void", text, "a failure has voided an approval")
+            outdated = [each for each in outdated if each not in voided]
+    if outdated:
+        causes = (_describe_causes(each, zone) for each in revisions if each.causes and each.causes != (FAILURES,))
         plan = unusual(Part.WAY, "Plan changed", _after(outdated), "its plan changed after an approval")
         yield replace(plan, more=tuple(causes))
     # Canceling is an edit, too, but nobody is asked again.
@@ -54,5 +64,5 @@ def _describe_causes(revision: Revision, zone: tzinfo | None) -> str:
     causes = revision.causes or ()
     settings = [each for each in causes if each != FAILURES]
     texts = [f"the settings of its environment changed: {', '.join(settings)}"] if settings else []
-    texts += ["a failure was reported for its release"] if FAILURES in causes else []
+    texts += [_FAILURE] if FAILURES in causes else []
     return f"{', and '.join(texts)}{_time(revision, zone)}"

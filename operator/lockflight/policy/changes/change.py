@@ -171,7 +171,10 @@ def change_status(  # noqa: PLR0913
     statements = (
         missing_statements(change, rights.persons, production=production, reversals=reversals) if is_open else ()
     )
-    summary = count.summary if may_start else _when_used(change, ballot, rights)
+    # A rejection takes the place of its author's approval, so what counted before it is no longer true.
+    is_just_rejected = verdict.phase is ChangePhase.REJECTED and change.status.phase is not ChangePhase.REJECTED
+    is_counted_now = may_start or (is_just_rejected and not change.status.used_by)
+    summary = count.summary if is_counted_now else _when_used(change, ballot, rights)
     # Rules may change later. What was required when the change was used stays on record.
     keeps_summary = not may_start and summary == change.status.approvals_summary
     return Assessment(

@@ -1,4 +1,4 @@
-"""Keeps what was edited in a change after an approval, and why its plan has changed.
+"""Keeps what was edited in a change after an approval, why its plan has changed, and what it covered before.
 
 The API server keeps no earlier spec, so the status has the last one that the operator saw, for as long as the change is
 open. Approvals are not bound to any of this.
@@ -10,15 +10,19 @@ from datetime import datetime
 from itertools import zip_longest
 from typing import Any, Final
 
-from lockflight.api.changerequest import ChangePhase, ChangeRequest
+from lockflight.api.changerequest import ChangePhase, ChangeRequest, ChangeRequestStatus
 from lockflight.api.common import EDITORS_ANNOTATION, Meta
+from lockflight.api.coverage import Coverage
 from lockflight.api.history import (
     MAX_EDITED_FIELDS,
     MAX_EDITED_TEXT,
+    MAX_FORMER_COVERS,
+    MAX_FORMER_ENVIRONMENTS,
     MAX_REVISIONS,
     MAX_SEEN_SPEC,
     ChangeHistory,
     EditedField,
+    FormerCoverage,
     Revision,
     SeenVersion,
 )
@@ -63,6 +67,44 @@ def with_revisions(
     is_over = status.phase is not None and status.phase.ended and status.phase is not ChangePhase.EXPIRED
     more = count - len(revisions) or None
     return history.with_fields(revisions=tuple(revisions) or None, more_revisions=more, seen=None if is_over else seen)
+
+
+def with_former_covers(change: ChangeRequest, status: ChangeRequestStatus) -> ChangeRequestStatus:
+    """``status``, the next one of the change, which keeps what was covered if that has changed since a decision."""
+    before, decisions = change.status, max((each.index + 1 for each in change.status.observed), default=0)
+    former = list(_former_covers(change))
+    was_decided = decisions > (former[-1].decisions if former else 0)
+    if was_decided and before.covers and _brought(before.covers) != _brought(status.covers):
+        covers = tuple(each.with_fields(authors=()) for each in before.covers)
+        former.append(
+            FormerCoverage(decisions=decisions, covers=covers if len(covers) <= MAX_FORMER_ENVIRONMENTS else ())
+        )
+        # The oldest lose their content, but still say which decisions were about something else than today's.
+        while len(former) > MAX_FORMER_COVERS or len(json.dumps([each.dump() for each in former])) > _MAX_BYTES:
+            count = 1 if former[0].covers else 2
+            former[:count] = [FormerCoverage(decisions=former[count - 1].decisions)]
+    history = status.history or ChangeHistory()
+    return status.with_fields(history=history.with_fields(former_covers=tuple(former))) if former else status
+
+
+def _former_covers(change: ChangeRequest) -> tuple[FormerCoverage, ...]:
+    return (change.status.history.former_covers if change.status.history else None) or ()
+
+
+def _brought(covers: Iterable[Coverage]) -> list[tuple[object, ...]]:
+    return [(each.environment, each.since, each.versions) for each in covers]
+
+
+def covers_at(change: ChangeRequest, decision: int) -> tuple[Coverage, ...]:
+    """What the change covered at the decision with this index in its approvals; empty if that is not on record."""
+    return next((each.covers for each in _former_covers(change) if decision < each.decisions), change.status.covers)
+
+
+def covers_on_record(change: ChangeRequest) -> tuple[Coverage, ...]:
+    """What it covers now or, if it has ended unused, what it covered at the last decision."""
+    status = change.status
+    is_past = status.phase is not None and status.phase.ended and not status.used_by and status.approvals
+    return covers_at(change, len(status.approvals) - 1) if is_past else status.covers
 
 
 def _seen(change: ChangeRequest, before: SeenVersion | None, settings: list[BoundSettings]) -> SeenVersion:

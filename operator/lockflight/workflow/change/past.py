@@ -28,7 +28,7 @@ from lockflight.policy.changes.past import (
     replaced_by_change,
     subjects_of,
 )
-from lockflight.policy.changes.revisions import with_revisions
+from lockflight.policy.changes.revisions import with_former_covers, with_revisions
 from lockflight.policy.changes.surroundings import (
     candidate_terms,
     covered_versions,
@@ -79,7 +79,8 @@ async def with_past(deps: Deps, change: ChangeRequest, status: ChangeRequestStat
     terms = candidate_terms(change, replaced[-1], related) if replaced else None
     history = _past(deps, change, releases, related).history(planned, recorded, current, deps.clock.now())
     history = history.with_fields(incomplete=problem, candidate=terms)
-    return status.with_fields(history=with_revisions(history, planned, _settings(deps, planned), deps.clock.now()))
+    history = with_revisions(history, planned, _settings(deps, planned), deps.clock.now())
+    return with_former_covers(change, status.with_fields(history=history))
 
 
 def _settings(deps: Deps, change: ChangeRequest) -> Iterator[BoundSettings]:

@@ -1,0 +1,82 @@
+"""What minutes and records say about a decision is true, and stays so whatever happens afterward."""
+
+import re
+
+from tests.workflow.company import live
+from tests.workflow.fixes import NEW
+
+CHANGE = "payments-1.1.0-production"
+
+
+async def approved(company, version="1.1.0"):
+    release = await company.build("payments", version)
+    await company.run("jo", f"{NEW} {release}")
+    for person in ("carl", "cora"):
+        await company.run(person, f"approve {release}-production --role cab")
+    await company.run("quinn", f"sign-off {release}-system-test --role qa")
+
+
+async def in_uat(folder):
+    """February 16. Release 1.1.0 is approved, and lacks only the sign-off of the business."""
+    company = await live(folder)
+    await company.advance(minutes=5)
+    company.approved_on = company.clock.now().date()
+    await approved(company)
+    await company.until("2027-02-16")
+    return company
+
+
+def rows(document, text):
+    return [line for line in document.splitlines() if text in line]
+
+
+async def test_minutes_and_record_name_what_was_covered_then_after_another_release_has_overtaken_it(tmp_path):
+    company = await in_uat(tmp_path)
+    minutes = f"cab minutes --meeting {company.approved_on}"
+    before = rows(await company.run("carl", minutes), "(since ")
+    await company.run("bea", "sign-off payments-1.1.0-uat --role business")
+    await company.run("sam", "hold payments-1.1.0 --reason 'Suspected leak'")
+    await company.until("2027-03-01")
+    await approved(company, "1.2.0")
+    await company.until("2027-03-16")
+    await company.run("bea", "sign-off payments-1.2.0-uat --role business")
+    await company.until("2027-03-24")
+
+    assert await company.running("production") == {"app": "1.2.0"}
+    assert "1.1.0 (since 1.0.0)" in before[0]
+    assert rows(await company.run("carl", minutes), "(since ") == before
+    await company.run("jo", f"change cancel {CHANGE} --reason Overtaken")
+    assert "since 1.2.0" not in await company.run("carl", f"report change {CHANGE}")
+
+
+async def test_the_record_says_who_held_the_release_and_who_ended_that(tmp_path):
+    company = await in_uat(tmp_path)
+    await company.run("bea", "sign-off payments-1.1.0-uat --role business")
+    await company.run("sam", "hold payments-1.1.0 --reason 'Suspected leak'")
+    await company.until("2027-02-23")
+    await company.run("lena", "unhold payments-1.1.0")
+
+    record = await company.run("carl", f"report change {CHANGE}")
+
+    assert await company.running("production") == {"app": "1.1.0"}
+    assert re.search(r"2027-02-16.*Release put on hold.*sam.*Suspected leak", record)
+    assert re.search(r"2027-02-23.*Hold of the release ended.*lena", record)
+    assert re.search(r"Resumed.*lena", record)
+
+
+async def test_an_approval_that_its_author_turns_into_a_rejection_is_not_counted(tmp_path):
+    company = await in_uat(tmp_path)
+    await company.run("carl", f"reject {CHANGE} --role cab --reason 'No capacity plan'")
+
+    for command in (f"report change {CHANGE}", "cab minutes --meeting 2027-02-16"):
+        assert set(re.findall(r"\d/2 cab", await company.run("carl", command))) == {"1/2 cab"}
+
+
+async def test_a_rejection_in_a_test_is_not_called_a_changed_plan(tmp_path):
+    company = await in_uat(tmp_path)
+    await company.run("bea", "sign-off payments-1.1.0-uat --role business --reject --comment Rounding")
+
+    record = await company.run("carl", f"report change {CHANGE}")
+
+    assert "Plan changed" not in record
+    assert "a rejection was reported for its release after the approval of carl, cora" in record
