@@ -190,7 +190,7 @@ async def test_who_lost_the_right_is_told_and_not_asked(fake: FakeWorld) -> None
     await post.later(hours=1)
     assert sent(fake) == ["An approval of chg-1 does not count"]
     shown = list(approvals(change_diff(await change_of(fake), None, {}, [])))
-    assert shown[-1].startswith("does not count: alice (cab) does not hold approve")
+    assert any("Approved by alice (does not count: alice (cab) does not hold approve" in each for each in shown)
 
 
 async def test_others_are_asked_if_a_sign_off_does_not_count(fake: FakeWorld) -> None:

@@ -80,3 +80,25 @@ async def test_a_rejection_in_a_test_is_not_called_a_changed_plan(tmp_path):
 
     assert "Plan changed" not in record
     assert "a rejection was reported for its release after the approval of carl, cora" in record
+
+
+async def test_an_approval_that_no_longer_counts_is_marked_where_it_stands(tmp_path):
+    company = await in_uat(tmp_path)
+    await company.run("jo", f"change edit {CHANGE} --assessment 'It changes data'")
+    await company.run("carl", f"approve {CHANGE} --role cab")
+
+    first, second, again = rows(await company.run("carl", f"diff {CHANGE}"), "cab: Approved by")
+
+    assert "carl (replaced by their later decision)" in first
+    assert "cora (does not count" in second
+    assert again.endswith("carl")
+
+
+async def test_minutes_say_when_a_change_went_live_and_defer_nothing_at_a_future_meeting(tmp_path):
+    company = await in_uat(tmp_path)
+    await company.run("bea", "sign-off payments-1.1.0-uat --role business")
+    await company.until("2027-02-23")
+    await company.run("jo", f"{NEW} {await company.build('payments', '1.2.0')}")
+
+    assert rows(await company.run("carl", f"cab minutes --meeting {company.approved_on}"), "2027-02-23")
+    assert "There are no deferred items" in await company.run("carl", "cab minutes --meeting 2027-03-18")

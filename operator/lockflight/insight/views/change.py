@@ -26,7 +26,7 @@ from lockflight.policy.approvals.decisions import change_approvals
 from lockflight.policy.changes.bulk import with_all_targets
 from lockflight.policy.changes.obstacles import describe_closed_gates
 from lockflight.policy.changes.past import decision_events, in_order
-from lockflight.policy.changes.ratifications import describe_decision
+from lockflight.policy.changes.ratifications import VOID_WITHDRAWAL, describe_decision
 from lockflight.policy.changes.removals import removal_notes
 from lockflight.policy.changes.unauthorized import change_application
 from lockflight.policy.environments.fates import Fate, Fates
@@ -370,11 +370,19 @@ def describe_act(act: Act) -> str:
 
 
 def approvals(change_diff: ChangeDiff) -> Iterator[str]:
-    """Each decision so far, then why some do not count."""
+    """Each decision so far, with why it does not count, or that its author has decided again."""
     change = change_diff.change
-    yield from (describe_act(act) for act in decision_acts(change) if act.what != "Submitted")
-    if change.status.required_approvals or change.status.uncounted_approvals:
-        yield from (f"does not count: {each.message}" for each in change.status.uncounted_approvals or ())
+    status, acts = change.status, [act for act in decision_acts(change) if act.what != "Submitted"]
+    notes = {each.index: f"does not count: {each.message}" for each in status.uncounted_approvals or ()}
+    last = {(act.who, act.role): act for act in acts if act.index is not None and act.what != VOID_WITHDRAWAL}
+    for act in acts:
+        if act.index in notes:
+            yield f"{describe_act(act)} ({notes[act.index]})"
+        elif act.what == "Approved" and last[act.who, act.role] is not act:
+            yield f"{describe_act(act)} (replaced by their later decision)"
+        else:
+            yield describe_act(act)
+    if status.required_approvals or status.uncounted_approvals:
         return
     # An earlier version wrote the status. Without current roles and delegations, only some reasons are known.
     ballot = change_approvals(change, (), (), release=change_diff.release, plan_digest=change.status.plan_digest)

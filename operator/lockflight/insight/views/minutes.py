@@ -99,8 +99,10 @@ def reviews(items: Agenda) -> list[Reviewed]:
     return sorted(recorded, key=lambda row: row.at)
 
 
-def deferred(items: Agenda, recorded: Sequence[Decision]) -> list[ChangeRequest]:
+def deferred(items: Agenda, recorded: Sequence[Decision], now: datetime) -> list[ChangeRequest]:
     """Changes that waited for a decision on that day and got none or were deferred, whatever became of them later."""
+    if items.day > _on(now, items.zone):
+        return []
     entries: dict[str, list[Approval]] = {}
     for decision in (each for each in recorded if each.word != VOID_WITHDRAWAL):
         entries.setdefault(decision.subject.metadata.uid, []).append(decision.entry)
@@ -246,7 +248,7 @@ def minutes_document(  # noqa: PLR0913
             _since_then(c, items.day, zone),
             _deferred_by(by_subject.get(c.metadata.uid, ()), _waiting_for_answer(c, items.day, zone)),
         )
-        for c in deferred(items, recorded)
+        for c in deferred(items, recorded, now)
     ]
     changes = {d.subject.metadata.uid: d.subject for d in recorded if isinstance(d.subject, ChangeRequest)}
     return document(
@@ -312,11 +314,11 @@ def _outcome(reviewed: Reviewed) -> str:
 
 
 def _subjects(changes: Iterable[ChangeRequest], zone: ZoneInfo) -> Section | None:
-    """What each change was about, and what was unusual. That is as of today, like its state."""
+    """What each change was about, how it has ended, and what was unusual. That is as of today, like its state."""
     rows = []
     for change in changes:
         account = account_of(change, zone)
-        statements = by_label((*account.key(Part.REQUEST), *account.unusual))
+        statements = by_label((*account.key(Part.REQUEST, Part.OUTCOME), *account.unusual))
         rows += [(change.metadata.name, each.label, each.whole) for each in statements]
         rows += [(change.metadata.name, "Risk", account.risk)] if change.status.risk else []
     return section("What it was about", table(("Change", "Subject", "As of today"), rows, "")) if rows else None

@@ -44,6 +44,8 @@ class Act:
     """What qualifies a decision, such as its condition."""
     comment: str = ""
     """Their own words, or the results."""
+    index: int | None = None
+    """For a decision on the change: its place in ``status.approvals``."""
 
 
 def course_of(account: Account, promotions: Sequence[Promotion], records: Iterable[AuditRecordSpec]) -> list[Act]:
@@ -190,7 +192,7 @@ def decision_acts(
     seen_at = {each.index: each.at for each in status.observed}
     for index, (entry, word) in enumerate(zip(status.attributed_approvals, decision_words(change), strict=True)):
         terms = ", ".join(dict.fromkeys(_terms(change, index, word, (overridden or {}).get(index))))
-        yield Act(word, _decider(change, entry), seen_at.get(index), entry.role, terms, remark_of(entry) or "")
+        yield Act(word, _decider(change, entry), seen_at.get(index), entry.role, terms, remark_of(entry) or "", index)
         for answer in answers_to(change, index):
             yield Act("Answered", answer.by or "?", submitted_at[id(answer)], comment=answer.comment or "")
     for pause in status.inherited_pauses or ():
