@@ -1353,6 +1353,17 @@ webhooks:
           )
           + '\n' + (request.userInfo.?username.orValue(''))
       )
+      || (((object.metadata.?annotations.orValue(null) != null ? object.metadata.annotations : {}))[?'lockflight.dev/last-edit'].orValue('')) != (
+        (!(request.operation == 'CREATE') && object.?spec != oldObject.?spec)
+            && request.resource.resource in ['environments', 'freezewindows', 'releasecalendars', 'clusters', 'notifiers', 'changesystems', 'standardchanges']
+          ? oldObject.metadata.uid + '/' + string(oldObject.metadata.generation + 1) + ' '
+            + (request.userInfo.?username.orValue(''))
+        : (
+          (
+            (object.metadata.?annotations.orValue(null) != null ? object.metadata.annotations : {})
+          )[?'lockflight.dev/last-edit'].orValue('')
+        )
+      )
     name: stamp-needed
   matchPolicy: Equivalent
   name: stamp-four-eyes.lockflight.dev

@@ -77,6 +77,15 @@ spec:
         ? variables.formerEditors
       : variables.formerEditors == '' ? variables.user
       : variables.formerEditors + '\n' + variables.user
+  - name: lastEdit
+    expression: |-
+      variables.annotations[?'lockflight.dev/last-edit'].orValue('')
+  - name: thisEdit
+    expression: |-
+      variables.edited
+          && request.resource.resource in ['environments', 'freezewindows', 'releasecalendars', 'clusters', 'notifiers', 'changesystems', 'standardchanges']
+        ? oldObject.metadata.uid + '/' + string(oldObject.metadata.generation + 1) + ' ' + variables.user
+      : variables.lastEdit
   mutations:
   - patchType: JSONPatch
     jsonPatch:
@@ -115,6 +124,22 @@ spec:
             JSONPatch{
               op: 'add', path: '/metadata/annotations/'
               + jsonpatch.escapeKey('lockflight.dev/editors'), value: variables.allEditors
+            }
+          ]
+        )
+        + (
+          variables.thisEdit == variables.lastEdit ? []
+          : variables.thisEdit == ''
+            ? [
+              JSONPatch{
+                op: 'remove', path: '/metadata/annotations/'
+                + jsonpatch.escapeKey('lockflight.dev/last-edit')
+              }
+            ]
+          : [
+            JSONPatch{
+              op: 'add', path: '/metadata/annotations/'
+              + jsonpatch.escapeKey('lockflight.dev/last-edit'), value: variables.thisEdit
             }
           ]
         )

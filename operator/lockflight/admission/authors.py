@@ -39,6 +39,8 @@ _NAMELESS = ("environments", "freezewindows", "releasecalendars", "clusters", "n
 """Can be created and edited without stamps where no policy stamps, because Helm and GitOps tools install them.
 Nobody can approve them then, because the creator is unknown.
 """
+RULES: Final = (*_NAMELESS, "standardchanges")
+"""Each of their edits is stamped with its author, because they are edited with kubectl and by GitOps tools."""
 
 NO_WEBHOOK: Final = "the webhook lockflight-stamps, which Kubernetes needs before 1.36, is down or not installed"
 """Why a request reaches the validating policies without its stamps."""
@@ -70,6 +72,16 @@ _VARIABLES = {
         "variables.user in variables.formerEditors.split('\\n') ? variables.formerEditors : "
         "variables.formerEditors == '' ? variables.user : variables.formerEditors + '\\n' + variables.user"
     ),
+    "lastEdit": f"variables.annotations[?{literal(LAST_EDIT_ANNOTATION)}].orValue('')",
+}
+
+_THIS_EDIT = {
+    # The API server counts up the generation after it has stamped.
+    "thisEdit": (
+        f"variables.edited && request.resource.resource in [{', '.join(map(literal, RULES))}] ? "
+        "oldObject.metadata.uid + '/' + string(oldObject.metadata.generation + 1) + ' ' + variables.user : "
+        "variables.lastEdit"
+    ),
 }
 
 
@@ -86,10 +98,11 @@ _PATCH = (
     + _set(CREATOR_ANNOTATION, "variables.firstCreator", "variables.creator")
     + " + "
     + _set(EDITORS_ANNOTATION, "variables.allEditors", "variables.editors")
+    + " + "
+    + _set(LAST_EDIT_ANNOTATION, "variables.thisEdit", "variables.lastEdit")
 )
 
 _LAST_EDIT = {
-    "lastEdit": f"variables.annotations[?{literal(LAST_EDIT_ANNOTATION)}].orValue('')",
     "version": "object.metadata.uid + '/' + string(object.metadata.generation) + ' '",
 }
 
@@ -143,7 +156,7 @@ _CHECKS = (
 def policies() -> Iterator[tuple[str, list[dict[str, Any]]]]:
     """File name and objects: the stamp, and the policy that verifies it."""
     description = "Records who created an object and who edited its spec."
-    yield "stamp-four-eyes", mutating("stamp-four-eyes", description, _MATCH, _VARIABLES, _PATCH)
+    yield "stamp-four-eyes", mutating("stamp-four-eyes", description, _MATCH, _VARIABLES | _THIS_EDIT, _PATCH)
     yield "four-eyes", validating("four-eyes", description, _MATCH, _VARIABLES | _LAST_EDIT, _CHECKS)
 
 

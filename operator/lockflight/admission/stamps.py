@@ -12,6 +12,7 @@ from functools import partial
 from typing import Any, Final
 
 from lockflight.admission import connector, on_call
+from lockflight.admission.authors import RULES
 from lockflight.admission.break_glass import GUARD_LABELS, MAX_GUARD_CHANGES
 from lockflight.admission.guard import INSTANT
 from lockflight.admission.people import LISTS, PeopleList
@@ -24,6 +25,7 @@ from lockflight.api.common import (
     EDITORS_ANNOTATION,
     GUARD_CHANGED_ANNOTATION,
     GUARD_WRITERS_ANNOTATION,
+    LAST_EDIT_ANNOTATION,
     TIER_LABEL,
 )
 from lockflight.api.deployer import tool_account
@@ -59,6 +61,7 @@ class Request:
     old: Object | None
     """None if the object is being created."""
     namespace_object: Object = field(default_factory=dict)
+    resource: str = ""
 
     @classmethod
     def of(cls, request: Object) -> Request:
@@ -69,6 +72,7 @@ class Request:
             namespace=_at(request, "namespace", default=""),
             new=request["object"],
             old=request.get("oldObject"),
+            resource=_at(request, "resource", "resource", default=""),
         )
 
     @property
@@ -121,7 +125,10 @@ def _authors(request: Request, _: Installation) -> Patch:
     edited = old is not None and len({json.dumps(obj.get("spec"), sort_keys=True) for obj in (old, request.new)}) > 1
     if edited and request.user != creator and request.user not in editors.split("\n"):
         editors = f"{editors}\n{request.user}" if editors else request.user
-    return _annotate(request.new, {CREATOR_ANNOTATION: creator, EDITORS_ANNOTATION: editors})
+    stamps = {CREATOR_ANNOTATION: creator, EDITORS_ANNOTATION: editors}
+    if old is not None and edited and request.resource in RULES:
+        stamps[LAST_EDIT_ANNOTATION] = f"{old['metadata']['uid']}/{old['metadata']['generation'] + 1} {request.user}"
+    return _annotate(request.new, stamps)
 
 
 def _creator_groups(request: Request, _: Installation) -> Patch:

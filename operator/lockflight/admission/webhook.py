@@ -42,7 +42,10 @@ def _is_incomplete(row: PeopleList) -> str:
 
 
 _NEEDED: Final[Mapping[str, str]] = {
-    "stamp-four-eyes": "variables.creator != variables.firstCreator || variables.editors != variables.allEditors",
+    "stamp-four-eyes": (
+        "variables.creator != variables.firstCreator || variables.editors != variables.allEditors || "
+        "variables.lastEdit != variables.thisEdit"
+    ),
     "stamp-releases": "variables.nowGroups != variables.firstGroups",
     "stamp-delegations": "variables.nowGroups != variables.firstGroups",
     "stamp-notifiers": "variables.nowGroups != variables.firstGroups",

@@ -499,7 +499,7 @@ class Meta(Copied):
 
     @property
     def last_editor(self) -> str | None:
-        """Who made this generation of the spec, if they have said so."""
+        """Who made this generation of the spec. The API server stamps that on rules; elsewhere, they have to say so."""
         version, _, user = self.annotations.get(LAST_EDIT_ANNOTATION, "").partition(" ")
         is_current = version == f"{self.uid}/{self.generation}"
         return user if is_current and (user == self.creator or user in self.editors) else None

@@ -3,6 +3,7 @@
 import pytest
 
 from lockflight.admission.manifest import Match, mutating
+from lockflight.api.common import Meta
 
 from .world import API, JSON_PATCH, MERGE_PATCH, POLICIES, STACK, RefusedError, World, append, attempts, digest, entry
 
@@ -43,6 +44,15 @@ def test_a_forged_creator_is_overwritten(world: World, plural: str) -> None:
     groups = {GROUPS: "developers\nsystem:authenticated"} if plural == "releases" else {}
     found = made["metadata"]["annotations"]
     assert {key: found[key] for key in found if key != GROUPS or groups} == {CREATOR: "jo", "kept": "yes", **groups}
+
+
+def test_every_edit_of_a_rule_names_its_author(world: World) -> None:
+    rule = world.make("environments", "gov")
+    for hours, person in enumerate(("maker", "maker", "gov"), 1):
+        edited = world.send(person, "PATCH", rule.path, {"spec": {"soak": f"{hours}h"}}, MERGE_PATCH)
+        assert Meta.model_validate(edited["metadata"], extra="ignore").last_editor == person
+    labeled = world.send("maker", "PATCH", rule.path, {"metadata": {"labels": {"a": "b"}}}, MERGE_PATCH)
+    assert Meta.model_validate(labeled["metadata"], extra="ignore").last_editor == "gov"
 
 
 def test_a_notifier_gets_the_groups_of_its_creator(world: World) -> None:

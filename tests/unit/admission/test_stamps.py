@@ -89,6 +89,12 @@ def test_authors(old: Object | None, new: Object, user: str, expected: dict[str,
     assert marks(stamped("stamp-four-eyes", new, old, user)) == expected
 
 
+def test_an_edit_of_a_rule_names_its_author() -> None:
+    old = obj(EDITED, {"uid": "u", "generation": 2}, spec=ONE)
+    edited = stamped("stamp-four-eyes", obj(EDITED, spec=TWO), old, "bob", resource="environments")
+    assert marks(edited) == {**EDITED, "last-edit": "u/3 bob"}
+
+
 def test_an_object_that_needs_no_stamp_is_not_changed() -> None:
     assert stamped("stamp-four-eyes", obj(), obj()) == obj()
 
