@@ -119,6 +119,7 @@ def manifest_of(
     files: Mapping[str, tuple[int, str]],
     made_at: datetime,
     scope: Mapping[str, Any] | None,
+    tables: Mapping[str, Any] | None,
 ) -> bytes:
     """The manifest of a pack whose ``files`` have these sizes and SHA-256."""
     manifest: dict[str, Any] = {
@@ -127,7 +128,7 @@ def manifest_of(
         "chains": [_place(stack, records) for stack, records in sorted(chains.items()) if records],
         "files": [{"name": name, "size": size, "sha256": digest} for name, (size, digest) in sorted(files.items())],
     }
-    return rfc8785.dumps(manifest | ({"scope": dict(scope)} if scope else {}))
+    return rfc8785.dumps(manifest | {key: dict(each) for key, each in (("scope", scope), ("tables", tables)) if each})
 
 
 def part_for_period(
@@ -154,6 +155,12 @@ def scope_of(files: Mapping[str, bytes]) -> Mapping[str, Any] | None:
     """Period, tier, and stacks of a pack; None if it has whole chains. Raises InvalidPack."""
     scope = _manifest(files).get("scope")
     return scope if isinstance(scope, dict) else None
+
+
+def tables_of(files: Mapping[str, bytes]) -> Mapping[str, Any] | None:
+    """What the manifest says about the tables of a pack; None before version 0.6.0. Raises InvalidPack."""
+    tables = _manifest(files).get("tables")
+    return tables if isinstance(tables, dict) else None
 
 
 def open_ends(chains: Iterable[Chain], scope: Mapping[str, Any] | None) -> Iterator[str]:

@@ -5,6 +5,7 @@ their hashes alone would not show that nothing in production is missing.
 """
 
 import asyncio
+import csv
 import gzip
 import hashlib
 import re
@@ -12,7 +13,7 @@ import tarfile
 from collections import Counter
 from collections.abc import Container, Iterable, Iterator, Mapping, Sequence
 from dataclasses import replace
-from datetime import datetime
+from datetime import UTC, datetime
 from typing import IO, Any, Final
 from zoneinfo import ZoneInfo
 
@@ -23,20 +24,30 @@ from lockflight.insight import audit
 from lockflight.insight.custody.report import WHOLE_TRAIL, Custody
 from lockflight.insight.documents.gaps import WITH_ARCHIVE
 from lockflight.insight.documents.model import Table, clean
+from lockflight.insight.documents.overview import SharedRecords
 from lockflight.insight.documents.rules import changed_rules
 from lockflight.insight.population import recorded_changes
 from lockflight.insight.pruned import Named, names_in, subjects_of, without_moved
 from lockflight.insight.record_choice import about_tier, chosen, everything
-from lockflight.insight.views.audit import Scope, left
+from lockflight.insight.views.audit import Period, Scope, left
 from lockflight.memory.spool import Spool
 from lockflight.operations.errors import CliError
 from lockflight.operations.objects import stream_manifests
+from lockflight.operations.pack_tables import (
+    Comparison,
+    about_tables,
+    compare_cells,
+    differences,
+    is_by_this_version,
+    unlisted_starts,
+)
 from lockflight.operations.pruned import PrunedFiles, described_changes
 from lockflight.operations.reports import AuditReport, check_trail, read_custody, survey_trail
 from lockflight.operations.session import Session
 from lockflight.operations.shelf import using_temporary_files
 from lockflight.operations.signed_documents import OpenRegistries, collect_documents
 from lockflight.operations.trail import Trail, chosen_stacks, read_trail, stacks
+from lockflight.policy.audit.chain import Finding, Flaw
 from lockflight.policy.retention.descriptions import last_descriptions
 from lockflight.policy.terms.secrecy import mask_secrets
 from lockflight.ports.audit import Archive
@@ -132,8 +143,8 @@ def pack_whole_chains(
     of_stacks = [record for stack in names for record in chosen(chains[stack], choice)]
     custody = read_custody(WHOLE_TRAIL, of_stacks, pack.chains.get(root, ()))
     documents, about_documents = _signed_documents(custody, archive, registries)
-    text = "\n".join([_report(pack.chains, app.now(), is_signed=is_signed), *gaps, *about_documents])
-    return _completed(pack, {**documents, audit.REPORT: text.encode()}, app.now())
+    text = "\n".join([_report(pack.chains, is_signed=is_signed), *gaps, *about_documents])
+    return _completed(pack, {**documents, audit.REPORT: text.encode()}, app.now(), tables=about_tables())
 
 
 def pack_period(  # noqa: PLR0913
@@ -170,16 +181,64 @@ def pack_period(  # noqa: PLR0913
     lines = [*_beginning(is_signed=is_signed), _ABOUT_A_PERIOD, "", *contents, "", *gaps, *about_documents]
     files[audit.REPORT] = "\n".join([*lines, markdown.write(report.overview(ZoneInfo("UTC")))]).encode()
     files[audit.CHANGES] = report.csv().encode("utf-8-sig")
-    return _completed(pack, files, app.now(), scope)
+    del report
+    outside = differences(files, _files_with_tables(_report_from(pack.chains, scope)))
+    return _completed(pack, files, app.now(), scope, about_tables(outside))
 
 
-def _completed(pack: Pack, files: Mapping[str, bytes], now: datetime, scope: Scope | None = None) -> Pack:
+def _report_from(chains: Mapping[str, Sequence[AuditRecord]], scope: Scope) -> AuditReport:
+    """From the records of a pack alone."""
+    needed = [record for _, chain in sorted(chains.items()) for record in chosen(chain, about_tier(scope.tier))]
+    shared = [record for record in needed if record.spec.stack == record.metadata.namespace]
+    of_stacks = tuple(record for record in needed if record.spec.stack != record.metadata.namespace)
+    return AuditReport.of(scope, Period(of_stacks, (), ()), SharedRecords("", shared, ()))
+
+
+def _files_with_tables(report: AuditReport) -> dict[str, bytes]:
+    custody = report.custody()
+    return {
+        audit.REPORT: markdown.write(report.overview(ZoneInfo("UTC"))).encode(),
+        audit.CHANGES: report.csv().encode(),
+        **({audit.CUSTODY: report.custody_csv(custody).encode()} if custody.is_relevant else {}),
+    }
+
+
+def compare_tables(files: Mapping[str, bytes], verified: Iterable[audit.Chain]) -> Comparison:
+    """Compute the tables of a pack again from its chains, and compare them."""
+    chains, stated = {each.stack: each.records for each in verified if each.records}, audit.scope_of(files)
+    is_comparable, compared = is_by_this_version(files), Comparison()
+    try:
+        if stated is not None and (is_comparable or audit.CHANGES in files):
+            report = _report_from(chains, Scope.of(stated))
+            if unlisted := [*unlisted_starts(files.get(audit.CHANGES, b""), report.changes, report.scope.tier)]:
+                return Comparison(unlisted, ["the cells of the tables, because rows are missing"])
+            if is_comparable:
+                compared = compare_cells(files, _files_with_tables(report))
+        elif is_comparable:
+            compared = compare_cells(files, {audit.REPORT: _report(chains, is_signed=False).encode()})
+    except (ValueError, LookupError, TypeError, AttributeError, csv.Error, CliError) as error:
+        problem = f"its tables cannot be computed again: {str(error).partition('\n')[0]}"
+        return Comparison([Finding(Flaw.UNREADABLE, audit.MANIFEST, problem)])
+    if not is_comparable:
+        writer = (audit.tables_of(files) or {}).get("writtenBy")
+        advice = f"verify it with Lockflight {writer}" if writer else "a version before 0.6.0 has written it"
+        return Comparison(not_compared=[f"the cells of the pack's tables with its records: {advice}"])
+    return compared
+
+
+def _completed(
+    pack: Pack,
+    files: Mapping[str, bytes],
+    now: datetime,
+    scope: Scope | None = None,
+    tables: Mapping[str, Any] | None = None,
+) -> Pack:
     """The pack with these files, its records, and its manifest."""
     for name, content in files.items():
         pack.add(name, [content])
     for stack, chain in pack.chains.items():
         pack.add(audit.records_file(stack), audit.json_lines(record.dump() for record in chain))
-    pack.add(audit.MANIFEST, [audit.manifest_of(pack.chains, pack.sums, now, scope.data() if scope else None)])
+    pack.add(audit.MANIFEST, [audit.manifest_of(pack.chains, pack.sums, now, scope.data() if scope else None, tables)])
     return pack
 
 
@@ -312,13 +371,13 @@ def _extent(chain: Sequence[AuditRecord]) -> str:
     )
 
 
-def _report(chains: Mapping[str, Sequence[AuditRecord]], now: datetime, *, is_signed: bool) -> str:
+def _report(chains: Mapping[str, Sequence[AuditRecord]], *, is_signed: bool) -> str:
     """A summary of the changes, as Markdown."""
     lines = _beginning(is_signed=is_signed)
     for stack, chain in sorted(chains.items()):
         lines += [f"## {stack}", "", _extent(chain), ""]
-        changes = recorded_changes(chain, chain[0].spec.instant, now)
-        rows = (each.row() for each in changes)
+        changes = recorded_changes(chain, chain[0].spec.instant, datetime.max.replace(tzinfo=UTC))
+        rows = (each.row() | {"by": each.who, "approvers": each.approved_by} for each in changes)
         if changes:
             lines += _table(_COLUMNS, ([row[name] for name in _COLUMNS] for row in rows))
         rules = changed_rules(chain, chain)

@@ -53,7 +53,7 @@ def test_the_pack_of_one_stack_includes_the_rules_for_all_stacks(tmp_path: Path)
 def test_the_report_lists_deployments_and_approvers(tmp_path: Path) -> None:
     run(api(), "audit", "export", "--to", str(tmp_path / "pack"))
     report = (tmp_path / "pack" / "report.md").read_text()
-    assert "| production | payments | version 2.4.0 | chg-1042 | operator | alice (cab) | Succeeded |" in report
+    assert "| production | payments | version 2.4.0 | chg-1042 | Lockflight | alice (cab) | Succeeded |" in report
 
 
 def test_names_are_escaped_in_the_report() -> None:

@@ -1,6 +1,7 @@
 """The auditor's page, its three downloads, and the commands have one scope and one wording."""
 
 import csv
+import hashlib
 import html
 import io
 import json
@@ -248,6 +249,39 @@ def test_the_pack_of_a_quarter_has_one_link_on_each_side_and_all_records_of_its_
     verified = run(FakeApi(), "audit", "verify-pack", str(pack))
     assert (verified.exit_code, "2026-07-01T00:00:00Z" in verified.stdout) == (0, True)
     assert "--key" not in (pack / "report.md").read_text() + verified.output
+
+
+Q3, Q4 = ("--quarter", "2026-Q3"), ("--quarter", "2026-Q4")
+EMERGENCY = r'.*"inc-77".*\n'
+
+
+@pytest.mark.parametrize(
+    ("period", "name", "edit", "is_older", "code", "said"),
+    [
+        (Q4, "changes.csv", ("", ""), False, 0, "the pack is consistent"),
+        (Q3, "changes.csv", ("", ""), False, 0, "Not compared: changes.csv: column What became of it in 1 row"),
+        (Q4, "changes.csv", (EMERGENCY, ""), False, 1, "Gap: changes.csv: the change of record payments-"),
+        (Q4, "changes.csv", ("erin", "eve"), False, 1, "Edited: changes.csv: column Approved by of row payments-"),
+        (Q4, "report.md", (r"\|.*Customers get no.*\n", ""), False, 1, "Edited: report.md, Exceptions: freeze"),
+        ((), "report.md", ("erin", "eve"), False, 1, "Edited: report.md, payments: column approvers"),
+        (Q4, "changes.csv", (EMERGENCY, ""), True, 1, "Gap: changes.csv"),
+        (Q4, "changes.csv", ("erin", "eve"), True, 0, "Not compared: the cells of the pack's tables"),
+    ],
+)
+def test_the_tables_of_a_pack_are_computed_again(tmp_path, period, name, edit, is_older, code, said) -> None:
+    pack = tmp_path / "pack"
+    assert run(FakeApi(*payments()), "audit", "export", *period, "--to", str(pack)).exit_code == 0
+    edited = re.sub(*edit, (pack / name).read_text()).encode()
+    manifest = json.loads((pack / "manifest.json").read_text())
+    next(each for each in manifest["files"] if each["name"] == name)["sha256"] = hashlib.sha256(edited).hexdigest()
+    if is_older:
+        del manifest["tables"]
+    (pack / name).write_bytes(edited)
+    (pack / "manifest.json").write_text(json.dumps(manifest))
+
+    verified = run(FakeApi(), "audit", "verify-pack", str(pack))
+
+    assert (verified.exit_code, said in verified.output) == (code, True), verified.output
 
 
 @pytest.mark.parametrize(("kept", "said"), [(slice(None), ""), (slice(-2), "end at"), (slice(2, None), "begin at")])

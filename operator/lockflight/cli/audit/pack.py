@@ -28,7 +28,15 @@ from lockflight.insight.views.audit import Scope, left
 from lockflight.memory import MIB
 from lockflight.memory import files as bounded
 from lockflight.operations.errors import CliError
-from lockflight.operations.packs import MISSING_DOCUMENTS, MISSING_OBJECTS, Pack, pack_period, pack_whole_chains
+from lockflight.operations.pack_tables import Comparison
+from lockflight.operations.packs import (
+    MISSING_DOCUMENTS,
+    MISSING_OBJECTS,
+    Pack,
+    compare_tables,
+    pack_period,
+    pack_whole_chains,
+)
 from lockflight.operations.reports import quarter_period
 from lockflight.operations.shelf import Shelf
 from lockflight.policy.audit.chain import Head, InvalidCheckpoint, parse_checkpoint
@@ -293,7 +301,7 @@ def verify_pack(
     trusted: tuple[Path, ...] = (),
     applications: tuple[str, ...] = (),
 ) -> None:
-    """Verify an evidence pack, without a cluster: its files, its chains and, with --key, its signature.
+    """Verify an evidence pack, without a cluster: its files, its chains, its tables and, with --key, its signature.
 
     With --git and --trust, it also checks the chain of custody again, and says on whose word the other links rest. The
     exit code is 1 if there is a problem.
@@ -311,10 +319,12 @@ def verify_pack(
     # Facts of records that were edited may be anything.
     open_ends += () if findings else audit.accepted_losses(chains)
     custody = None if findings else recheck_pack(files, chains, opened, verifier, applications)
+    tables = Comparison() if findings else compare_tables(files, chains)
+    findings += tuple(tables.findings)
     if app.as_data:
         flaws = [{"flaw": f.flaw.value, "where": f.record, "message": f.message} for f in findings]
         result = {"chains": rows, "signed": signed, "findings": flaws, "scope": scope, "openEnds": open_ends}
-        output.show_data(app, result | {"custody": custody.data() if custody else None})
+        output.show_data(app, result | {"notCompared": [*tables.not_compared], "custody": custody and custody.data()})
     else:
         if scope is not None:
             output.line(f"Changes from {scope.get('from')} to {scope.get('to')}, tier {scope.get('tier') or 'all'}")
@@ -323,8 +333,9 @@ def verify_pack(
         )
         for finding in findings:
             output.line(f"{finding.flaw.value}: {finding.record}: {finding.message}")
-        for text in open_ends:
-            output.line(f"Not shown to be complete: {text}")
+        remarks = (("Not shown to be complete", open_ends), ("Not compared", tables.not_compared))
+        for line in (f"{heading}: {text}" for heading, texts in remarks for text in texts):
+            output.line(line)
         if custody is not None:
             custody.show()
     if signed is False:

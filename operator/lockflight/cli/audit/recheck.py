@@ -3,7 +3,6 @@
 import json
 from collections.abc import Iterator, Mapping, Sequence
 from dataclasses import dataclass
-from datetime import datetime
 from functools import cache
 from pathlib import Path
 from typing import Any
@@ -105,7 +104,8 @@ def recheck_pack(
         return None
     try:
         shared = [record for record in records if record.spec.stack == record.metadata.namespace]
-        custody = custody_of(_scope(audit.scope_of(files)), records, shared, applications)
+        stated = audit.scope_of(files)
+        custody = custody_of(WHOLE_TRAIL if stated is None else Scope.of(stated), records, shared, applications)
     except (ValueError, LookupError, TypeError, AttributeError) as error:
         msg = f"the pack has a period or facts that this lockflight cannot read: {str(error).splitlines()[0]}"
         raise CliError(msg) from error
@@ -117,12 +117,6 @@ def recheck_pack(
         recheck_commits(custody.deployments, clones) if clones else None,
         recheck_signatures(custody.deployments, files, verifier) if verifier else None,
     )
-
-
-def _scope(stated: Mapping[str, Any] | None) -> Scope:
-    if stated is None:
-        return WHOLE_TRAIL
-    return Scope(datetime.fromisoformat(stated["from"]), datetime.fromisoformat(stated["to"]), stated.get("tier"))
 
 
 def trusting(trusted: Sequence[Path]) -> Verifier:

@@ -52,6 +52,11 @@ class Scope:
     stacks: tuple[str, ...] = ()
     """Empty: all."""
 
+    @classmethod
+    def of(cls, data: Mapping[str, Any]) -> Scope:
+        """The period and tier in the manifest of a pack. Raises ValueError, KeyError, or TypeError."""
+        return cls(datetime.fromisoformat(data["from"]), datetime.fromisoformat(data["to"]), data.get("tier"))
+
     def data(self) -> dict[str, Any]:
         """The scope for programs."""
         begin, end = (f"{instant.astimezone(UTC):%Y-%m-%dT%H:%M:%SZ}" for instant in (self.begin, self.end))
