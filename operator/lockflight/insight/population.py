@@ -36,39 +36,38 @@ _DECISIONS: Final = {
 
 
 def people(change: ChangeRequest, promotions: Iterable[Promotion], records: Iterable[AuditRecord]) -> tuple[str, ...]:
-    """From the objects; ``records`` replace promotions that were deleted."""
-    status, used_promotions = change.status, {use.promotion_uid for use in change.status.used_by}
-    applied = [
-        r.spec for r in records if r.spec.action is AuditAction.APPLIED and r.spec.subject.uid in used_promotions
-    ]
-    return _distinct_names(
-        ["Lockflight" if change.spec.unauthorized else change.metadata.creator, *(s.by for s in status.submissions)],
-        _names(_approvals_of_starts(applied) if applied else approvals_in_status(change)),
-        [
-            *(spec.facts.get("creator") for spec in applied),
-            *(p.metadata.creator for p in promotions if p.metadata.uid in used_promotions),
-        ],
-        [f"{entry.by} ({entry.role})" for entry in status.review],
-    )
+    """``people_in`` for a change, with its starts among any ``records``. ``promotions`` stand in for those missing."""
+    used = {use.promotion_uid for use in change.status.used_by}
+    starts = [r for r in records if r.spec.action is AuditAction.APPLIED and r.spec.subject.uid in used]
+    return people_in(starts, change, [each for each in promotions if each.metadata.uid in used])
 
 
-def people_in(records: Sequence[AuditRecord]) -> tuple[str, ...]:
-    """From the audit records about one change and its promotions, oldest first."""
+def people_in(
+    records: Sequence[AuditRecord], change: ChangeRequest | None = None, promotions: Sequence[Promotion] = ()
+) -> tuple[str, ...]:
+    """From the audit records about one change and its promotions, oldest first, and from the change if it is known.
+
+    A start says whose approvals counted for it. Without one, only the change says which have expired or did not count.
+    """
     specs = [r.spec for r in records]
     applied = [spec for spec in specs if spec.action is AuditAction.APPLIED]
-    change_specs = [spec for spec in specs if spec.subject.kind == "ChangeRequest"]
-    ended = [spec.facts for spec in change_specs if spec.action is AuditAction.FINISHED]
-    recorded_changes = [*ended, *(spec.facts.get("change") or {} for spec in applied)]
     starts = [spec for spec in specs if spec.action in (AuditAction.APPLIED, AuditAction.STARTED)]
-    return _distinct_names(
-        [
-            *(facts.get("creator") for facts in recorded_changes),
-            *(spec.by for spec in change_specs if spec.action is AuditAction.SUBMITTED),
-        ],
-        _names(_approvals_of_starts(starts)) if starts else approvers(_last_version(change_specs, ended)),
-        [spec.facts.get("creator") for spec in applied],
-        [f"{spec.by} ({spec.facts.get('role')})" for spec in change_specs if spec.action is AuditAction.REVIEWED],
-    )
+    own = [spec for spec in specs if spec.subject.kind == "ChangeRequest"]
+    ended = [spec.facts for spec in own if spec.action is AuditAction.FINISHED]
+    raised = [facts.get("creator") for facts in (*ended, *(spec.facts.get("change") or {} for spec in applied))]
+    raised += (spec.by for spec in own if spec.action is AuditAction.SUBMITTED)
+    reviewed = [f"{spec.by} ({spec.facts.get('role')})" for spec in own if spec.action is AuditAction.REVIEWED]
+    if change is not None:
+        status = change.status
+        raised = [LOCKFLIGHT] if change.spec.unauthorized else [change.metadata.creator, *raised]
+        raised += (each.by for each in status.submissions)
+        reviewed += (f"{each.by} ({each.role})" for each in status.review)
+    if starts:
+        approved = _names(_approvals_of_starts(starts))
+    else:
+        approved = _names(approvals_in_status(change)) if change else approvers(_last_version(own, ended))
+    released = [*(spec.facts.get("creator") for spec in applied), *(each.metadata.creator for each in promotions)]
+    return _distinct_names(raised, approved, released, reviewed)
 
 
 def _last_version(specs: Sequence[AuditRecordSpec], ended: Sequence[Mapping[str, Any]]) -> dict[str, Any]:

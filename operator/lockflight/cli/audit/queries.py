@@ -42,6 +42,7 @@ from lockflight.operations.trail import Trail, archived_records, chosen_stacks, 
 from lockflight.policy.audit.archive import HOLD_ALL, LEGAL_HOLD_PREFIX, RESTORE_PREFIX, restore_order
 from lockflight.policy.audit.chain import Finding, Flaw, head_of
 from lockflight.policy.calendar.times import InvalidTime, load_time_zone
+from lockflight.policy.retention.descriptions import Description
 from lockflight.ports.audit import Archive
 lazy from lockflight.cli.diff import read_change_diff, show_summary
 lazy from lockflight.insight.views.change import fact_of
@@ -303,7 +304,8 @@ def show(app: App, change: str, root: str, archive: Archive | None) -> None:
     by_hand = [r.spec for r in matching if r.spec.action is AuditAction.UNAUTHORIZED]
     if by_hand:
         output.line(f"{'Changed by:':<13}{hands_in(by_hand).describe()}")
-    for name, person in zip(HEADERS, people_in(matching), strict=True):
+    described = described_change(chains.get(app.namespace, []), app.namespace, change)
+    for name, person in zip(HEADERS, people_in(matching, described.change if described else None), strict=True):
         if person != "-" or not by_hand:
             output.line(f"{name + ':':<13}{person}")
     ratifications = Ratifications(r for stack in {root, *selected} for r in chains.get(stack, []))
@@ -311,7 +313,7 @@ def show(app: App, change: str, root: str, archive: Archive | None) -> None:
     for ratification in filter(None, map(ratifications.of, changes)):
         output.line(f"Ratified by: {ratification.cell}" if ratification.ratifiers else ratification.sentence)
     zone = zone_of_stack(app, root) or ZoneInfo("UTC")
-    _show_account(app, change, chains.get(app.namespace, []), changes, zone)
+    _show_account(app, change, described, changes, zone)
     output.show_table(output.table(view.RECORD_HEADERS, [view.record_row(r, zone, ratifications) for r in matching]))
     for applied in (r for r in matching if r.spec.action is AuditAction.APPLIED):
         output.heading(f"Basis of {applied.spec.subject.name} ({applied.metadata.name})")
@@ -321,7 +323,7 @@ def show(app: App, change: str, root: str, archive: Archive | None) -> None:
 
 
 def _show_account(
-    app: App, name: str, records: Sequence[AuditRecord], recorded_uids: Collection[str], zone: ZoneInfo
+    app: App, name: str, described: Description | None, recorded_uids: Collection[str], zone: ZoneInfo
 ) -> None:
     """The request and the way of its release: from the change if the reader can get it, or else from its records."""
     try:
@@ -331,7 +333,7 @@ def _show_account(
         account = read_change_diff(app, change).account(zone) if is_recorded else None
     except ForbiddenError, NotFoundError:
         account = None
-    if account is None and (described := described_change(records, app.namespace, name)):
+    if account is None and described is not None:
         account = account_of(described.change, zone, release=described.release)
         note(f"the change is shown as record {described.record.metadata.name} has it")
     if account is None:

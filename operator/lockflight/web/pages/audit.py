@@ -37,6 +37,7 @@ from lockflight.operations.reports import AuditReport, quarter_period
 from lockflight.operations.trail import read_trail
 from lockflight.policy.account import account_of
 from lockflight.policy.account.statements import by_label
+from lockflight.policy.retention.descriptions import Description
 from lockflight.web import trail
 from lockflight.web.visit import Visit
 
@@ -194,7 +195,9 @@ def _story(visit: Visit, related: Sequence[AuditRecord], stack: str, name: str) 
     own = [r.spec for r in records if r.spec.subject.kind == "ChangeRequest"]
     uids = dict.fromkeys(spec.subject.uid for spec in own)
     starts = [each for each in done if each.record.spec.action is AuditAction.APPLIED]
-    people = {header: name_in(records[0], who) for header, who in zip(HEADERS, people_in(records), strict=True)}
+    described = described_change(related, stack, name)
+    names = people_in(records, described.change if described else None)
+    people = {header: name_in(records[0], who) for header, who in zip(HEADERS, names, strict=True)}
     rejections = [spec for spec in own if spec.action is AuditAction.REFUSED]
     if starts:
         people["Released by"] = ", ".join(dict.fromkeys(who for each in starts for who in each.started_by))
@@ -204,17 +207,14 @@ def _story(visit: Visit, related: Sequence[AuditRecord], stack: str, name: str) 
         "rejecters": [] if done else [describe_approval({**r.facts, "by": r.by}) for r in rejections],
         "done": done,
         "taken_back": describe_taken_back((each.fate for each in done), visit.zone, visit.now),
-        "recorded": _recorded(visit, related, stack, name),
+        "recorded": _recorded(visit, described) if described else None,
         "events": [event(record, ratifications) for record in records],
         "starts": [(each, grounds(each), list(view.basis(each.record, ratifications))) for each in starts],
     }
 
 
-def _recorded(visit: Visit, related: Sequence[AuditRecord], stack: str, name: str) -> dict[str, Any] | None:
-    """The change itself, as its last record has it. The object may have been deleted. Raises CliError."""
-    described = described_change(related, stack, name)
-    if described is None:
-        return None
+def _recorded(visit: Visit, described: Description) -> dict[str, Any]:
+    """The change itself, as its last record has it. The object may have been deleted."""
     account = account_of(described.change, visit.zone, release=described.release)
     statements = by_label((*account.summary, *account.details))
     return {
