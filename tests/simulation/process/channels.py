@@ -2,6 +2,7 @@
 
 import re
 from collections.abc import AsyncIterator, Awaitable, Callable
+from datetime import datetime
 
 from tests.simulation.browser import main_buttons
 from tests.simulation.judge.model import PRODUCTION
@@ -30,18 +31,21 @@ async def _board(user: User) -> str | None:
 async def _plan(user: User) -> str | None:
     """It has no next step for a release that has passed production."""
     lines = (await run_as(user.stage, "jo", f"plan {user.release.name} --env {PRODUCTION}")).output.splitlines()
+    if found := re.search(r"earliest start \w+ (\S+ \S+)|as soon as people act", lines[0]):
+        now, zone = user.stage.now(), user.model.calendar.zone
+        user.forecasts.append((now, datetime.fromisoformat(found[1]).replace(tzinfo=zone) if found[1] else now))
     return None if "has already passed" in lines[0] else "".join(each for each in lines if each.startswith("  next: "))
 
 
 async def _train(user: User) -> str | None:
-    """It only has steps for the releases that can still take it."""
+    """The release's cell of the table. It only has steps for the releases that can still take the train."""
     release = user.stage.find("Release", user.release.name)
     for train in release.get("status", {}).get("trains", ())[:1]:
         text = (await run_as(user.stage, "jo", f"train {train['name']}")).output
-        if re.search(
-            rf"^{release['spec']['application']} +{release['spec']['version']} +(On track|At risk)", text, re.MULTILINE
-        ):
-            return text
+        application, version = release["spec"]["application"], re.escape(release["spec"]["version"])
+        if row := re.search(rf"^{application} +{version} +(On track|At risk).*(\n .*)*", text, re.MULTILINE):
+            header = next(each for each in text.splitlines() if each.startswith("APPLICATION"))
+            return "\n".join(each[header.index("MISSING") : header.index("WHO ACTS")] for each in row[0].splitlines())
     return None
 
 

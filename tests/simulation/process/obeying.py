@@ -62,6 +62,8 @@ class ProcessActions(Stoppers):
         prospect = prospects.prospect_of(self.model, facts, self.stage.now())
         if await journey.go_live():
             checks.check_prospect(self.model, facts, prospect, journey.start(), is_late=manner == "late")
+            if manner != "late":
+                checks.check_forecasts(self.model, facts, user.forecasts, journey.start())
             await journey.check_doubt()
             await journey.close_changes()
         return f"a {manner} user follows the steps of {facts.name}; {prospect}"
@@ -152,6 +154,7 @@ class _Journey:
     async def _take_turn(self) -> bool:
         """Do one step, or wait once. Returns whether to go on."""
         user, model = self._user, self._model
+        model.reached.update((12, each) for each in prospects.circumstances(model, self._release, self._stage.now()))
         channels.check_statuses(user)
         await channels.check_texts(user)
         await channels.check_main_button(user)

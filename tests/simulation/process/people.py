@@ -402,6 +402,16 @@ class Team:
         )
         return f"jo edits {'the rollback plan of ' * plan}{change.name}"
 
+    async def ask_for_override(self, release: str) -> str | None:
+        """Of each freeze in force that permits one."""
+        change, manifest = self._change(release)
+        names = [name for name, each in self.model.freezes.items() if "override" in each.spec]
+        names += ["year-end"] * (self.model.calendar.year_end(self.stage.now())[0] <= self.stage.now())
+        if change is None or change.uses or "freezeOverride" in change.spec or not names:
+            return None
+        await self.stage.edit(manifest, freezeOverride={"windows": names, "justification": "a law"})
+        return f"jo asks in {change.name} to override {', '.join(names)}"
+
     async def hold_change(self, release: str, held: bool = True) -> str | None:
         change, manifest = self._change(release)
         if change is None or ("hold" in change.spec) == held:

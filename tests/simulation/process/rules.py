@@ -125,17 +125,24 @@ class Rulers(Team):
         return f"petra puts production on hold{' for payment' * typo}" if held else "petra lifts the hold on production"
 
     async def freeze(
-        self, exempt: bool = False, also_uat: bool = False, one_application: bool = False, typo: str = ""
+        self,
+        exempt: bool = False,
+        also_uat: bool = False,
+        one_application: bool = False,
+        typo: str = "",
+        override: bool = False,
     ) -> str | None:
         name, tiers = f"freeze-{next(self._numbers)}", ["Production", *["UAT"] * also_uat]
         spec = {"reason": "stop", "timeZone": "UTC", "start": "2020-01-01T00:00:00", "environments": {"tiers": tiers}}
         spec |= {"exempt": {"changeTypes": ["Emergency"]}} if exempt else {}
         spec |= {"applications": [self.model.settings.applications[0]]} if one_application else {}
+        if override:
+            board = {"role": "cab", "count": self.model.settings.approvals}
+            spec["override"] = {"approvals": [board], "emergency": [{"role": "ecab", "count": 1}]}
         await self.stage.create("FreezeWindow", name, spec | TYPOS.get(typo, {}), namespace=ROOT, by="petra")
         scope = " in ".join((*spec.get("applications", ()), " and ".join(tiers)))
-        return (
-            f"petra declares {name} for {scope}{', except for emergencies' * exempt}{typo and f', with a wrong {typo}'}"
-        )
+        exceptions = f"{', except for emergencies' * exempt}{', which can be overridden' * override}"
+        return f"petra declares {name} for {scope}{exceptions}{typo and f', with a wrong {typo}'}"
 
     async def correct_names(self, other: bool = False, future: bool = False) -> str | None:
         """The stops that cannot be placed were meant for production, and for the first or the ``other`` application.

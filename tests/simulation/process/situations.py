@@ -13,7 +13,7 @@ from tests.simulation.history import History, Outcome, Step, play_alone
 from tests.simulation.judge.model import PRODUCTION, UAT
 from tests.simulation.judge.process.facts import INTEGRATION, SYSTEM_TEST, Facts, Settings
 from tests.simulation.process.people import AUTHOR_ON_THE_BOARD
-from tests.simulation.process.rules import EDITS
+from tests.simulation.process.rules import DELAYS, EDITS
 from tests.simulation.process.stage import ProcessStage
 from tests.simulation.process.stories import Author, Steps, step
 
@@ -33,8 +33,9 @@ def history_of(seed: int) -> History:
     author = _Author(seed)
     plot = author.pick(*_PLOTS)
     release, steps = plot(author)
-    settings = WITH_TWO_APPLICATIONS if plot is _Author.in_a_group else author.pick(*COMPANIES)
+    settings = author.company or author.pick(*COMPANIES)
     manner = {"manner": author.pick(*_MANNERS), "kubectl": author.chance(0.3), "seed": seed}
+    steps += [step("edit_rules", what=author.pick(*EDITS, *DELAYS))] if author.chance(0.1) else []
     return after_first_train(settings, *steps, step("follow", release=release, **manner))
 
 
@@ -66,6 +67,9 @@ def _live_company(settings: Settings) -> ProcessStage:
 
 
 class _Author(Author):
+    company: Settings | None = None
+    """If the plot needs a certain one."""
+
     # Ordinary ways
 
     def way(self, release: str, kind: str = "", change: str = "", **options: object) -> Steps:
@@ -195,15 +199,40 @@ class _Author(Author):
         return self.troubled(earlier, [*steps, *self.part_of(rollback)])
 
     def in_a_group(self) -> tuple[str, Steps]:
-        pair = self.label(), self.label()
+        self.company, pair = WITH_TWO_APPLICATIONS, (self.label(), self.label())
         first, second = (self.way(release, together=other) for release, other in (pair, pair[::-1]))
         second[0] = replace(second[0], arguments={**second[0].arguments, "other": True})
         _, steps = self.troubled(self.pick(*pair), self.part_of(self.interleaved(first, second), 6))
         return self.pick(*pair), steps
+
+    def with_a_requirement(self) -> tuple[str, Steps]:
+        """It needs the next version of the other application, whose team does only what its own steps say."""
+        self.company, (release, needed) = WITH_TWO_APPLICATIONS, (self.label(), self.label())
+        own, theirs = self.way(release), self.way(needed)
+        own[0] = step("build", release=release, flaw="requires the next")
+        theirs[0] = replace(theirs[0], arguments={**theirs[0].arguments, "other": True})
+        steps = self.interleaved(self.part_of(theirs) if self.chance(0.9) else [], self.part_of(own))
+        return release, self.troubled(self.pick(release, needed, needed), steps)[1]
+
+    def in_a_freeze(self) -> tuple[str, Steps]:
+        """At the end of the year, or in one without an end. It is exempt, or may ask for an override at any time."""
+        if self.chance(0.4):
+            self.company, frozen = COMPANIES[-1], step("wait", hours=self.pick(29, 30, 35) * 24)
+        else:
+            frozen = step("freeze", override=True, exempt=self.chance(0.3))
+        release = self.label()
+        kind, change = self.pick(("", ""), ("config", ""), ("hotfix", "Hotfix"), ("patch", "Standard"), (None, None))
+        release, way = self.urgent_fix() if kind is None else (release, self.way(release, kind, change))
+        raised = next(number for number, each in enumerate(way, 1) if each.action == "change")
+        steps = self.part_of(way, raised)
+        if self.chance(0.4 if kind is None else 0.9):
+            steps.insert(self.random.randint(raised, len(steps)), step("ask_for_override", release=release))
+        return self.troubled(release, [frozen, *steps])
 
 
 _PLOTS: tuple[Callable[[_Author], tuple[str, Steps]], ...] = (
     *(_Author.on_a_train, _Author.as_a_fix) * 3,
     *(_Author.in_an_emergency, _Author.with_a_late_fix, _Author.overtaken, _Author.after_an_emergency),
     *(_Author.behind_an_emergency, _Author.going_back, _Author.in_a_group),
+    *(_Author.with_a_requirement, _Author.in_a_freeze),
 )

@@ -64,6 +64,8 @@ class User:
         self._prefers_kubectl = prefers_kubectl
         self.companions: list[Release] = []
         """The releases that it belongs together with, whose teams are just as obedient."""
+        self.forecasts: list[tuple[datetime, datetime]] = []
+        """When ``plan`` was asked, and which start in production it named."""
 
     def own(self, kind: str) -> list[Manifest]:
         """The promotions or changes of the release."""
@@ -96,7 +98,8 @@ class User:
         kind, excluded = kind_of(step), {*step.get("barred", ()), *self.model.leavers}
         # Only a decision says who is barred from it.
         people = BOARD if (step["action"], step.get("who")) == ("Unhold", "cab") else _PEOPLE.get(step.get("who"), ())
-        person = next((each for each in people if each not in excluded), None)
+        named = [each for each in people if step["what"].startswith(f"have {each} ")]
+        person = next((each for each in named or people if each not in excluded), None)
         line = step.get("kubectl" if self._prefers_kubectl and "kubectl" in step else "command", "")
         if choice := re.search(r"several changes match \(.*, (\S+)\)", step.get("why", "")):
             # Only people know which of them does not apply.

@@ -1,6 +1,6 @@
 """Compares what the operator does and says under the generated process with what the model expects."""
 
-from collections.abc import Iterator, Mapping
+from collections.abc import Iterable, Iterator, Mapping
 from datetime import datetime, timedelta
 
 from tests.simulation.judge.model import FINAL, PRODUCTION, UAT
@@ -306,6 +306,15 @@ def check_plan(facts: Facts, release: Release, kind: str, forecast: datetime | N
         is_right = forecast is not None and abs(start - forecast) <= 2 * TOLERANCE
         message = f"{release.name} was planned for {forecast}, and went live at {start}"
         facts.expect(17, f"the plan for a {kind} release", is_right, message)
+
+
+def check_forecasts(
+    facts: Facts, release: Release, forecasts: Iterable[tuple[datetime, datetime]], start: datetime | None
+) -> None:
+    """People have done at once whatever they were told, so each date that ``plan`` has named has to come true."""
+    for asked, forecast in forecasts if start else ():
+        message = f"at {asked}, {release.name} was planned for {forecast}, but it went live at {start}"
+        facts.expect(17, "the date in plan", abs(start - forecast) <= 2 * TOLERANCE, message)
 
 
 def check_prospect(

@@ -165,6 +165,9 @@ class Change:
         times = self.spec.get("schedule")
         return (datetime.fromisoformat(times["start"]), datetime.fromisoformat(times["end"])) if times else ()
 
+    def asks_to_override(self, freeze: str) -> bool:
+        return freeze in self.spec.get("freezeOverride", {}).get("windows", ())
+
 
 @dataclass(eq=False)
 class Promotion:

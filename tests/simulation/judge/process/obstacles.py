@@ -201,7 +201,7 @@ class Case:
             return True
         running = (each.runs for (_, name), each in self.facts.targets.items() if name == PRODUCTION and each.runs)
         requirements = (each for release in running for each in release.spec.get("requires", ()))
-        return any(each["application"] == urgent.called and not _meets(urgent, each) for each in requirements)
+        return any(each["application"] == urgent.called and not meets(urgent, each) for each in requirements)
 
     @property
     def _group(self) -> list[Release]:
@@ -571,7 +571,7 @@ class Case:
         targets = self.facts.targets
         for each in self.release.spec.get("requires", ()):
             other = targets[each["application"], self.environment]
-            if other.runs is None or not _meets(other.runs, each):
+            if other.runs is None or not meets(other.runs, each):
                 if self.is_strict or not other.is_broken:
                     yield Obstacle(3, "requirement", f"it requires {each['application']} {each['version']}")
             elif self.is_strict and (other.is_broken or other.started[-1].phase != "Succeeded"):
@@ -582,8 +582,8 @@ class Case:
             for each in (each for dependent in filter(None, dependents) for each in dependent.spec.get("requires", ())):
                 is_about_it = each["application"] == self.release.application
                 # The docs do not say whether one can break what is broken already.
-                is_whole = self.is_strict or (self.target.runs is not None and _meets(self.target.runs, each))
-                if is_about_it and is_whole and not _meets(self.release, each):
+                is_whole = self.is_strict or (self.target.runs is not None and meets(self.target.runs, each))
+                if is_about_it and is_whole and not meets(self.release, each):
                     yield Obstacle(3, "dependent", f"{application} requires {each['version']}")
 
     def _companions(self) -> Iterator[Obstacle]:
@@ -642,7 +642,7 @@ class Case:
         ):
             return False
         required = other.release.spec.get("requires", ())
-        if not all(_meets(self.release, each) for each in required) or "requires" in self.release.spec:
+        if not all(meets(self.release, each) for each in required) or "requires" in self.release.spec:
             return False
         waits_for_this = any(each.kind == "requirement" for each in other.obstacles())
         return waits_for_this or self.release.application < other.release.application
@@ -686,9 +686,9 @@ class Case:
         return self.target.started[-1].phase == "Succeeded" and (self.is_production or not self.passage(UAT))
 
     def _freezes(self) -> Iterator[Obstacle]:
-        overrides = self.change.spec.get("freezeOverride", {}).get("windows", ()) if self.change else ()
         for name, freeze in self.facts.freezes.items():
-            if "lift" not in freeze.in_force:
+            role = "ecab" if self.is_emergency else "cab"
+            if "lift" not in freeze.in_force and not ("override" in freeze.in_force and self._overrides(name, role)):
                 # While an edit waits, both versions count, except that a corrected name counts at once.
                 yield from self._freeze(name, freeze.in_force, is_latest=False)
                 latest = freeze.in_force if freeze.is_rejected and not self.is_strict else freeze.spec
@@ -698,12 +698,14 @@ class Case:
         has_begun = self.reading.has_passed(start - _MAX_DEPLOYMENT_TIME if self.is_strict else start)
         if not self.is_production or not has_begun or self.reading.has_come(end):
             return
-        approvers = (
-            self.reading.approvers(self.change, "cab", goes_back=self.promotion.is_rollback) if overrides else ()
-        )
-        is_overridden = "year-end" in overrides and len(approvers) >= self.facts.settings.approvals
-        if not (self.is_emergency or self.is_hotfix or is_overridden):
+        if not (self.is_emergency or self.is_hotfix or self._overrides("year-end", "cab")):
             yield Obstacle(2, "year-end freeze", "the year-end freeze is in force")
+
+    def _overrides(self, freeze: str, role: str) -> bool:
+        if self.change is None or not self.change.asks_to_override(freeze):
+            return False
+        approvers = self.reading.approvers(self.change, role, goes_back=self.promotion.is_rollback)
+        return len(approvers) >= (self.facts.settings.approvals if role == "cab" else 1)
 
     def _freeze(self, name: str, spec: Json, *, is_latest: bool) -> Iterator[Obstacle]:
         """A selector that cannot be placed matches all planned work in UAT and production."""
@@ -876,5 +878,5 @@ def _sign_off(promotion: Promotion, reading: Reading) -> str:
     return "withdrawn" if "Withdrawn" in last.values() else "not signed off"
 
 
-def _meets(release: Release, requirement: dict[str, str]) -> bool:
+def meets(release: Release, requirement: dict[str, str]) -> bool:
     return release.spec["version"].startswith(f"{requirement['version'].removeprefix('=')}.")

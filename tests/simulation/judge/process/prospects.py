@@ -12,7 +12,7 @@ from tests.simulation.judge.model import PRODUCTION, UAT
 from tests.simulation.judge.process.approvals import Reading
 from tests.simulation.judge.process.calendar import Calendar
 from tests.simulation.judge.process.facts import BASELINE, PATH, Change, Facts, Promotion, Release
-from tests.simulation.judge.process.obstacles import Case
+from tests.simulation.judge.process.obstacles import Case, meets
 
 _FOR_GOOD = ("branch", "tag", "downgrade", "base", "hotfix not included", "lost hotfix", "never verified")
 _FOR_GOOD += ("rollback across an irreversible release",)
@@ -98,15 +98,33 @@ def companions_of(facts: Facts, release: Release, now: datetime) -> list[Release
 
 
 def prospect_of(facts: Facts, release: Release, now: datetime) -> Prospect:
-    """Releases that belong together go when the last of them can."""
+    """Releases that belong together go when the last of them can, and none goes before what it requires."""
     own = _Way(facts, release, now)
     if obstacle := next(own.obstacles(), ""):
         return Prospect(obstacle)
-    ways = [own, *(_Way(facts, each, now) for each in companions_of(facts, release, now) if not is_live(facts, each))]
+    others = {*companions_of(facts, release, now), *filter(None, own.required())}
+    ways = [
+        own,
+        *(_Way(facts, each, now) for each in sorted(others, key=lambda each: each.name) if not is_live(facts, each)),
+    ]
     if doubt := next((why for way in ways for why in (*way.obstacles(), *way.doubts())), ""):
         return Prospect(doubt=doubt)
     slots = [list(way.slots()) for way in ways]
     return Prospect(earliest=max(min(each).start for each in slots), latest=max(max(each) for each in slots))
+
+
+def circumstances(facts: Facts, release: Release, now: datetime) -> Iterator[str]:
+    """What is special about the way of a release at this moment."""
+    if any(each.waits for each in facts.rules.values()):
+        yield "steps while an edit of the rules waits"
+    if any(each is None or not is_live(facts, each) for each in _Way(facts, release, now).required()):
+        yield "steps while a requirement is not met"
+    if is_live(facts, release):
+        last = facts.target(release, PRODUCTION).started[-1]
+        names = [name for name, each in facts.freezes.items() if "lift" not in each.in_force]
+        names += ["year-end"] * (facts.calendar.year_end(last.started_at)[0] <= last.started_at)
+        for name in names:
+            yield f"steps past a freeze with {'an override' if last.change.asks_to_override(name) else 'an exemption'}"
 
 
 class _Way:
@@ -137,6 +155,12 @@ class _Way:
     def _train(self, release: Release) -> int:
         change = next(iter(open_changes(self.facts, release, self.now)), None)
         return self.facts.train_of(release, change, self.now)
+
+    def required(self) -> Iterator[Release | None]:
+        """For each requirement, the highest release that meets it."""
+        for wanted in self.release.spec.get("requires", ()):
+            same = (each for each in self.facts.releases.values() if each.application == wanted["application"])
+            yield max((each for each in same if meets(each, wanted)), key=lambda each: each.order, default=None)
 
     def needs(self, environment: str) -> bool:
         """Whether it still has to pass there, or to soak."""
@@ -184,6 +208,8 @@ class _Way:
                 yield each.message
         if self.goes_back:
             return
+        if None in self.required():
+            yield "nobody has built what it requires"
         for other in self._others():
             for change in open_changes(self.facts, other, self.now):
                 is_replaced = change.spec.get("replaces", {}).get("release") == self.release.name
@@ -261,6 +287,7 @@ class _Way:
         ):
             times.append(calendar.end_of_lead_time(change.created if change else now))
         ready = max(times)
+        after_freezes = _after_critical_dates if change and change.asks_to_override("year-end") else _after_freezes
         if route == "Hotfix":
             return Slot(start := _after_critical_dates(calendar, ready), start)
         if route == "Standard":
@@ -271,9 +298,9 @@ class _Way:
             trains = (calendar.train(each) for each in calendar.numbers(train) if each not in dropped)
             slots = (Slot(each.production, each.until) for each in trains)
         else:
-            start = _after_freezes(calendar, ready)
+            start = after_freezes(calendar, ready)
             return Slot(start, start)
-        starts = (Slot(_after_freezes(calendar, max(ready, each.start)), each.end) for each in slots)
+        starts = (Slot(after_freezes(calendar, max(ready, each.start)), each.end) for each in slots)
         return next(each for each in starts if each.start < each.end)
 
     def _end_of_soak(self, entry: datetime, *, is_patient: bool) -> datetime:
