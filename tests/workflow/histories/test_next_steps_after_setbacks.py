@@ -398,3 +398,46 @@ async def test_a_fix_whose_emergency_was_rejected_needs_the_change_of_a_hotfix(c
     await company.run("erin", "reject inc-8 --role ecab --reason 'Not a Sev1'")
     (only,) = await steps(company, "Release", fix)
     assert (only["action"], "--hotfix" in only["command"]) == ("RaiseChange", True)
+
+
+async def test_a_candidate_waits_for_its_late_fix_and_does_without_it_only_after_a_rejection(company):
+    release = await accepted_candidate(company)
+    fix = await company.build("payments", "1.1.1")
+    await company.run("jo", f"{NEW} {fix} --replaces {release}")
+    first, *others = await steps(company, "Release", release)
+    assert (first["action"], first["object"]["name"]) == ("Approve", f"{fix}-production")
+    assert f"change cancel {fix}-production" in first["why"]
+    assert not [each for each in others if "cancel" in each["what"]]
+
+    await company.run("quinn", f"sign-off {fix}-system-test --role qa --reject --comment Worse")
+    first, *_ = await steps(company, "Release", release)
+    await company.run("jo", first["command"].replace("WHY", "Worse"))
+    await company.until("2027-02-23")
+    assert await company.running("production") == {"app": "1.1.0"}
+
+
+async def test_a_missing_secret_has_one_step_in_the_release_and_in_its_change(company):
+    company.cluster.configs[secret := ("Secret", "payments", "db", "values.yaml")] = b"password: a-long-password"
+    await company.edit("Environment", "production", valuesFrom=[{"kind": "Secret", "name": "db"}])
+    await company.settle()
+    await company.approve_rules()
+    del company.cluster.configs[secret]
+    release = await company.build("payments", "1.1.0")
+    await company.run("jo", f"{NEW} {release}", exit_code=None)
+    await company.run("quinn", f"sign-off {release}-system-test --role qa")
+    await company.until("2027-02-16")
+    await company.run("bea", f"sign-off {release}-uat --role business")
+    for kind, name in (("Release", release), ("ChangeRequest", f"{release}-production")):
+        repairs = [each["what"] for each in await steps(company, kind, name) if each["action"] == "Repair"]
+        assert repairs == ["create Secret db, or add the key values.yaml to it"]
+
+
+async def test_a_change_that_is_in_time_on_monday_morning_is_not_told_to_expect_a_later_train(company):
+    release = await company.build("payments", "1.1.0")
+    await company.run("quinn", f"sign-off {release}-system-test --role qa")
+    await company.until("2027-02-22", 7)
+    (raising,) = (each for each in await steps(company, "Release", release) if each["action"] == "RaiseChange")
+    assert raising["what"] == f"raise a change for {release} in production"
+    await approved(company, release)
+    await company.run("bea", f"sign-off {release}-uat --role business")
+    assert "earliest start Thu 2027-02-25" in await company.run("jo", f"plan {release} --env production")

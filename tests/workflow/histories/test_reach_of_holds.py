@@ -151,7 +151,7 @@ async def company(tmp_path) -> Company:
     return company
 
 
-@pytest.mark.parametrize("end", ["the printed step", "rejection"])
+@pytest.mark.parametrize("end", ["the printed command", "rejection"])
 async def test_a_candidate_waits_until_the_request_to_replace_it_has_ended(company: Company, end: str) -> None:
     train = await company.run("rita", "train")
     assert "0 of 1 release is ready" in train
@@ -162,7 +162,8 @@ async def test_a_candidate_waits_until_the_request_to_replace_it_has_ended(compa
     if end == "rejection":
         await company.run("carl", f"reject {REQUEST} --role cab --reason 'Too late'")
     else:
-        await Reader(company, BASE).follow(until=f"change cancel {REQUEST}")
+        why = (await company.status("Release", BASE))["nextSteps"][0]["why"]
+        await Reader(company, BASE).obey(why)
     assert await company.running("production") == {"app": "1.1.0"}
 
 

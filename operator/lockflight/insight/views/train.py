@@ -987,7 +987,7 @@ class _Challenger:
     change: ChangeRequest
     release: Release | None
     rejection: str | None
-    """That the sign-off of its release was rejected, and what to do about it."""
+    """That the sign-off of its release was rejected."""
 
 
 def _challengers(content: StackContent, candidate: Release) -> list[_Challenger]:
@@ -998,10 +998,9 @@ def _challengers(content: StackContent, candidate: Release) -> list[_Challenger]
             continue
         fix = next((each for each in content.releases if each.metadata.name == change.spec.release), None)
         rejection = next(_rejections(content, fix), None) if fix is not None else None
-        if rejection is not None:
-            cancel = f"lockflight -n {content.name} change cancel {change.metadata.name} --reason REASON"
-            rejection = f"its late fix {change.spec.release} was {rejection}: to do without it, run {cancel}"
-        challengers.append(_Challenger(change, fix, rejection))
+        challengers.append(
+            _Challenger(change, fix, rejection and f"its late fix {change.spec.release} was {rejection}")
+        )
     return challengers
 
 

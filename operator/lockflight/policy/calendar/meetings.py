@@ -64,12 +64,17 @@ def meeting_for(calendar: ReleaseCalendar, raised: datetime) -> Meeting | None:
 
 def end_of_lead_time(calendar: ReleaseCalendar, change: ChangeRequest) -> datetime | None:
     """The earliest start of a change; None if no lead time applies to it. Raises InvalidTime."""
-    created, cab = change.metadata.creation_timestamp, calendar.spec.cab
-    lead_time = cab.min_lead_time.get(change.spec.type) if cab else None
-    if lead_time is None or created is None:
+    created = change.metadata.creation_timestamp
+    return after_lead_time(calendar, change.spec.type, created) if created else None
+
+
+def after_lead_time(calendar: ReleaseCalendar, kind: ChangeType, raised: datetime) -> datetime | None:
+    """The same for a change that is only supposed to be ``raised``."""
+    cab = calendar.spec.cab
+    if cab is None or (lead_time := cab.min_lead_time.get(kind)) is None:
         return None
     calendar_trains = trains(calendar)
-    return add_time_span(created, lead_time, calendar_trains.zone, calendar_trains.is_business_day)
+    return add_time_span(raised, lead_time, calendar_trains.zone, calendar_trains.is_business_day)
 
 
 def latest_to_raise(calendar: ReleaseCalendar, kind: ChangeType, start: datetime) -> datetime:

@@ -1,12 +1,13 @@
 """What the reasons of a change's condition Approved ask of people."""
 
-from collections.abc import Iterator
+from collections.abc import Iterator, Sequence
 from typing import Final
 
 from lockflight.api import reasons
 from lockflight.api.changerequest import ChangePhase, ChangeRequest
 from lockflight.api.common import find
 from lockflight.api.next_steps import DELIVERY_TEAM, NextStep, StepAction
+from lockflight.api.promotion import Promotion
 from lockflight.policy.changes.edit_steps import (
     completing_step,
     incident_time_step,
@@ -16,6 +17,7 @@ from lockflight.policy.changes.edit_steps import (
 )
 from lockflight.policy.changes.leaving import cancel_step, make_way, normal_change_step
 from lockflight.policy.environments.urgency import is_emergency
+from lockflight.policy.terms.companions import has_ended
 from lockflight.policy.terms.gate_steps import READING_AGAIN
 from lockflight.policy.terms.steps import (
     step,
@@ -68,7 +70,7 @@ def _step_to_normal_change(change: ChangeRequest, reason: str, why: str) -> Next
     return normal_change_step(change, why) if reason in _NEEDS_NORMAL_CHANGE else None
 
 
-def steps_to_complete(change: ChangeRequest) -> Iterator[NextStep]:
+def steps_to_complete(change: ChangeRequest, promotions: Sequence[Promotion]) -> Iterator[NextStep]:
     """An edit voids approvals and submissions, so all fields are asked for at once, and before those."""
     status = change.status
     statements = {each.field: each for each in status.missing_statements or ()}
@@ -80,12 +82,22 @@ def steps_to_complete(change: ChangeRequest) -> Iterator[NextStep]:
     if leaving := _step_to_normal_change(change, reason, message):
         yield leaving
     else:
-        problems = list(_unfit(change, reason, message, is_submitted=submission is None))
+        problems = _steps_to_plan(change, promotions) if reason == reasons.NO_PLAN else []
+        problems = problems or list(_unfit(change, reason, message, is_submitted=submission is None))
         yield from problems
         if statements:
             yield unless_too_late(completing_step(change, list(statements.values())), change)
     if submission is not None:
         yield submit_step(change).with_fields(later=any(not each.later for each in problems) or None)
+
+
+def _steps_to_plan(change: ChangeRequest, promotions: Sequence[Promotion]) -> list[NextStep]:
+    """The repairs that gate Binding asks of the release's ``promotions`` to the environments of the change."""
+    waiting = (each for each in promotions if not (each.status.execution or has_ended(each)))
+    own = (each for each in waiting if each.spec.environment_ref.name in change.spec.environments)
+    gates = (gate for each in own for gate in each.status.gates if gate.name == reasons.BINDING)
+    repairs = ((gate, each) for gate in gates for each in gate.steps or () if each.action is StepAction.REPAIR)
+    return [each.with_fields(why=each.why or gate.message) for gate, each in repairs]
 
 
 def _unfit(change: ChangeRequest, reason: str, message: str, *, is_submitted: bool) -> Iterator[NextStep]:

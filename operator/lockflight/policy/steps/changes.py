@@ -40,7 +40,9 @@ from lockflight.policy.terms.steps import (
 from lockflight.policy.terms.undone_text import accept_command, awaiting_acceptance, describe_undone, what_it_would_do
 
 
-def steps_to_authorize(change: ChangeRequest, release: Release | None) -> Iterator[NextStep]:
+def steps_to_authorize(
+    change: ChangeRequest, release: Release | None, promotions: Sequence[Promotion] = ()
+) -> Iterator[NextStep]:
     """What the requester has to complete, and then the decisions that the change waits for."""
     status, name = change.status, change.metadata.name
     if status.observed_generation != change.metadata.generation or status.phase is None:
@@ -52,7 +54,7 @@ def steps_to_authorize(change: ChangeRequest, release: Release | None) -> Iterat
         return
     if change.spec.hold is not None and change.spec.cancel is None:
         yield unhold_step(change, f"it is on hold: {change.spec.hold.reason}")
-    yield from steps_to_complete(change)
+    yield from steps_to_complete(change, promotions)
     if status.phase is not ChangePhase.REVIEW:
         yield from _pauses(change)
     yield from _decisions(change, release)
