@@ -140,6 +140,4 @@ async def test_the_step_names_the_required_release_and_what_became_of_it(fake: F
 
     fake.helm.fail("ledger-app")
     await brought(fake, needed)
-    assert (
-        await first_step() == "release a fixed version of ledger, because ledger-1.2.0 was rolled back in integration"
-    )
+    assert await first_step() == "remove the cause of the failure, and promote ledger-1.2.0 to integration again"

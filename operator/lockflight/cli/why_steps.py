@@ -48,5 +48,5 @@ def show_state(promotion: Promotion, steps: Sequence[NextStep], remarks: Iterabl
     for text in remarks:
         output.line(text, 2)
     for gate in causes(promotion):
-        message = "" if steps and gate.message == steps[0].why else f": {gate.message}"
+        message = "" if steps and gate.message in (steps[0].why or "") else f": {gate.message}"
         click.echo(f"  {click.style('…', fg='yellow')} {one_line(f'{gate.name} {gate.reason}{message}')}")

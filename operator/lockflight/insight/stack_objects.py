@@ -160,6 +160,10 @@ class StackObjects:
         deployments = (p for p in self.promotions(release, environment) if p.spec.action is Action.DEPLOY)
         return next((p for p in deployments if not (p.status.phase and p.status.phase.final)), None)
 
+    def changes_of(self, release: Release) -> Sequence[ChangeRequest]:
+        """The changes that bring the release, in any phase."""
+        return self.store.by_index(ChangeRequest, Index.CHANGES_OF_RELEASE, self.stack, release.metadata.name)
+
     def release_of(self, name: StepObject) -> Release | None:
         """The release of this stack with that name, or that of the promotion with that name."""
         if name.kind == "Promotion" and (promotion := self.store.get(Promotion, name.namespace, name.name)):

@@ -6,6 +6,7 @@ import pytest
 
 from tests.workflow.company import Company, live
 from tests.workflow.fixes import NEW
+from tests.workflow.world import ROOT
 
 HOTFIX = {"type": "Hotfix", "basedOn": {"name": "payments-1.0.0"}}
 
@@ -180,6 +181,7 @@ async def test_a_new_schedule_saves_the_train_of_an_expired_change(company):
     schedule = "--schedule-start 2027-02-23T10:00:00Z --schedule-end 2027-02-23T12:00:00Z"
     await company.run("jo", f"change edit {release}-production {schedule}")
     await company.until("2027-02-24")
+    assert "can start as soon as people act" in await company.run("jo", f"plan {release} --env production")
     first, *_ = await steps(company, "Release", release)
     await company.run("jo", first["command"].replace("START", "2027-02-24T13:00:00Z"))
     for person in ("carl", "cora"):
@@ -441,3 +443,67 @@ async def test_a_change_that_is_in_time_on_monday_morning_is_not_told_to_expect_
     await approved(company, release)
     await company.run("bea", f"sign-off {release}-uat --role business")
     assert "earliest start Thu 2027-02-25" in await company.run("jo", f"plan {release} --env production")
+
+
+async def test_a_critical_date_in_a_waiting_edit_is_to_be_decided_before_the_train(company):
+    release = await accepted_candidate(company)
+    dates = company.cluster.raw("ReleaseCalendar", ROOT, "releases")["spec"]["criticalDates"]
+    audit = {"name": "audit", "date": "2027-02-24", "freeze": {"before": "2d", "after": "2d"}, "tiers": ["Production"]}
+    await company.edit_rule("ReleaseCalendar", "releases", criticalDates=[*dates, audit])
+    first, *_ = await steps(company, "Release", release)
+    assert (first["action"], first["object"]["kind"]) == ("Approve", "ReleaseCalendar")
+    assert "if that edit is rejected" in first["why"]
+
+
+async def test_a_freeze_without_an_end_names_its_override_and_plan_blames_no_schedule(company):
+    release = await accepted_candidate(company)
+    await company.run("petra", f"-n {ROOT} freeze now --tier Production --reason Audit --name audit --override cab=2")
+    first, *_ = await steps(company, "Release", release)
+    assert f"change override {release}-production --freeze audit" in first["why"]
+    assert "schedule" not in await company.run("jo", f"plan {release} --env production")
+
+
+async def test_plan_expects_that_an_override_and_a_lift_that_wait_are_approved(company):
+    release = await accepted_candidate(company)
+    freeze = "freeze now --tier Production --reason Audit --name audit --end 2027-03-01T00:00 --override risk=1"
+    await company.run("petra", f"-n {ROOT} {freeze}")
+    assert "earliest start Tue 2027-03-23" in await company.run("jo", f"plan {release} --env production")
+    for world, person, line in (
+        (await company.copy(), "jo", f"change override {release}-production --freeze audit --reason Law"),
+        (company, "carl", f"-n {ROOT} freeze lift audit --reason Over"),
+    ):
+        await world.run(person, line)
+        assert "earliest start Tue 2027-02-23" in await world.run("jo", f"plan {release} --env production"), line
+
+
+async def test_a_replaced_candidate_is_not_told_to_raise_another_change(company):
+    release = await accepted_candidate(company)
+    await approved(company, await company.build("payments", "1.1.1"), f"--replaces {release}")
+    said = await company.run("jo", f"why {release}")
+    assert "payments-1.1.1 has taken its place" in said
+    assert "change new" not in said
+
+
+async def test_nobody_is_asked_to_test_an_emergency_whose_ratification_was_refused(company):
+    await emergency(company)
+    await company.run("erin", "approve inc --role ecab")
+    await company.run("carl", "reject inc --role cab --reason 'Not a Sev1'")
+    assert [each["action"] for each in await steps(company, "ChangeRequest", "inc")] == ["Repair", "Review"]
+
+
+async def test_the_train_asks_only_once_for_a_new_change(company):
+    release = await accepted_candidate(company)
+    await company.run("jo", f"change cancel {release}-production --reason Mistake")
+    said = " ".join((await company.run("jo", "train")).split())
+    assert "Mistake" in said
+    assert said.count("raise a change") == 1
+
+
+async def test_plan_counts_the_soak_of_a_release_that_has_to_be_tested_again(company):
+    release = await accepted_candidate(company)
+    await company.run("bea", f"sign-off {release}-uat --role business --withdraw --comment 'Wrong account'")
+    await company.until("2027-02-23")
+    assert "Tue 2027-02-23" in (await company.run("jo", f"plan {release} --env production")).splitlines()[0]
+    await company.run("jo", f"promote {release} --env uat")
+    await company.run("bea", f"sign-off {release}-uat-2 --role business")
+    assert await company.running("production") == {"app": "1.1.0"}

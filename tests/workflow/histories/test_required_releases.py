@@ -83,3 +83,56 @@ async def test_a_deleted_change_is_raised_again_in_time_for_the_train(tmp_path):
     (raising,) = (each for each in await steps(fleet) if each["action"] == "RaiseChange")
     assert raising["by"] < "2027-02-19"
     assert raising["command"].endswith(" --name api-1.1.0-production")
+
+
+async def test_after_a_failed_deployment_both_are_told_to_try_again_until_the_change_is_used_up(tmp_path):
+    fleet = await small_fleet(tmp_path)
+    await in_uat(fleet)
+    await approve(fleet)
+    fleet.helm.fail("ledger-app")
+    await fleet.until("2027-02-23")
+
+    (again,) = await steps(fleet)
+    assert again["command"] == "lockflight -n shop promote ledger-1.1.0 --env production"
+    assert again["why"].startswith("api-1.1.0 requires ledger")
+    assert "UPGRADE FAILED" in again["why"]
+
+    fleet.helm.fail("ledger-app")
+    await fleet.run("jo", again["command"])
+
+    first, *_ = await steps(fleet)
+    assert first["what"] == "cancel change ledger-1.1.0-production, to make way for another"
+    assert "UPGRADE FAILED" in first["why"]
+    assert "a fixed version" in first["why"]
+
+
+async def test_no_date_is_promised_while_nobody_has_built_what_it_requires(tmp_path):
+    fleet = await small_fleet(tmp_path)
+    await fleet.build("api", "1.1.0", requires=[{"application": "ledger", "version": ">=1.1"}])
+
+    assert "no start time can be predicted" in await fleet.run("jo", "plan api-1.1.0 --env production")
+
+
+async def test_an_emergency_asks_for_no_new_version_of_a_dependent_that_is_being_tested(tmp_path):
+    fleet = await small_fleet(tmp_path)
+    await in_uat(fleet)
+    await fleet.build("ledger", "1.0.1", type="Hotfix", basedOn={"name": "ledger-1.0.0"})
+
+    await fleet.run("jo", "emergency deploy ledger-1.0.1 --env production --incident INC-1 --name inc")
+
+    said = await fleet.run("jo", "why inc")
+    assert "waits for ECAB to approve change inc" in said
+    assert "release a version of api" not in said
+
+
+async def test_nobody_is_asked_to_promote_what_the_environment_refuses(tmp_path):
+    fleet = await small_fleet(tmp_path)
+    await fleet.build("ledger", "1.1.0", source={"branch": "develop", "tag": "v1.1.0"})
+    await fleet.build("api", "1.1.0", requires=[{"application": "ledger", "version": ">=1.1"}])
+    await fleet.run("jo", "change new --release api-1.1.0 --env production --assessment small --security-impact none")
+    for name in ("ledger", "api"):
+        await fleet.run("quinn", f"sign-off {name}-1.1.0-system-test --role qa")
+
+    said = await fleet.run("jo", "why api-1.1.0")
+    assert "go on with another version than ledger-1.1.0" in said
+    assert "promote ledger-1.1.0" not in said

@@ -824,7 +824,9 @@ def _passenger(train: TrainStatus, content: StackContent, place: Place, environm
     steps = _after_late_fix(content, late, steps) if late is not None else steps
     if status.phase in _UNSUCCESSFUL and (failed := find(status.conditions, SUCCEEDED)) is not None:
         told = fate if fate is not None and fate.ended_by is last_promotion else None
-        return forecast(Standing.AT_RISK, f"the last attempt failed: {failed.message}", told, steps=steps)
+        # After a denial, the condition has the advice of that time.
+        cause = steps[0].step.why if steps and status.execution is None else None
+        return forecast(Standing.AT_RISK, f"the last attempt failed: {cause or failed.message}", told, steps=steps)
     if path is not None and is_too_late and not place.holds:
         # No deadline gets it onto this train.
         return forecast(Standing.AT_RISK, _obstacle(path, train), steps=tuple(replace(each, by=None) for each in steps))
@@ -998,9 +1000,8 @@ def _challengers(content: StackContent, candidate: Release) -> list[_Challenger]
             continue
         fix = next((each for each in content.releases if each.metadata.name == change.spec.release), None)
         rejection = next(_rejections(content, fix), None) if fix is not None else None
-        challengers.append(
-            _Challenger(change, fix, rejection and f"its late fix {change.spec.release} was {rejection}")
-        )
+        rejection = rejection and f"its late fix {change.spec.release} was {rejection}"
+        challengers.append(_Challenger(change, fix, rejection))
     return challengers
 
 

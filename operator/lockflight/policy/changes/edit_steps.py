@@ -1,11 +1,12 @@
 """The steps with which a requester completes or corrects a change. Its status and the gates ask for the same ones."""
 
-from collections.abc import Sequence
+from collections.abc import Iterable, Sequence
 from datetime import datetime
 
 from lockflight.api.ballots import MissingStatement
 from lockflight.api.changerequest import ChangeRequest
 from lockflight.api.next_steps import REQUESTER, NextStep, StepAction
+from lockflight.policy.calendar.windows import FOREVER
 from lockflight.policy.changes.leaving import instead_of_edit
 from lockflight.policy.terms.commands import schedule_command, step_option
 from lockflight.policy.terms.gate_steps import edit_change
@@ -88,6 +89,12 @@ def patching_step(change: ChangeRequest, what: str, spec: dict[str, object]) -> 
 def incident_time_step(change: ChangeRequest) -> NextStep:
     """Its incident was opened in the future."""
     return patching_step(change, "correct spec.incident.openedAt", {"incident": {"openedAt": "TIME"}})
+
+
+def last_change(changes: Iterable[ChangeRequest], environment: str) -> ChangeRequest | None:
+    """Of the changes of a release, the latest one for the environment."""
+    own = (each for each in changes if environment in each.spec.environments)
+    return max(own, key=lambda each: each.metadata.creation_timestamp or FOREVER, default=None)
 
 
 def reschedule_step(change: ChangeRequest) -> NextStep:

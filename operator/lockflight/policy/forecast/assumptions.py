@@ -7,8 +7,10 @@ from collections.abc import Callable
 from dataclasses import replace
 from datetime import datetime
 
+from lockflight.api.changerequest import ChangeRequest
 from lockflight.api.common import ChangeType
 from lockflight.policy.calendar.windows import FOREVER
+from lockflight.policy.changes.unfit import has_outlived_its_schedule
 from lockflight.policy.gates import GATES
 from lockflight.policy.gates.assumed_change import with_status
 from lockflight.policy.snapshot import PartialInput, with_objects
@@ -37,6 +39,15 @@ def without_change(s: PartialInput) -> PartialInput:
         return replace(each, request=request)
 
     return _in_all_clusters(s, renewed)
+
+
+def with_revived_change(s: PartialInput, last: ChangeRequest | None) -> PartialInput | None:
+    """Return the snapshot as if the release's ``last`` change had lost its schedule; None unless that revives it."""
+    if s.objects.changes or last is None or not has_outlived_its_schedule(last):
+        return None
+    edited = last.metadata.with_fields(generation=last.metadata.generation + 1)
+    revived = last.with_fields(metadata=edited, spec=last.spec.with_fields(schedule=None))
+    return _in_all_clusters(s, lambda each: with_objects(each, changes=(revived,)))
 
 
 def with_lasting_approvals(s: PartialInput) -> PartialInput | None:

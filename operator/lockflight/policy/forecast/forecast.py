@@ -117,7 +117,7 @@ class _Search:
             elif followed is not None and until is not None:
                 self.resolved_gates.add(row.gate)
                 has_changed = True
-            elif followed is None and self._opens(row, closed):
+            elif followed is None and row.verdict.opens_at != FOREVER and self._opens(row, closed):
                 has_changed = True
             else:
                 stuck.append(row)
@@ -126,7 +126,10 @@ class _Search:
         causes = [row for row in stuck if not _is_consequence(row, closed)]
         if causes or not timed:
             return (causes or stuck)[0]
-        self._wait(timed)
+        # A wait can end early if it is behind a decision, such as on an override.
+        undecided = (row for row, _ in timed if row.gate in TIMED and row.verdict.is_behind_blockers)
+        if not any(self._opens(row, closed) for row in undecided):
+            self._wait(timed)
         return None
 
     def assume_route(self) -> bool:

@@ -130,6 +130,9 @@ class Stack(Protocol):
     def open_promotion(self, release: str, environment: str) -> Promotion | None:
         """Return the open promotion of the release to the environment."""
 
+    def changes_of(self, release: Release) -> Sequence[ChangeRequest]:
+        """Return the changes that bring the release, in any phase."""
+
     def release_of(self, name: StepObject) -> Release | None:
         """Return the release of this stack with that name, or that of the promotion with that name."""
 

@@ -7,7 +7,7 @@ from datetime import datetime, timedelta
 from functools import partial
 
 from lockflight.api import reasons
-from lockflight.api.common import MAX_DURATION, Tier, parse_duration
+from lockflight.api.common import MAX_DURATION, Tier, duration_field, parse_duration
 from lockflight.api.environment import Require
 from lockflight.api.freezewindow import versions_in_force
 from lockflight.api.next_steps import NextStep, StepAction
@@ -29,13 +29,16 @@ from lockflight.policy.calendar.times import YEARS, InvalidTime, load_time_zone
 from lockflight.policy.calendar.windows import FOREVER, critical_freezes, freeze_selects
 from lockflight.policy.changes.base_release import is_behind_production
 from lockflight.policy.changes.checks import emergency_owing_checks, step_to_check
+from lockflight.policy.changes.edit_steps import last_change
 from lockflight.policy.changes.expected_route import NEW_CHANGE, with_expected_route
 from lockflight.policy.changes.override import target_in
 from lockflight.policy.changes.replacement import place_in
 from lockflight.policy.changes.route import route_of
 from lockflight.policy.environments.pause import time_between_clusters
 from lockflight.policy.environments.queue import ExpectedDuration, expected_duration
+from lockflight.policy.environments.soak_time import soaked_time
 from lockflight.policy.environments.waves import clusters_after, is_between_clusters, pause_ends_at, promotion_in
+from lockflight.policy.forecast.assumptions import with_revived_change
 from lockflight.policy.forecast.clusters import forecast_further_clusters
 from lockflight.policy.forecast.forecast import (
     Delay,
@@ -240,6 +243,7 @@ class _Forecaster:
     def __init__(self, objects: Stack, now: datetime) -> None:
         self.effective_environments, self.open_promotion = objects.effective_environments, objects.open_promotion
         self.release_of, self._objects, self._now = objects.release_of, objects, now
+        self.changes_of = objects.changes_of
         self._outlooks: dict[tuple[str, str], tuple[Release, Request | None, Outlook]] = {}
         self._followed: dict[tuple[str, str], PathStage] = {}
         self._following: list[str] = []
@@ -375,8 +379,10 @@ def _coming_stage(
     evaluated = evaluate_all(s, reached)
     tier, gates = effective.spec.tier.value, outlook.verdicts(reached, evaluated)
     follow = partial(objects.follow, s)
+    revived = with_revived_change(s, last_change(objects.changes_of(release), name))
+    known = None if revived else evaluated
     forecast = forecast_start(
-        s, reached, given_at=now, resolved_gates=outlook.not_evaluated, verdicts=evaluated, follow=follow
+        revived or s, reached, given_at=now, resolved_gates=outlook.not_evaluated, verdicts=known, follow=follow
     )
     # What a gate waits for today in front of other objects says nothing about the time when this one is reached.
     closed = (each for each in gates if not each.verdict.open and not each.verdict.is_behind_blockers)
@@ -395,7 +401,7 @@ def _coming_stage(
     follows = tuple(Note(at, f"cluster {cluster} follows") for cluster, at in further.starts)
     notes = (*waypoints(s, forecast, reached, start, now), *follows)
     stage = replace(stage, end=further.end, notes=notes, blocked=further.blocked)
-    return stage, with_passage(release, _passage(s, name, further.end)) if further.end is not None else release
+    return stage, with_passage(release, _passage(s, name, further.end, now)) if further.end is not None else release
 
 
 def _reached(
@@ -425,18 +431,20 @@ def _running_stage(  # noqa: PLR0913
     end += min(len(clusters_after(promotion)) * (time_between_clusters(s) + takes.duration), MAX_DURATION)
     stage = PathStage(name, tier, started_at, started_at, end, takes, promotion=promotion)
     row = find_passage(s, name)
-    passage = _passage(s, name, end)
+    passage = _passage(s, name, end, now)
     if row is not None and row.running_since is not None:
         passage = passage.with_fields(running_since=row.running_since, interruptions=row.interruptions)
     return stage, with_passage(release, passage)
 
 
-def _passage(s: PartialInput, name: str, end: datetime) -> Passage:
+def _passage(s: PartialInput, name: str, end: datetime, now: datetime) -> Passage:
+    """The proof of a promotion that ends at ``end``. What the release has soaked there until ``now`` still counts."""
+    soaked = soaked_time(row, now) if (row := find_passage(s, name)) else timedelta()
     digest = s.release.status.digest if s.release else None
     uid = s.objects.environment_uids.get(name, "")
     return Passage(
         name=name, environment_uid=uid, digest=digest or "", deployed_at=end, verified_at=end, signed_off_at=end,
-        running_since=end,
+        running_since=end, longest_soak=duration_field(soaked),
     )  # fmt: skip
 
 

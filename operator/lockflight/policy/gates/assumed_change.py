@@ -1,5 +1,6 @@
 """A change as it would be if people acted now, for the gates that judge it. Only forecasts use this."""
 
+from collections.abc import Iterable
 from dataclasses import dataclass, field
 from datetime import datetime
 from typing import Final
@@ -65,8 +66,8 @@ def assume_approved(s: PartialInput, verdict: Verdict, at: datetime, _now: datet
         answer = Submission(role="requester", by=f"{SOMEBODY} else", answers=tuple(range(len(change.status.approvals))))
         ended = with_status(s, change, submissions=(*change.status.submissions, answer), inherited_pauses=None)
         return with_observed(ended, adverse_events=())
-    if verdict.reason == reasons.APPROVALS_MISSING and s.objects.bulk_change is None:
-        return _approves(s, change, verdict)
+    if verdict.reason == reasons.APPROVALS_MISSING:
+        return with_approvals(s, change, verdict.roles)
     return None
 
 
@@ -103,10 +104,11 @@ def _replans(s: PartialInput, change: ChangeRequest, plan: Plan) -> PartialInput
     return with_status(s, change, plans=rows, plan_digest=change_digest(rows))
 
 
-def _approves(s: PartialInput, change: ChangeRequest, verdict: Verdict) -> PartialInput | None:
-    """Enough people approve the change in each role that lacks approvals."""
-    roles = verdict.roles
-    if not roles:
+def with_approvals(s: PartialInput, change: ChangeRequest, asked: Iterable[str]) -> PartialInput | None:
+    """Enough people approve the change in each role. None if they have, because more of them would not help."""
+    given = {each.by for each in change.status.approvals if each.generation == change.metadata.generation}
+    roles = sorted(role for role in asked if f"{SOMEBODY} 1 of {role}" not in given)
+    if not roles or s.objects.bulk_change is not None:
         return None
     entries = tuple(
         Approval(
@@ -119,11 +121,6 @@ def _approves(s: PartialInput, change: ChangeRequest, verdict: Verdict) -> Parti
         for role in roles
         for number in range(1, MAX_ROLE_COUNT + 1)
     )
-    if any(
-        entry.by == entries[0].by and entry.generation == entries[0].generation for entry in change.status.approvals
-    ):
-        # These approvals are there already and do not count, so more of them would not help.
-        return None
     # They approve for whatever runs then, so a risk that the forecast only estimates does not void their approvals.
     environment = s.effective.name if s.effective else ""
     plans = tuple(

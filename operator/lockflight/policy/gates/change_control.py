@@ -7,7 +7,7 @@ from typing import Final
 
 from lockflight.api import reasons
 from lockflight.api.changerequest import ChangePhase, ChangePlan, ChangeRequest
-from lockflight.api.common import ChangeType, RoleCount, find
+from lockflight.api.common import ChangeType, RoleCount
 from lockflight.api.environment import ChangeControl, NormalChange
 from lockflight.api.next_steps import DELIVERY_TEAM, REQUESTER, NextStep, StepAction, StepObject
 from lockflight.api.promotion import Action
@@ -41,6 +41,7 @@ from lockflight.policy.changes.route import replacement_approvals
 from lockflight.policy.changes.route_advice import change_command
 from lockflight.policy.changes.strategies import advised_strategy, reversal_of
 from lockflight.policy.changes.tickets import why_ticket_falls_short
+from lockflight.policy.changes.unfit import has_outlived_its_schedule
 from lockflight.policy.environments.absence import service_in, why_change_has_ended
 from lockflight.policy.environments.effective import accepted_change_types, allowed_attempts, normal_change_approvals
 from lockflight.policy.environments.settings import EmergencyTerms, emergency_terms
@@ -346,12 +347,8 @@ def _ended(inputs: GateInput, change: ChangeRequest) -> Verdict | None:
         ChangePhase.REJECTED: reasons.CHANGE_REJECTED,
         ChangePhase.EXPIRED: reasons.APPROVAL_EXPIRED,
     }.get(phase, CHANGE_ENDED)
-    refusal, ending = (
-        _refused(inputs, reason, f"change {name} is {phase}"),
-        find(change.status.conditions, reasons.APPROVED),
-    )
-    can_be_revived = ending is not None and ending.reason == reasons.SCHEDULE_ENDED
-    return refusal.opened_by(reschedule_step(change)) if can_be_revived else refusal
+    refusal = _refused(inputs, reason, f"change {name} is {phase}")
+    return refusal.opened_by(reschedule_step(change)) if has_outlived_its_schedule(change) else refusal
 
 
 def _used_up(inputs: GateInput, change: ChangeRequest, attempts: int) -> Verdict | None:

@@ -16,7 +16,7 @@ from lockflight.api.reasons import Reason
 from lockflight.policy.calendar.boarding import calendar_key
 from lockflight.policy.calendar.freezes import ActiveFreeze, InvalidFreeze, freeze_key
 from lockflight.policy.calendar.times import InvalidTime
-from lockflight.policy.calendar.windows import FOREVER
+from lockflight.policy.calendar.windows import FOREVER, critical_days
 from lockflight.policy.changes.obstacles import describe_freeze, describe_people, ways_to_lift
 from lockflight.policy.changes.override import (
     blocking_freeze,
@@ -24,17 +24,20 @@ from lockflight.policy.changes.override import (
     freeze_override,
     freeze_permits,
     freezes_for_promotion,
+    freezes_to_override,
+    override_approvals,
     promotion_target,
     target_in,
     unplaced_freezes,
 )
 from lockflight.policy.environments.queue import expected_duration
 from lockflight.policy.environments.urgency import is_emergency
+from lockflight.policy.gates.assumed_change import with_approvals
 from lockflight.policy.gates.gate import UNLESS_BACK_OUT, Gate, Opening
 from lockflight.policy.gates.train_moves import calendar_step
 from lockflight.policy.gates.unplaced import correction, describe_beside_step, describe_unplaced, lift_step
 from lockflight.policy.snapshot import GateInput, PartialInput, with_objects
-from lockflight.policy.terms.edits import rejection_of
+from lockflight.policy.terms.edits import has_open_edit, rejection_of
 from lockflight.policy.terms.gate_steps import wait_until
 from lockflight.policy.terms.steps import patch_spec, step
 from lockflight.policy.terms.verdicts import Verdict, passed, waiting
@@ -156,7 +159,7 @@ def _with_steps(
 ) -> Verdict:
     """Add the way past the freezes: their end, or else lifting them, unless people have asked for a shorter one.
 
-    An emergency should not wait for the end of a freeze that it can override.
+    An emergency should not wait for the end of a freeze that it can override. For others, that is a way around a lift.
     """
     change, request = inputs.change, inputs.request
     rows = [
@@ -168,18 +171,35 @@ def _with_steps(
     else:
         steps = [_lifting(each, row.lift, verdict.message) for each, row in rows if row.end is None]
     is_exempt = change is not None and all(change_is_exempt(change, inputs.effective, each.freeze) for each in closing)
-    if change is not None and is_emergency(change) and not is_exempt:
+    if change is not None and not is_exempt:
         firm = next((row for _, row in rows if not row.override), None)
         is_done = any(use.finished and use.environment == request.environment for use in change.status.used_by)
         if firm is None and inputs.effective.spec.change_control is not None and not is_done:
-            steps = [_override_step(change, [row for _, row in rows if not row.override_requested])]
-        elif firm is not None and verdict.retry_at is not None:
+            override = _override_step(change, [row for _, row in rows if not row.override_requested])
+            if is_emergency(change):
+                steps = [override]
+            elif not change.status.used_by and verdict.retry_at is None:
+                instead = f"to let only this change pass, with new approvals, run {override.command}"
+                steps = [each.with_fields(why=f"{each.why}; {instead}") for each in steps]
+        elif firm is not None and verdict.retry_at is not None and is_emergency(change):
             why = f"{verdict.message}. It cannot be overridden. {next(ways_to_lift(change, firm))}"
             steps = [each.with_fields(why=why) for each in steps]
     verdict, uids = verdict.opened_by(*steps), {each.freeze.metadata.uid for each in closing}
     if lifts := [each for each in inputs.objects.freezes if each.metadata.uid in uids and _awaits_lift(each)]:
         return verdict.behind(*lifts)
+    if (calendar := inputs.objects.calendar) is not None and has_open_edit(calendar) and not is_exempt:
+        added = [each.freeze for each in critical_days(calendar, range(now.year - 1, now.year + 2)) if each.is_edit]
+        if any(each.freeze in added for each in closing):
+            message = f"{verdict.message}; if that edit is rejected, its dates do not count"
+            return replace(verdict, message=message).behind(calendar)
     return verdict.behind(change) if change is not None and is_exempt else verdict
+
+
+def _once_due(inputs: GateInput, _now: datetime, due: datetime) -> Verdict | None:
+    """People have to decide in time on an edit of the calendar that would freeze the target then."""
+    calendar = inputs.objects.calendar
+    verdict = evaluate(inputs, due) if calendar is not None and has_open_edit(calendar) else None
+    return verdict if verdict is not None and verdict.is_behind_blockers else None
 
 
 def _awaits_lift(freeze: FreezeWindow) -> bool:
@@ -216,7 +236,7 @@ def _override_step(change: ChangeRequest, freezes: Sequence[BlockingFreeze]) -> 
 
 
 def _assume_done(s: PartialInput, _verdict: Verdict, _at: datetime, now: datetime) -> PartialInput | None:
-    """Freezes without an end, and invalid ones, are lifted. The others end by themselves."""
+    """Overrides and lifts that wait are approved. Freezes without an end, and invalid ones, are lifted."""
     target = promotion_target(s)
     if target is None:
         return None
@@ -226,7 +246,11 @@ def _assume_done(s: PartialInput, _verdict: Verdict, _at: datetime, now: datetim
         return None
     open_ended = [occurrence.freeze for occurrence in freezes.active if occurrence.span.end == FOREVER]
     lifted = {freeze.metadata.uid for freeze in (*open_ended, *(each.freeze for each in freezes.invalid))}
-    return with_objects(s, freezes=tuple(f for f in s.objects.freezes if f.metadata.uid not in lifted))
+    kept = tuple(each for each in s.objects.freezes if each.metadata.uid not in lifted and not _awaits_lift(each))
+    if len(kept) < len(s.objects.freezes) or (change := s.change) is None:
+        return with_objects(s, freezes=kept)
+    asked = freezes_to_override(change, [each.freeze for each in freezes.active])
+    return with_approvals(s, change, {need.role for each in asked for need in override_approvals(change, each)})
 
 
 GATE: Final = Gate(
@@ -241,5 +265,6 @@ GATE: Final = Gate(
     delay="freeze",
     misses_train="Frozen until {time}",
     ends_early_if="the freeze is lifted",
+    once_due=_once_due,
     assume_done=_assume_done,
 )

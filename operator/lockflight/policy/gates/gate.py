@@ -153,8 +153,11 @@ class Gate:
     """Whether a verdict says nothing once the release has been granted that route."""
     bearings: Mapping[str, Bearing] = frozendict()
     """By reason."""
-    once_due: Callable[[PartialInput, datetime], Verdict | None] | None = None
-    """For a gate that only closes when all others are open: its verdict then, so that people can act in time."""
+    once_due: Callable[[GateInput, datetime, datetime], Verdict | None] | None = None
+    """For a gate that only closes when the promotion is due: its verdict then, so that people can act in time.
+
+    It gets the present time, and the one at which the promotion is due.
+    """
     ends_early_if: str | None = None
     """What would end its wait before the time, in words that follow "unless"."""
     opens_by: Opening = Opening.PEOPLE

@@ -15,7 +15,9 @@ from lockflight.api.routes import RouteKind
 from lockflight.policy.calendar.aboard import describe_stop, place_of
 from lockflight.policy.calendar.boarding import UnknownTrain
 from lockflight.policy.calendar.times import InvalidTime
+from lockflight.policy.calendar.windows import FOREVER
 from lockflight.policy.changes.back_out import undoes_installation
+from lockflight.policy.changes.expected_route import with_expected_route
 from lockflight.policy.changes.replacement import current_train
 from lockflight.policy.changes.route import route_of
 from lockflight.policy.changes.route_status import progress_order, takes_train
@@ -25,7 +27,7 @@ from lockflight.policy.environments.related_applications import accepts, require
 from lockflight.policy.gates.gate import Bearing, Gate
 from lockflight.policy.observed import RelatedApplication
 from lockflight.policy.plans.adoption import verified_or_adopted
-from lockflight.policy.snapshot import GateInput
+from lockflight.policy.snapshot import GateInput, PartialInput
 from lockflight.policy.terms.commands import create_release_command, promote_command, remove_command
 from lockflight.policy.terms.companions import has_ended
 from lockflight.policy.terms.gate_steps import in_progress, team_repairs, wait_until
@@ -84,7 +86,11 @@ def evaluate(inputs: GateInput, now: datetime) -> Verdict:
             return passed("; ".join(_mismatches(inputs)), reasons.REQUIREMENT_IGNORED)
     if problems:
         first = next((each for each in problems if each.reason != reasons.CANNOT_EVALUATE), problems[0])
-        return replace(_closed(inputs, first, now), retry_at=now + RECHECK_INTERVAL)
+        verdict = replace(_closed(inputs, first, now), retry_at=now + RECHECK_INTERVAL)
+        may_get_route = inputs.objects.route_changes and first.reason in _MISMATCHES
+        if may_get_route and _is_on_the_older_line(with_expected_route(inputs, now), now):
+            return verdict.behind(*inputs.objects.route_changes)
+        return verdict
     return _untested_combination(inputs) or passed(_describe_met_requirements(inputs))
 
 
@@ -110,16 +116,18 @@ def _closed(inputs: GateInput, problem: _Problem, now: datetime) -> Verdict:
         what = (
             f"release a version of {n.application} that fits {request.release}, and promote it to {request.environment}"
         )
-        return waiting(
-            reason, message, team_repairs(request, what, create_release_command(request.stack, n.application))
-        )
+        build = team_repairs(request, what, create_release_command(request.stack, n.application))
+        return replace(waiting(reason, message, build), opens_at=FOREVER)
     needed = max(fitting, key=progress_order)
     if (fate := _setback(needed, n)) is not None:
         message += f"; {needed.metadata.name} would fit, but {fate}"
         fixes = (each for each in fitting if _is_lower(needed, each) and _setback(each, n) is None)
-        if (fix := max(fixes, key=progress_order, default=None)) is None:
-            return waiting(reason, message, fix_other(request, needed, fate)).because_of(needed)
-        needed = fix
+        fix = max(fixes, key=progress_order, default=None)
+        # After a failed attempt, its own steps know whether it can be tried again.
+        if fix is None and any(each.rejected_in or each.rolled_back_at for each in needed.status.environments):
+            verdict = waiting(reason, message, fix_other(request, needed, fate))
+            return replace(verdict, opens_at=FOREVER).because_of(needed)
+        needed = fix or needed
     return _waiting_for_release(inputs, needed, reason, f"{message}; it needs {needed.metadata.name}", now)
 
 
@@ -164,12 +172,7 @@ def _waiting_for_release(inputs: GateInput, needed: Release, reason: str, messag
             what = f"the next train, because {name}, which it needs, was dropped from train {place.train_name}"
             wait = wait_until(request, what, train.production_until)
             return waiting(reason, f"{message}, but {describe_stop(drop)}", wait).because_of(needed, drop)
-    verdict = waiting(reason, message, promote_other(request, needed))
-    # Its own steps lead to production, so they only help if it has to do more than to enter this environment.
-    passed_in = {each.name for each in needed.status.environments if each.signed}
-    upstream = inputs.effective.promotes_from
-    lacks_more = inputs.effective.spec.change_control is not None or not passed_in.issuperset(upstream)
-    return verdict.behind(needed) if lacks_more else verdict.because_of(needed)
+    return waiting(reason, message, promote_other(request, needed)).behind(needed)
 
 
 def promote_other(request: Request, other: Release) -> NextStep:
@@ -181,6 +184,7 @@ def promote_other(request: Request, other: Release) -> NextStep:
         DELIVERY_TEAM,
         f"promote {name} to {environment}",
         other,
+        environment=environment,
         command=promote_command(stack, name, environment),
         kubectl=create_object("Promotion", stack, f"{name}-{environment}", spec),
     )
@@ -192,12 +196,12 @@ def fix_other(request: Request, other: Release, fate: str) -> NextStep:
     return team_repairs(request, what, create_release_command(request.stack, other.spec.application))
 
 
-def _is_on_the_older_line(inputs: GateInput, now: datetime) -> bool:
+def _is_on_the_older_line(s: PartialInput, now: datetime) -> bool:
     """Whether the other applications in this test environment may be ahead of those that it will meet in production."""
-    route = route_of(inputs, now)
-    if not inputs.enables(route.kind) or right_to_displace(inputs, route, now) is None:
+    route = route_of(s, now)
+    if not s.enables(route.kind) or right_to_displace(s, route, now) is None:
         return False
-    return route.kind is not RouteKind.TRAIN or displaced_release(inputs) is not None
+    return route.kind is not RouteKind.TRAIN or displaced_release(s) is not None
 
 
 def _mismatches(inputs: GateInput) -> Iterator[str]:
@@ -323,10 +327,14 @@ def _untested_combination(inputs: GateInput) -> Verdict | None:
     )
 
 
+def _once_due(inputs: GateInput, now: datetime, _due: datetime) -> Verdict | None:
+    return obstacle_in_group(inputs, inputs.objects.companions, now) if inputs.objects.companions else None
+
+
 GATE: Final = Gate(
     reasons.REQUIRES,
     evaluate,
     bearings={reasons.COMPANION_NOT_READY: Bearing.STARTS_WITH_BLOCKERS},
-    once_due=lambda s, now: obstacle_in_group(s, s.objects.companions, now) if s.objects.companions else None,
+    once_due=_once_due,
     asks_for=lambda _spec: ("the applications that the release requires", "their teams"),
 )

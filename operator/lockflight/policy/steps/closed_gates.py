@@ -13,7 +13,7 @@ from lockflight.api.routes import RouteKind
 from lockflight.policy.changes.route_status import train_gone_by
 from lockflight.policy.gates import GATES
 from lockflight.policy.gates.gate import Bearing, Gate
-from lockflight.policy.snapshot import PartialInput
+from lockflight.policy.snapshot import GateInput
 from lockflight.policy.terms.verdicts import Verdict
 
 _BEARINGS: Final = {reason: each for gate in GATES.values() for reason, each in gate.bearings.items()}
@@ -34,7 +34,7 @@ def bearing_of(cause: GateStatus | NextStep | Verdict | Condition | None) -> Bea
     return _BEARINGS.get(cause.reason or "") if cause is not None else None
 
 
-def at_its_time(gates: Sequence[GateStatus], ask: Callable[[], PartialInput | None], now: datetime) -> list[GateStatus]:
+def at_its_time(gates: Sequence[GateStatus], ask: Callable[[], GateInput | None], now: datetime) -> list[GateStatus]:
     """The gates as they will be when the promotion's time has come, if it waits for one.
 
     Whatever is ahead of it today says nothing about the queue then. And if only time is missing, a gate that is open
@@ -44,9 +44,9 @@ def at_its_time(gates: Sequence[GateStatus], ask: Callable[[], PartialInput | No
     if not times:
         return list(gates)
     lasting = [each for each in gates if bearing_of(each) is not Bearing.ONLY_TODAY or _opens_at(each)]
-    if len(lasting) > len(times) or (s := ask()) is None:
+    if len(lasting) > len(times) or (inputs := ask()) is None:
         return lasting
-    return [*lasting, *(found for gate in GATES.values() if (found := _closed_when_due(gate, s, max(times), now)))]
+    return [*lasting, *filter(None, (_closed_when_due(gate, inputs, max(times), now) for gate in GATES.values()))]
 
 
 def _opens_at(gate: GateStatus) -> datetime | None:
@@ -54,8 +54,8 @@ def _opens_at(gate: GateStatus) -> datetime | None:
     return first.at if first is not None and first.action is StepAction.WAIT else None
 
 
-def _closed_when_due(gate: Gate, s: PartialInput, due: datetime, now: datetime) -> GateStatus | None:
-    verdict = gate.once_due(s, now) if gate.once_due else None
+def _closed_when_due(gate: Gate, inputs: GateInput, due: datetime, now: datetime) -> GateStatus | None:
+    verdict = gate.once_due(inputs, now, due) if gate.once_due else None
     if verdict is None or (verdict.opens_at is not None and verdict.opens_at <= due):
         return None
     return GateStatus.model_construct(

@@ -228,8 +228,10 @@ def waits(facts: Facts, promotion: Promotion, why: str, forecast: datetime | Non
         invariant, kind = (18, "an urgent start") if waiting else next(_situations(case), (17, "a start that is due"))
         facts.expect(invariant, kind, False, f"nothing stands in the way of {promotion.name}, but: {why}")
     elif due is not None and due == first_time(facts, promotion, now, is_strict=False):
-        if _may_get_a_route(facts, promotion, now):
-            # The forecast assumes that people do their part, after which it need not wait for its train.
+        asks_for_override = any(each.asks_to_override("year-end") for each in facts.changes_for(promotion.release))
+        is_frozen = any(each.kind == "year-end freeze" for each in certain)
+        if _may_get_a_route(facts, promotion, now) or (asks_for_override and is_frozen):
+            # The forecast assumes that people do their part, after which it need not wait for its train or the freeze.
             return bool(certain)
         is_right = forecast is not None and abs(forecast - due) <= TOLERANCE
         route = next(iter(Case(facts, promotion, now, is_strict=True).routes), "Train")
