@@ -30,6 +30,19 @@ async def test_releases_and_environments_follow_within_half_a_minute(fake: FakeW
         assert await _shows_deployment(fake) == (True, True)
 
 
+async def test_a_change_shows_its_review_at_once_without_a_second_pass(fake: FakeWorld) -> None:
+    await fake.approved()
+    fake.process.worked.clear()
+    with patch.object(DeploymentSlots, "in_burst", new=True):
+        await fake.settle()
+        await fake.advance(seconds=3)
+        assert [key.kind for key in fake.process.worked].count("ChangeRequest") == 1
+        shown = await fake.status("ChangeRequest", "chg-1")
+        assert shown["phase"] == "Review"
+        await fake.advance(seconds=30)
+        assert await fake.status("ChangeRequest", "chg-1") == shown
+
+
 async def test_they_follow_as_soon_as_the_queue_is_empty(fake: FakeWorld) -> None:
     await fake.approved()
     with patch.object(DeploymentSlots, "in_burst", new=True):

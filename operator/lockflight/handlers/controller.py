@@ -65,7 +65,8 @@ DEBOUNCE_START = timedelta(seconds=2)
 """The same after a promotion has started. If it ends earlier, everything is updated once instead of twice."""
 DEBOUNCE_CROWDED = timedelta(seconds=30)
 """How long releases and environments may lag behind their promotions while many wait for a deployment slot. Gates do
-not rely on that status. Changes never wait like this: the API server relies on their phase to refuse edits."""
+not rely on that status. Changes only wait like this after their own write: the API server relies on their phase to
+refuse edits."""
 RESYNC_TURNS = 12
 """Releases at rest, and promotions and changes that wait for a watch event, are added by every 12th resync: by default,
 once an hour."""
@@ -111,7 +112,11 @@ class Enqueuer:
         keys |= self._soaks_after(old, new) | promotions_awaiting(self._deps.store, old, new)
         if old is None:
             keys |= self._releases_named_by(new)
-        if _concerns_itself(old, new):
+        if self._may_confirm_later(old, new):
+            # Its deployment, or the status of its release, will probably wake it before then.
+            keys.discard(key)
+            self._queue.add_at(key, self._deps.clock.now() + DEBOUNCE_CROWDED)
+        elif _concerns_itself(old, new):
             keys.add(key)
         elif _was_held_or_released(old, new):
             # It has read itself, but no gate depends on whether it was on hold.
@@ -120,6 +125,20 @@ class Enqueuer:
         if key in self._deps.backlog.running and not _spec_changed(old, new):
             # That was its own write, so the next pass will hardly find anything new.
             self._deps.backlog.queued.pop(key, None)
+
+    def _may_confirm_later(self, old: AnyObject | None, new: AnyObject | None) -> bool:
+        """Whether a change has written, during a burst, that it is approved or carried out.
+
+        The pass that follows its own write hardly ever finds anything new.
+        """
+        deps = self._deps
+        if not (isinstance(old, ChangeRequest) and isinstance(new, ChangeRequest) and deps.deployment_slots.in_burst):
+            return False
+        decisions = [(each.status.approvals, each.status.review, each.status.tickets) for each in (old, new)]
+        if _spec_changed(old, new) or decisions[0] != decisions[1]:
+            return False
+        is_settled = bool(new.spec.release) and new.status.phase in (ChangePhase.SCHEDULED, ChangePhase.REVIEW)
+        return is_settled and deps.change_writers.is_writing(new.metadata.uid) and not is_urgent(deps, new)
 
     def _hurry(self, namespace: str) -> None:
         """What an incident needs may have begun before it was raised, and may be waiting for a place."""

@@ -260,6 +260,10 @@ class ChangeWriters:
         """Whether the status of the change is being written, or is about to be."""
         return self._users[change] > 0
 
+    def is_writing(self, uid: str) -> bool:
+        """Whether the object with this UID is the writer of a change now."""
+        return uid in self._held
+
     @asynccontextmanager
     async def exclusive(self, change: Key, uid: str) -> AsyncIterator[None]:
         """Wait for other writers, and keep them out until the end of the block or until ``give_back``."""
