@@ -52,12 +52,15 @@ _Shown = Iterator[tuple[HistoryEvent, int | None, dict[str, object]]]
 
 
 def _own_hold(change: ChangeRequest) -> _Shown:
-    hold, meta, event = change.spec.hold, change.metadata, event_in_change(change, EventType.HELD)
+    hold, meta = change.spec.hold, change.metadata
+    if hold is None and meta.generation <= 1:
+        return
+    event = event_in_change(change, EventType.HELD)
     if hold is not None:
         is_moot = change.status.phase is ChangePhase.CLOSED and is_carried_out(change)
         state = {"lifted": is_moot, "open_in": None if _is_over(change) else meta.namespace}
         yield event.with_fields(comment=hold.reason), None, dict(state)
-    elif meta.generation > 1:
+    else:
         # Only the last edit has a known author, and any earlier one that the status does not show may have ended it.
         is_only_edit = has_unseen_end_of_hold(change) and change.status.observed_generation == meta.generation - 1
         yield event, None, {"lifted": True, "lifted_by": stamped(meta.last_editor) if is_only_edit else None}

@@ -102,6 +102,9 @@ def within_limits[Status](status: Status, stored: Status) -> Status:
             for key, inner in limit.items():
                 name = key.removesuffix("[]")
                 new, before = fields.get(name, getattr(value, name)), getattr(old, name, None)
+                if not (path or counted) and new is before:
+                    # It is not written again.
+                    continue
                 at = f"{path}.{to_camel(name)}"
                 if name == key:
                     fields[name] = cut(new, before, inner, at)

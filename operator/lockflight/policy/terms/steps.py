@@ -26,9 +26,15 @@ def name_of(obj: Living | StepObject) -> StepObject:
     return StepObject.model_construct(kind=obj.kind, namespace=obj.metadata.namespace, name=obj.metadata.name)
 
 
+_ANY_STEP: Final = NextStep.model_construct(
+    action=StepAction.WAIT, what="", object=StepObject.model_construct(kind="", namespace="", name="")
+)
+"""Copying it is several times as fast as looking up the default of each field."""
+
+
 def step(action: StepAction, who: str | None, what: str, on: Living | StepObject, **more: Any) -> NextStep:
     """A step whose texts and lists may be longer than a status has room for. ``more`` are its other fields."""
-    return NextStep.model_construct(action=action, who=who, what=what, object=name_of(on), **more)
+    return _ANY_STEP.with_fields(action=action, who=who, what=what, object=name_of(on), **more)
 
 
 def under_way(what: str, on: Living | StepObject, why: str | None = None) -> NextStep:
