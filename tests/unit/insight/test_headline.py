@@ -106,3 +106,16 @@ WAVES = [{"cluster": name, "state": state, "planDigest": f"sha256:{'0' * 64}"}
 )  # fmt: skip
 def test_the_other_phases(phase: str, status: dict[str, Any], text: str) -> None:
     assert said(phase, **status).text == text
+
+
+@pytest.mark.parametrize("stuck", [True, None])
+def test_a_deployment_that_has_gone_on_since_an_error_is_no_longer_retrying(stuck: bool | None) -> None:
+    execution = {
+        "holder": "a",
+        "fencing": 1,
+        "attempt": 1,
+        "startedAt": at(-1),
+        "interruptedAt": at(-1),
+        "stuck": stuck,
+    }
+    assert (said("Deploying", execution=execution).text == "Retrying after an error") == bool(stuck)

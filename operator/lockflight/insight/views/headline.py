@@ -272,7 +272,7 @@ def _executing(promotion: Promotion) -> Headline:
     status, reason = promotion.status, _reason(promotion)
     if meaning_of(reason).awaits is Awaits.NOTHING:
         return reason_headline(reason)
-    if status.execution is not None and status.execution.interrupted_at is not None:
+    if status.execution is not None and status.execution.stuck:
         return Headline("Retrying after an error", Tone.BAD)
     step = next((step for step in status.steps if step.state == "Authorized"), None)
     if step is not None:
