@@ -1,6 +1,6 @@
 """Next steps and their deadlines, in situations that the stories in tests/transcripts do not reach."""
 
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 
 import pytest
 
@@ -156,7 +156,8 @@ def test_an_emergency_has_no_place_on_a_train_to_offer_to_a_fix(own, is_offered)
     ("reason", "expected"), [(reasons.UNHEALTHY_UPSTREAM, False), (reasons.SOAK_NOT_MEASURED, True)]
 )
 def test_nobody_is_told_to_wait_for_a_soak_time_that_has_failed(monkeypatch, reason, expected):
-    monkeypatch.setattr(soak, "evaluate", lambda *_: waiting(reason, "see uat"))
+    gate = replace(soak.GATE, evaluate=lambda *_: waiting(reason, "see uat"))
+    monkeypatch.setattr("lockflight.policy.steps.debts.GATES", {gate.name: gate})
     owing, debt = emergency(), Debt(gate=reasons.SOAK, environment="production", since=NOW, due_by=NOW + hours(48))
     assert (step_to_make_up(debt, owing, Objects(release(), (owing,)), NOW) is not None) == expected
 
