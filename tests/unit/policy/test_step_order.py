@@ -20,6 +20,7 @@ def made(action, on="chg-1", what=None, **more):
     [
         ((made("SignOff"), made("Approve")), "SignOff, Approve"),
         ((made("Wait", at=SOON), made("Approve")), "Approve, Wait"),
+        ((made("Wait", at=SOON), made("Wait", "other", at=SOON)), "Wait"),
         ((made("UnderWay"), made("Approve")), "Approve, UnderWay"),
         ((made("Review", at=LATER), made("Wait", at=SOON), made("UnderWay")), "UnderWay, Wait, Review"),
         ((made("UnderWay"), made("Review", at=NOW), made("Approve", at=NOW - hours(1))), "Review, Approve, UnderWay"),

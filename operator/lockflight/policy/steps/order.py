@@ -21,7 +21,9 @@ def in_order(steps: Iterable[NextStep], now: datetime) -> tuple[NextStep, ...]:
     """
     unique: dict[object, NextStep] = {}
     for each in steps:
-        key = each.action, each.who, each.what, each.object.kind, each.object.name
+        # Several promotions may wait for the same thing.
+        subject = each.at if each.action is StepAction.WAIT else (each.object.kind, each.object.name)
+        key = each.action, each.who, each.what, subject
         known = unique.setdefault(key, each)
         by = min(filter(None, (known.by, each.by)), default=None)
         chosen = each if known.later and not each.later else known
