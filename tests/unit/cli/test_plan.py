@@ -48,17 +48,6 @@ def test_the_plan_shows_the_start_the_next_person_and_the_path() -> None:
         assert words in result.stdout, words
 
 
-def test_a_schedule_inside_a_freeze_is_the_headline() -> None:
-    times = {"start": "2026-11-25T10:00:00Z", "end": "2026-11-25T12:00:00Z"}
-    row = {"freeze": "payments/audit", "reason": "Audit", "environment": "production", **times, "closesSchedule": True}
-    frozen = change(freezes=[row])
-    frozen["spec"]["schedule"] = times
-    lines = run(stack(frozen), "plan", "payments-2.4.0", "--env", "production").stdout.splitlines()
-    assert lines[0] == "payments-2.4.0 to production: cannot start as scheduled"
-    assert "lies inside freeze payments/audit" in lines[1]
-    assert lines[2] == "  earliest start with another schedule: Tue 2026-12-01 23:00 UTC"
-
-
 def test_the_plan_is_available_as_data() -> None:
     said = data(run(stack(), "plan", "payments-2.4.0", "--env", "production", "-o", "json"))
     assert (said["earliestStart"], said["then"]) == ("2026-12-01T23:00:00Z", None)

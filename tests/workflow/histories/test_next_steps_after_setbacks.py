@@ -507,3 +507,14 @@ async def test_plan_counts_the_soak_of_a_release_that_has_to_be_tested_again(com
     await company.run("jo", f"promote {release} --env uat")
     await company.run("bea", f"sign-off {release}-uat-2 --role business")
     assert await company.running("production") == {"app": "1.1.0"}
+
+
+async def test_plan_has_the_step_for_a_schedule_inside_a_freeze_and_the_date_after_it(company):
+    release = await accepted_candidate(company)
+    schedule = "--schedule-start 2027-02-23T10:00:00Z --schedule-end 2027-02-23T12:00:00Z"
+    await company.run("jo", f"change edit {release}-production {schedule}")
+    await company.run("petra", f"-n {ROOT} freeze now --tier Production --reason Audit --end 2027-02-24T12:00:00Z")
+    headline, first, why, *_ = (await company.run("jo", f"plan {release} --env production")).splitlines()
+    assert "earliest start Wed 2027-02-24" in headline
+    assert "--schedule-start" in first
+    assert "lies inside freeze" in why
