@@ -16,6 +16,7 @@ from typing import Any, Final, NamedTuple
 
 from lockflight.api.auditrecord import AuditAction
 from lockflight.api.common import Schema
+from lockflight.api.text import text_of
 from lockflight.insight import audit
 from lockflight.insight.population import RecordedChange
 from lockflight.policy.audit.chain import Finding, Flaw
@@ -120,7 +121,7 @@ def _rows(files: Mapping[str, bytes]) -> dict[tuple[str, str], list[dict[str, st
 
 def _tables(files: Mapping[str, bytes]) -> Iterator[tuple[str, Iterator[list[str]]]]:
     yield from ((name, _rows_of_sheet(files[name])) for name in _SHEETS if name in files)
-    for section in files.get(audit.REPORT, b"").decode(errors="replace").split("\n## "):
+    for section in text_of(files.get(audit.REPORT, b""), audit.REPORT).split("\n## "):
         title = section.partition("\n")[0]
         for table in () if title.startswith(_ABOUT_COMPLETENESS) else re.findall(r"(?m)(?:^\|.*\n?)+", section):
             headers, *lines = (line.removeprefix("| ").removesuffix(" |") for line in table.rstrip("\n").split("\n"))
@@ -128,7 +129,7 @@ def _tables(files: Mapping[str, bytes]) -> Iterator[tuple[str, Iterator[list[str
 
 
 def _rows_of_sheet(sheet: bytes) -> Iterator[list[str]]:
-    text = sheet.decode("utf-8-sig", errors="replace")
+    text = text_of(sheet, "a CSV file of the pack")
     # One cell can have all authors of a commit.
     csv.field_size_limit(max(csv.field_size_limit(), len(text)))
     return csv.reader(io.StringIO(text, newline=""))
