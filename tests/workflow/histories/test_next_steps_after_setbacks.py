@@ -316,6 +316,7 @@ async def test_a_change_beyond_its_pattern_is_not_promised_the_window_of_a_stand
     actions = [each["action"] for each in await steps(company, "Promotion", f"{release}-production")]
     assert actions[0] == "EditChange"
     assert "Wait" not in actions
+    assert "earliest start Tue 2027-02-23" in await company.run("jo", f"plan {release} --env production")
 
 
 async def test_a_rollback_whose_cover_has_ended_names_the_way_for_an_incident(company):

@@ -5,7 +5,7 @@ from typing import Final
 
 from lockflight.api import reasons
 from lockflight.api.changerequest import ChangePhase, ChangeRequest
-from lockflight.api.common import find
+from lockflight.api.common import ChangeType, find
 from lockflight.api.next_steps import DELIVERY_TEAM, NextStep, StepAction
 from lockflight.api.promotion import Promotion
 from lockflight.policy.changes.edit_steps import (
@@ -40,6 +40,11 @@ _NO_EMERGENCY: Final = (reasons.CHANGE_TYPE_NOT_ALLOWED, reasons.SEVERITY_NOT_AL
 def is_refused_emergency(change: ChangeRequest) -> bool:
     """Whether its environments accept no emergency like it, so that its own step is to make way for a normal change."""
     return is_emergency(change) and _said(change)[0] in _NO_EMERGENCY
+
+
+def is_beyond_its_pattern(change: ChangeRequest) -> bool:
+    """Whether it is a standard change whose step is to become a normal one, or to make way for that."""
+    return change.spec.type is ChangeType.STANDARD and _said(change)[0] in _NEEDS_NORMAL_CHANGE
 
 
 def has_outlived_its_schedule(change: ChangeRequest) -> bool:

@@ -10,7 +10,8 @@ from datetime import datetime
 from lockflight.api.changerequest import ChangeRequest
 from lockflight.api.common import ChangeType
 from lockflight.policy.calendar.windows import FOREVER
-from lockflight.policy.changes.unfit import has_outlived_its_schedule
+from lockflight.policy.changes.leaving import can_become_normal
+from lockflight.policy.changes.unfit import has_outlived_its_schedule, is_beyond_its_pattern
 from lockflight.policy.gates import GATES
 from lockflight.policy.gates.assumed_change import with_status
 from lockflight.policy.snapshot import PartialInput, with_objects
@@ -45,9 +46,23 @@ def with_revived_change(s: PartialInput, last: ChangeRequest | None) -> PartialI
     """Return the snapshot as if the release's ``last`` change had lost its schedule; None unless that revives it."""
     if s.objects.changes or last is None or not has_outlived_its_schedule(last):
         return None
-    edited = last.metadata.with_fields(generation=last.metadata.generation + 1)
-    revived = last.with_fields(metadata=edited, spec=last.spec.with_fields(schedule=None))
-    return _in_all_clusters(s, lambda each: with_objects(each, changes=(revived,)))
+    return _with_edit(s, last, schedule=None)
+
+
+def with_normal_change(s: PartialInput) -> PartialInput | None:
+    """Return the snapshot with a normal change instead of a standard one beyond its pattern; None for other changes."""
+    if (change := s.change) is None or not is_beyond_its_pattern(change):
+        return None
+    if not can_become_normal(change):
+        return without_change(s)
+    return _with_edit(s, change, type=ChangeType.NORMAL, standard_change_ref=None)
+
+
+def _with_edit(s: PartialInput, change: ChangeRequest, **fields: object) -> PartialInput:
+    meta = change.metadata.with_fields(generation=change.metadata.generation + 1)
+    edited = change.with_fields(metadata=meta, spec=change.spec.with_fields(**fields))
+    others = tuple(each for each in s.objects.route_changes if each.metadata.uid != meta.uid)
+    return _in_all_clusters(s, lambda each: with_objects(each, changes=(edited,), route_changes=others))
 
 
 def with_lasting_approvals(s: PartialInput) -> PartialInput | None:

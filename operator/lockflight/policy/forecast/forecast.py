@@ -16,7 +16,12 @@ from lockflight.api.promotion import Forecast, Outcome, WaitingFor
 from lockflight.policy.calendar.windows import FOREVER
 from lockflight.policy.changes.expected_route import NEW_CHANGE, lacks_only_a_change, with_expected_route
 from lockflight.policy.changes.route import route_of
-from lockflight.policy.forecast.assumptions import assume_resolved, with_lasting_approvals, without_change
+from lockflight.policy.forecast.assumptions import (
+    assume_resolved,
+    with_lasting_approvals,
+    with_normal_change,
+    without_change,
+)
 from lockflight.policy.gates import evaluate_all, gates_where
 from lockflight.policy.gates.gate import Cause, Opening
 from lockflight.policy.snapshot import PartialInput
@@ -193,8 +198,9 @@ def forecast_start(  # noqa: PLR0913
     ``verdicts`` are those of ``now``, if they are known already. ``max_steps`` limits how often the gates are
     evaluated. Without ``follow``, other releases are assumed to be in time.
     """
-    search = _Search(s, now, given_at or now, set(resolved_gates), renew, follow)
-    if search.assume_route():
+    normal = with_normal_change(s)
+    search = _Search(normal or s, now, given_at or now, set(resolved_gates), renew, follow)
+    if search.assume_route() or normal:
         verdicts = None
     blocked: NamedVerdict | None = None
     start: datetime | None = None
