@@ -185,7 +185,7 @@ def _check_decisions(model: Model, pages: Pages, change: Change) -> None:
         # On the auditor's page, the same person may have approved a second attempt of another emergency.
         audit = {} if decision.person in _approvers(_started(model)) else {"audit": pages.audit}
         for page, words in {"change": text, **audit}.items():
-            is_approver = re.search(rf"Approved by((?!Ratified|[.|]).){{0,60}}\b{decision.person}\b", words)
+            is_approver = re.search(rf"Approved by((?!Ratifi|[.|]).){{0,60}}\b{decision.person}\b", words)
             message = f"{decision.person} has ratified {change.name}, but: {is_approver and is_approver[0]}"
             model.expect(9, f"ratifiers, on page {page}", not is_approver, message)
         if not decision.in_ticket:
