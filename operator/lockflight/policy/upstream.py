@@ -319,7 +319,7 @@ def check_passage(inputs: GateInput, upstream: str) -> Verdict:
     if withdrawn_by is not None:
         message = f"the sign-off of {release} in {upstream} was withdrawn: {withdrawn_by}"
         return to_pass_again(inputs, upstream, message)
-    return _check_nothing_withdrawn(inputs, upstream)
+    return check_nothing_withdrawn(inputs, upstream)
 
 
 def _not_passed(inputs: GateInput, upstream: str, message: str, own: NextStep | None = None) -> Verdict:
@@ -335,7 +335,7 @@ def _correct_path(inputs: GateInput, upstream: str, other_way: str = "") -> Next
     return edit_rules(inputs.request, f"{other_way}correct promotesFrom of {name}", name)
 
 
-def _check_nothing_withdrawn(inputs: GateInput, upstream: str) -> Verdict:
+def check_nothing_withdrawn(inputs: GateInput, upstream: str) -> Verdict:
     """Whether the results in ``upstream``, and in all environments before it, still stand."""
     rows = {name: passage for name in inputs.objects.upstream if (passage := find_passage(inputs, name)) is not None}
     withdrawn = next(

@@ -519,3 +519,31 @@ async def test_plan_has_the_step_for_a_schedule_inside_a_freeze_and_the_date_aft
     assert "earliest start Wed 2027-02-24" in headline
     assert "--schedule-start" in first
     assert "lies inside freeze" in why
+
+
+async def test_failed_evidence_of_an_emergency_comes_before_its_approval(company):
+    fix = await emergency(company)
+    await company.attest(fix, "integration-tests", "Failed")
+    await company.settle()
+    first, *_ = await steps(company, "ChangeRequest", "inc")
+    assert first["what"].startswith("release a fixed version")
+    assert "integration-tests failed" in first["why"]
+
+
+async def test_the_rejection_of_a_hotfix_comes_before_the_approvals_that_it_has_voided(company):
+    fix = await company.build("payments", "1.0.1", **HOTFIX)
+    await approved(company, fix, "--hotfix PAY-1")
+    await company.run("quinn", f"sign-off {fix}-system-test --role qa --reject --comment Broken")
+    first, *_ = await steps(company, "Release", fix)
+    assert "rejected by quinn" in first["why"]
+
+
+async def test_the_failure_of_a_late_fix_comes_before_the_approvals_that_it_has_voided(company):
+    release = await accepted_candidate(company)
+    fix = await company.build("payments", "1.1.1")
+    await approved(company, fix, f"--replaces {release}")
+    company.helm.fail("payments-app")
+    await company.run("quinn", f"sign-off {fix}-system-test --role qa")
+    first, then, *_ = await steps(company, "Release", fix)
+    assert first["what"] == f"remove the cause of the failure, and promote {fix} to uat again"
+    assert then["action"] == "Approve"

@@ -172,7 +172,7 @@ GATE: Final = Gate(
     leads_upstream=True,
     may_open_during_tests=False,
     # Without a blocker, it lacks only environments that the route skips.
-    opens_on_route=lambda status, _route: not status.blockers,
+    opens_on_route=lambda status, _route: status.reason == reasons.UPSTREAM_NOT_PASSED and not status.blockers,
     assume_done=_assume_done,
     revocations=frozenset(
         {reasons.UPSTREAM_RESULT_WITHDRAWN, reasons.UPSTREAM_SIGN_OFF_REJECTED, reasons.REJECTION_STANDS}

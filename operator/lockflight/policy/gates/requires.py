@@ -171,7 +171,7 @@ def _waiting_for_release(inputs: GateInput, needed: Release, reason: str, messag
         if drop is not None:
             what = f"the next train, because {name}, which it needs, was dropped from train {place.train_name}"
             wait = wait_until(request, what, train.production_until)
-            return waiting(reason, f"{message}, but {describe_stop(drop)}", wait).because_of(needed, drop)
+            return waiting(reason, f"{message}, but {describe_stop(drop)}", wait).behind(needed, drop)
     return waiting(reason, message, promote_other(request, needed)).behind(needed)
 
 

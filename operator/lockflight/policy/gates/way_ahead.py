@@ -27,7 +27,7 @@ from lockflight.policy.terms.gate_steps import (
 )
 from lockflight.policy.terms.verdicts import Verdict
 from lockflight.policy.terms.versions import runs_higher_version
-from lockflight.policy.upstream import UpstreamPath, check_environment, upstream_path
+from lockflight.policy.upstream import UpstreamPath, check_environment, check_nothing_withdrawn, upstream_path
 
 
 def expected_path(inputs: GateInput, now: datetime) -> UpstreamPath:
@@ -54,10 +54,15 @@ def expected_path(inputs: GateInput, now: datetime) -> UpstreamPath:
 def with_step_upstream(closed: Verdict, inputs: GateInput, now: datetime) -> Verdict:
     """The verdict behind the first environment that the release still needs, with what to do there.
 
-    If it needs none on the route that it is meant for, then that route is all that it lacks.
+    If it needs none on the route that it is meant for, then that route is all that it lacks. Evidence that has failed
+    since it entered an environment comes first, because all further tests would be in vain.
     """
     owing = _with_sign_offs_owed(inputs)
     path = expected_path(owing, now)
+    results = (check_nothing_withdrawn(inputs, each) for each in path.names if not path.any_of_them)
+    if failed := next((each for each in results if not each.open and not each.is_behind_blockers), None):
+        verdict = replace(closed.behind(), message=f"{failed.message}; {closed.message}")
+        return verdict.opened_by(*failed.steps).because_of(inputs.release)
     name = next(_missing(owing, path, now, {inputs.effective.name}), None)
     if name is None:
         asked = route_of(inputs, now).request
