@@ -85,7 +85,9 @@ def with_soak(passage: Passage, periods: Sequence[RunningPeriod], environment: E
     if ended and (running_since is None or not rows):
         kept += _ended((each for each in known if each.until is None), ended[-1][1])
     if running_since is not None and environment is not None:
-        current = filter(None, map(environment.health_of, environment.status.targets))
+        promotions = {each.promotion_uid for each in rows}
+        targets = (each for each in environment.status.targets if each.promotion_uid in promotions)
+        current = filter(None, map(environment.health_of, targets))
         kept += (each for row in current if row in rows for each in interruptions_of(row))
     # Those of earlier deployments are in the longest soak.
     interruptions = merge_interruptions(each for each in kept if each.until is None or each.until > passage.deployed_at)
