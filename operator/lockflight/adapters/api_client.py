@@ -4,6 +4,7 @@ import asyncio
 import itertools
 import random
 import ssl
+import sys
 from collections.abc import AsyncIterator, Awaitable, Callable, Mapping, Sequence
 from contextlib import asynccontextmanager, closing, suppress
 from contextvars import ContextVar
@@ -20,7 +21,6 @@ import aiohttp
 
 from lockflight.adapters import network
 from lockflight.adapters.kube_middleware import KubeMiddleware
-from lockflight.adapters.kubernetes_library import ApiClient, Configuration
 from lockflight.api.schema import read_json
 from lockflight.policy.access.api_answers import NO_ANSWER, Failure, Meaning, pause_before_retry, read_failure
 from lockflight.policy.access.paging import Paging
@@ -33,6 +33,16 @@ from lockflight.ports.errors import (
     RefusedError,
     UnreachableError,
 )
+
+# The library's packages import all that they contain, and through their logins requests and google-auth: 12 MiB.
+_mode, _filter = sys.get_lazy_imports(), sys.get_lazy_imports_filter()
+sys.set_lazy_imports_filter(lambda importer, *_: importer in ("kubernetes", "kubernetes.aio"))
+sys.set_lazy_imports("all")
+try:
+    from kubernetes.aio.client import ApiClient, Configuration
+finally:
+    sys.set_lazy_imports(_mode)
+    sys.set_lazy_imports_filter(_filter)
 
 MERGE_PATCH = "application/merge-patch+json"
 _APPLY: Final = "application/apply-patch+yaml"
