@@ -547,3 +547,20 @@ async def test_the_failure_of_a_late_fix_comes_before_the_approvals_that_it_has_
     first, then, *_ = await steps(company, "Release", fix)
     assert first["what"] == f"remove the cause of the failure, and promote {fix} to uat again"
     assert then["action"] == "Approve"
+
+
+async def test_a_waiting_edit_that_ends_a_freeze_before_the_train_is_the_next_step(company):
+    release = await accepted_candidate(company)
+    await company.run(
+        "petra",
+        "-n lockflight-system freeze now --tier Production --reason Audit --name audit "
+        "--time-zone UTC --end 2027-03-01T00:00",
+    )
+    await company.approve_rules()
+    await company.edit_rule("FreezeWindow", "audit", end="2027-02-22T00:00:00")
+    await company.until("2027-02-23")
+
+    first, *_ = await steps(company, "Release", release)
+    assert (first["who"], first["object"]["name"]) == ("cab", "audit")
+    await company.approve_rules()
+    assert await company.running("production") == {"app": "1.1.0"}

@@ -62,6 +62,18 @@ async def test_a_group_with_a_requirement_only_asks_for_what_is_missing(tmp_path
     assert {each["who"] for each in await steps(fleet) if "who" in each} == {"business"}
 
 
+async def test_a_group_learns_of_a_rejected_member_before_it_has_its_approvals(tmp_path):
+    fleet = await small_fleet(tmp_path)
+    await in_uat(fleet, "--together")
+
+    await fleet.run("bea", "sign-off ledger-1.1.0-uat --role business")
+    await fleet.run("bea", "sign-off api-1.1.0-uat --role business --reject --comment Rounding")
+
+    first, *_ = (await fleet.status("Release", "ledger-1.1.0"))["nextSteps"]
+    assert "api-1.1.0" in first["what"]
+    assert "train drop api-1.1.0" in first["why"]
+
+
 async def test_whoever_has_to_raise_its_change_again_is_told_of_the_rejection(tmp_path):
     fleet = await small_fleet(tmp_path)
     await in_uat(fleet)

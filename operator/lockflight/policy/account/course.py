@@ -51,8 +51,8 @@ class Act:
 def course_of(account: Account, promotions: Sequence[Promotion], records: Iterable[AuditRecordSpec]) -> list[Act]:
     """All acts in the order of time. One without a time follows the act to which it belongs.
 
-    People's entries carry no time. ``records`` have that of submissions, holds, and temporary access, and together with the
-    ``promotions`` that of sign-offs.
+    People's entries carry no time. ``records`` have that of submissions, holds, and temporary access, and together
+    with the ``promotions`` that of sign-offs.
     """
     change, meta = account.change, account.change.metadata
     records = tuple(records)

@@ -14,7 +14,7 @@ from lockflight.api.next_steps import PLATFORM_TEAM, REQUESTER, NextStep, StepAc
 from lockflight.api.obstacles import BlockingFreeze
 from lockflight.api.reasons import Reason
 from lockflight.policy.calendar.boarding import calendar_key
-from lockflight.policy.calendar.freezes import ActiveFreeze, InvalidFreeze, freeze_key
+from lockflight.policy.calendar.freezes import ActiveFreeze, InvalidFreeze, freeze_key, freezes_for_target
 from lockflight.policy.calendar.times import InvalidTime
 from lockflight.policy.calendar.windows import FOREVER, critical_days
 from lockflight.policy.changes.obstacles import describe_freeze, describe_people, ways_to_lift
@@ -185,7 +185,9 @@ def _with_steps(
             why = f"{verdict.message}. It cannot be overridden. {next(ways_to_lift(change, firm))}"
             steps = [each.with_fields(why=why) for each in steps]
     verdict, uids = verdict.opened_by(*steps), {each.freeze.metadata.uid for each in closing}
-    if lifts := [each for each in inputs.objects.freezes if each.metadata.uid in uids and _awaits_lift(each)]:
+    if lifts := [
+        each for each in inputs.objects.freezes if each.metadata.uid in uids and _ends_if_approved(inputs, each, now)
+    ]:
         return verdict.behind(*lifts)
     if (calendar := inputs.objects.calendar) is not None and has_open_edit(calendar) and not is_exempt:
         added = [each.freeze for each in critical_days(calendar, range(now.year - 1, now.year + 2)) if each.is_edit]
@@ -196,14 +198,21 @@ def _with_steps(
 
 
 def _once_due(inputs: GateInput, _now: datetime, due: datetime) -> Verdict | None:
-    """People have to decide in time on an edit of the calendar that would freeze the target then."""
-    calendar = inputs.objects.calendar
-    verdict = evaluate(inputs, due) if calendar is not None and has_open_edit(calendar) else None
+    """People have to decide in time on an edit of the calendar or of a freeze that matters then."""
+    rules = (inputs.objects.calendar, *inputs.objects.freezes)
+    verdict = evaluate(inputs, due) if any(each is not None and has_open_edit(each) for each in rules) else None
     return verdict if verdict is not None and verdict.is_behind_blockers else None
 
 
-def _awaits_lift(freeze: FreezeWindow) -> bool:
-    return as_written(freeze).spec.lift is not None and rejection_of(freeze) is None
+def _ends_if_approved(s: PartialInput, freeze: FreezeWindow, now: datetime) -> bool:
+    """Whether an edit waits that lifts the freeze, or with which it would not apply here now."""
+    written, target = as_written(freeze), promotion_target(s)
+    if written.spec.lift is not None:
+        return rejection_of(freeze) is None
+    if target is None or not has_open_edit(freeze):
+        return False
+    before, after = (freezes_for_target((each,), target, now) for each in (freeze, written))
+    return bool(before.active or before.invalid) and not (after.active or after.invalid)
 
 
 def _lifting(found: ActiveFreeze | InvalidFreeze, needs: Sequence[RoleCount], why: str) -> NextStep:
@@ -236,7 +245,7 @@ def _override_step(change: ChangeRequest, freezes: Sequence[BlockingFreeze]) -> 
 
 
 def _assume_done(s: PartialInput, _verdict: Verdict, _at: datetime, now: datetime) -> PartialInput | None:
-    """Overrides and lifts that wait are approved. Freezes without an end, and invalid ones, are lifted."""
+    """Overrides, lifts, and edits that wait are approved. Freezes without an end, and invalid ones, are lifted."""
     target = promotion_target(s)
     if target is None:
         return None
@@ -246,8 +255,10 @@ def _assume_done(s: PartialInput, _verdict: Verdict, _at: datetime, now: datetim
         return None
     open_ended = [occurrence.freeze for occurrence in freezes.active if occurrence.span.end == FOREVER]
     lifted = {freeze.metadata.uid for freeze in (*open_ended, *(each.freeze for each in freezes.invalid))}
-    kept = tuple(each for each in s.objects.freezes if each.metadata.uid not in lifted and not _awaits_lift(each))
-    if len(kept) < len(s.objects.freezes) or (change := s.change) is None:
+    edited = {each.metadata.uid: as_written(each) for each in s.objects.freezes if _ends_if_approved(s, each, now)}
+    lifted |= {uid for uid, each in edited.items() if each.spec.lift is not None}
+    kept = tuple(edited.get(each.metadata.uid, each) for each in s.objects.freezes if each.metadata.uid not in lifted)
+    if edited or len(kept) < len(s.objects.freezes) or (change := s.change) is None:
         return with_objects(s, freezes=kept)
     asked = freezes_to_override(change, [each.freeze for each in freezes.active])
     return with_approvals(s, change, {need.role for each in asked for need in override_approvals(change, each)})

@@ -27,20 +27,26 @@ from lockflight.policy.terms.companions import (
 )
 from lockflight.policy.terms.gate_steps import in_progress, repair, team_repairs, wait_until
 from lockflight.policy.terms.internal_errors import internal_error_of
+from lockflight.policy.terms.rejections import standing_rejections
 from lockflight.policy.terms.request import Request
-from lockflight.policy.terms.verdicts import RECHECK_INTERVAL, Verdict, waiting
+from lockflight.policy.terms.verdicts import RECHECK_INTERVAL, Outcome, Verdict, waiting
 from lockflight.policy.terms.versions import in_version_range
 
 
 def wait_for_companions(s: PartialInput, verdicts: Mapping[str, Verdict], now: datetime) -> Verdict | None:
     """The verdict of gate Requires if the promotion could start, but has to wait for its group.
 
-    As long as other gates are closed, it says nothing, so that people see what the release itself lacks.
+    As long as other gates are closed, it says nothing, so that people see what the release itself lacks. But a member
+    that was rejected in a test counts at once: its fix takes time, and dropping it voids the approvals of the others.
     """
     group, own = s.objects.companions, verdicts[reasons.REQUIRES]
     is_ready = all(each.open for gate, each in verdicts.items() if gate != reasons.REQUIRES)
-    if group is None or s.release is None or not is_ready or own.reason == reasons.CANNOT_EVALUATE:
+    if group is None or s.release is None or own.reason == reasons.CANNOT_EVALUATE:
         return None
+    if not is_ready:
+        rejected = tuple(each for each in group.others if standing_rejections(each.release))
+        is_next = rejected and not standing_rejections(s.release) and own.outcome is not Outcome.DENIED
+        return obstacle_in_group(s, Companions(others=rejected), now) if is_next else None
     return obstacle_in_group(s, group, now) or _turn(s.request, s.release, group, now)
 
 
