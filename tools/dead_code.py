@@ -22,6 +22,8 @@ PUBLIC = ("lockflight.devcluster", "lockflight.devcluster.providers")
 EXCEPTIONS = (
     # aiohttp calls its methods, as it takes the class for an event loop.
     "lockflight.adapters.outside:_Lookups.",
+    # It only imports two classes of a library, in a way that leaves out the rest.
+    "lockflight.adapters.kubernetes_library",
     # The stand-ins serve both `dev up` and the tests, which act in them as people and administrators would.
     "lockflight.devcluster.ticket_systems.",
 )

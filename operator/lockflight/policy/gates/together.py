@@ -9,7 +9,7 @@ from datetime import datetime
 
 from lockflight.api import reasons
 from lockflight.api.next_steps import REQUESTER, NextStep
-from lockflight.api.promotion import Phase
+from lockflight.api.promotion import Outcome, Phase
 from lockflight.api.release import Release
 from lockflight.policy.changes.replacement import current_train, replacement_of
 from lockflight.policy.environments.related_applications import required_version
@@ -29,7 +29,7 @@ from lockflight.policy.terms.gate_steps import in_progress, repair, team_repairs
 from lockflight.policy.terms.internal_errors import internal_error_of
 from lockflight.policy.terms.rejections import standing_rejections
 from lockflight.policy.terms.request import Request
-from lockflight.policy.terms.verdicts import RECHECK_INTERVAL, Outcome, Verdict, waiting
+from lockflight.policy.terms.verdicts import RECHECK_INTERVAL, Verdict, waiting
 from lockflight.policy.terms.versions import in_version_range
 
 
