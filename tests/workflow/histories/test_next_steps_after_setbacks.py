@@ -564,3 +564,11 @@ async def test_a_waiting_edit_that_ends_a_freeze_before_the_train_is_the_next_st
     assert (first["who"], first["object"]["name"]) == ("cab", "audit")
     await company.approve_rules()
     assert await company.running("production") == {"app": "1.1.0"}
+
+
+async def test_plan_keeps_a_fix_on_its_route_while_its_change_is_on_hold(company):
+    await accepted_candidate(company)
+    fix = await company.build("payments", "1.0.1", **HOTFIX)
+    await company.run("jo", f"{NEW} {fix} --hotfix PAY-1")
+    await company.run("jo", f"change hold {fix}-production --reason Doubts")
+    assert "earliest start Fri 2027-02-19" in await company.run("jo", f"plan {fix} --env production")

@@ -10,6 +10,7 @@ from lockflight.api.common import CREATOR_ANNOTATION, Meta, condition, find
 from lockflight.api.release import Release, ReleaseType
 from lockflight.policy.changes.automatic import draft_change
 from lockflight.policy.changes.route import route_of
+from lockflight.policy.changes.unfit import is_beyond_its_pattern
 from lockflight.policy.snapshot import Assumption, PartialInput, with_objects
 
 NEW_CHANGE: Final = "new-change"
@@ -74,9 +75,11 @@ def _with_missing_change[Input: PartialInput](s: Input, now: datetime) -> Input 
 
 
 def _as_assessed(change: ChangeRequest, now: datetime) -> ChangeRequest:
-    """A change that the operator has not seen yet does not say which approvals it lacks."""
-    if find(change.status.conditions, reasons.APPROVED) is not None:
+    """A change that is new, on hold, or incomplete does not say which approvals it lacks. People see to all that."""
+    is_unready = (change.spec.hold or change.status.missing_statements) and not is_beyond_its_pattern(change)
+    if find(change.status.conditions, reasons.APPROVED) is not None and not is_unready:
         return change
     generation = change.metadata.generation
     approved = condition(reasons.APPROVED, True, reasons.APPROVED, "", generation=generation, now=now)  # noqa: FBT003
-    return change.with_fields(status=change.status.with_fields(conditions=(approved,)))
+    status = change.status.with_fields(conditions=(approved,))
+    return change.with_fields(spec=change.spec.with_fields(hold=None), status=status)

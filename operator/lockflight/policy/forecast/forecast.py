@@ -139,8 +139,7 @@ class _Search:
 
     def assume_route(self) -> bool:
         """Assume the change and the approvals that the release's route needs. Returns whether any were missing."""
-        request = route_of(self.s, self.at).request
-        if not (request and request.roles) and not lacks_only_a_change(self.s, self.at):
+        if route_of(self.s, self.at).request is None and not lacks_only_a_change(self.s, self.at):
             return False
         self.s = with_expected_route(self.s, self.at)
         return True
