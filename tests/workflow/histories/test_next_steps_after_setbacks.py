@@ -317,6 +317,8 @@ async def test_a_change_beyond_its_pattern_is_not_promised_the_window_of_a_stand
     assert actions[0] == "EditChange"
     assert "Wait" not in actions
     assert "earliest start Tue 2027-02-23" in await company.run("jo", f"plan {release} --env production")
+    await company.run("jo", f"change hold {release}-production --reason Doubts")
+    assert "earliest start Tue 2027-02-23" in await company.run("jo", f"plan {release} --env production")
 
 
 async def test_a_rollback_whose_cover_has_ended_names_the_way_for_an_incident(company):

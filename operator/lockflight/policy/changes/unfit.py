@@ -7,7 +7,7 @@ from lockflight.api import reasons
 from lockflight.api.changerequest import ChangePhase, ChangeRequest
 from lockflight.api.common import ChangeType, find
 from lockflight.api.next_steps import DELIVERY_TEAM, NextStep, StepAction
-from lockflight.api.promotion import Promotion
+from lockflight.api.promotion import GateStatus, Promotion
 from lockflight.policy.changes.edit_steps import (
     completing_step,
     incident_time_step,
@@ -42,9 +42,13 @@ def is_refused_emergency(change: ChangeRequest) -> bool:
     return is_emergency(change) and _said(change)[0] in _NO_EMERGENCY
 
 
-def is_beyond_its_pattern(change: ChangeRequest) -> bool:
-    """Whether it is a standard change whose step is to become a normal one, or to make way for that."""
-    return change.spec.type is ChangeType.STANDARD and _said(change)[0] in _NEEDS_NORMAL_CHANGE
+def is_beyond_its_pattern(change: ChangeRequest, gates: Sequence[GateStatus] = ()) -> bool:
+    """Whether it is a standard change whose step is to become a normal one, or to make way for that.
+
+    While it is on hold, only the ``gates`` of its promotion say that.
+    """
+    found = {_said(change)[0], *(each.reason for each in gates if change.spec.hold)}
+    return change.spec.type is ChangeType.STANDARD and not found.isdisjoint(_NEEDS_NORMAL_CHANGE)
 
 
 def has_outlived_its_schedule(change: ChangeRequest) -> bool:

@@ -51,7 +51,7 @@ def with_revived_change(s: PartialInput, last: ChangeRequest | None) -> PartialI
 
 def with_normal_change(s: PartialInput) -> PartialInput | None:
     """Return the snapshot with a normal change instead of a standard one beyond its pattern; None for other changes."""
-    if (change := s.change) is None or not is_beyond_its_pattern(change):
+    if (change := s.change) is None or not is_beyond_its_pattern(change, s.request.status.gates):
         return None
     if not can_become_normal(change):
         return without_change(s)
