@@ -81,9 +81,9 @@ def under_test(facts: Facts, now: datetime) -> set[tuple[Release, str]]:
     found = set()
     for (_, environment), target in list(facts.targets.items()):
         release = target.runs
-        if release is None or environment == PRODUCTION or not open_changes(facts, release, now):
+        # A change that was carried out owes no test once its release is rolled back or replaced.
+        if release is None or environment == PRODUCTION or (way := _Way(facts, release, now)).change is None:
             continue
-        way = _Way(facts, release, now)
         if not is_live(facts, release) and way.needs(environment) and not any(way.obstacles()):
             found.add((release, environment))
     return found
