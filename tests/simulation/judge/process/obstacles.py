@@ -344,10 +344,20 @@ class Case:
         change = self.facts.changes.get(promotion.spec["follows"]["change"])
         if why := self.reading.why_ended(change) if change else "it was deleted":
             yield Obstacle(17, "an ended change", f"the change that it follows has ended: {why}")
-        if there is not None and there.order > self.release.order:
+        if there is not None and there.order > self.release.order and (self.is_strict or self._is_wanted(there)):
             yield Obstacle(17, "an automatic displacement", f"nobody has asked it to displace {there.name}")
         elif self.is_strict and there is not None and self.facts.changes_for(there):
             yield Obstacle(17, "doubt", f"{there.name} may still need its test or soak")
+
+    def _is_wanted(self, release: Release) -> bool:
+        """People give a release up with a hold, a drop, or a "no" to its last change."""
+        drops = (each for each in self.facts.stops if each.application == release.application and not each.is_over)
+        is_dropped = any(each.train == self.train_number(release) for each in drops)
+        was_refused = any(
+            "cancel" in each.spec or any(word.decision == "Rejected" for word in each.words)
+            for each in self.facts.changes_for(release)[-1:]
+        )
+        return not ("hold" in release.spec or is_dropped or was_refused)
 
     def _may_go_first(self, other: Promotion) -> bool:
         if self.promotion.is_automatic and other.phase == "AwaitingVerification":
