@@ -6,7 +6,7 @@ from tests.stored.fixtures import EVERYTHING
 USUAL_SEEDS = (
     "no:1,2,5-7,story:38,mixed:22,23,mistakes:39,stop:20,42,obedient:42,past:14,process:1511,adoption:261408732475"
 )
-FURTHER_SEEDS = "mixed:29,33,849637828473,stop:43,48,54,obedient:49,past:51,group:13,advice:16,twins:1,long:30"
+FURTHER_SEEDS = "mixed:29,33,849637828473,stop:43,48,54,obedient:49,12189,past:51,group:13,advice:16,twins:1,long:30"
 """With the usual ones, they have every sort, and every action that a fixed seed has."""
 USUAL_SITUATIONS = {
     "format-1": ("Promotion was taken back", "edited by hand", "partly archived", "standard change", "data classes"),

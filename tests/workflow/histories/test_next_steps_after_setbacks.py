@@ -8,6 +8,7 @@ from tests.workflow.company import Company, live
 from tests.workflow.fixes import NEW
 from tests.workflow.world import ROOT
 
+FREEZE = "-n lockflight-system freeze now --tier Production --reason Audit --name audit --time-zone UTC"
 HOTFIX = {"type": "Hotfix", "basedOn": {"name": "payments-1.0.0"}}
 
 
@@ -553,11 +554,7 @@ async def test_the_failure_of_a_late_fix_comes_before_the_approvals_that_it_has_
 
 async def test_a_waiting_edit_that_ends_a_freeze_before_the_train_is_the_next_step(company):
     release = await accepted_candidate(company)
-    await company.run(
-        "petra",
-        "-n lockflight-system freeze now --tier Production --reason Audit --name audit "
-        "--time-zone UTC --end 2027-03-01T00:00",
-    )
+    await company.run("petra", f"{FREEZE} --end 2027-03-01T00:00")
     await company.approve_rules()
     await company.edit_rule("FreezeWindow", "audit", end="2027-02-22T00:00:00")
     await company.until("2027-02-23")
@@ -574,3 +571,41 @@ async def test_plan_keeps_a_fix_on_its_route_while_its_change_is_on_hold(company
     await company.run("jo", f"{NEW} {fix} --hotfix PAY-1")
     await company.run("jo", f"change hold {fix}-production --reason Doubts")
     assert "earliest start Fri 2027-02-19" in await company.run("jo", f"plan {fix} --env production")
+
+
+async def test_a_waiting_edit_that_extends_a_freeze_is_named_with_what_its_rejection_does(company):
+    release = await accepted_candidate(company)
+    await company.run("petra", f"{FREEZE} --end 2027-02-22T00:00")
+    await company.approve_rules()
+    await company.edit_rule("FreezeWindow", "audit", end="2027-03-01T00:00:00")
+    await company.until("2027-02-23")
+
+    first, *_ = await steps(company, "Release", release)
+    assert (first["who"], first["object"]["name"]) == ("cab", "audit")
+    assert "rejected, the freeze does not apply" in first["why"]
+
+
+async def test_a_waiting_edit_that_exempts_hotfixes_comes_instead_of_lifting_the_freeze(company):
+    fix = await company.build("payments", "1.0.1", **HOTFIX)
+    await approved(company, fix, "--hotfix PAY-1")
+    await company.run("quinn", f"sign-off {fix}-system-test --role qa")
+    await company.run("bea", f"sign-off {fix}-uat --role business")
+    await company.run("petra", FREEZE)
+    await company.approve_rules()
+    await company.edit_rule("FreezeWindow", "audit", exempt={"hotfixes": True})
+    await company.until("2027-02-03")
+
+    first, *_ = await steps(company, "Release", fix)
+    assert "rule approve lffw/audit" in first["command"]
+    await company.approve_rules()
+    assert await company.running("production") == {"app": "1.0.1"}
+
+
+async def test_an_emergency_that_has_failed_twice_says_so_before_any_sign_off(company):
+    fix = await emergency(company)
+    for person, command in (("erin", "approve inc --role ecab"), ("jo", f"promote {fix} --env production")):
+        company.helm.fail("payments-app")
+        await company.run(person, command)
+
+    first, *_ = await steps(company, "Release", fix)
+    assert "UPGRADE FAILED" in first["why"]

@@ -9,7 +9,7 @@ from lockflight.api import reasons
 from lockflight.api.changerequest import ChangeRequest
 from lockflight.api.common import RoleCount
 from lockflight.api.freezewindow import FreezeWindow
-from lockflight.api.in_force import as_written
+from lockflight.api.in_force import as_approved, as_written
 from lockflight.api.next_steps import PLATFORM_TEAM, REQUESTER, NextStep, StepAction
 from lockflight.api.obstacles import BlockingFreeze
 from lockflight.api.reasons import Reason
@@ -185,10 +185,14 @@ def _with_steps(
             why = f"{verdict.message}. It cannot be overridden. {next(ways_to_lift(change, firm))}"
             steps = [each.with_fields(why=why) for each in steps]
     verdict, uids = verdict.opened_by(*steps), {each.freeze.metadata.uid for each in closing}
-    if lifts := [
-        each for each in inputs.objects.freezes if each.metadata.uid in uids and _ends_if_approved(inputs, each, now)
-    ]:
+    declared = [each for each in inputs.objects.freezes if each.metadata.uid in uids]
+    if lifts := [each for each in declared if _ends_if_approved(inputs, each, now)]:
         return verdict.behind(*lifts)
+    # An edit that widens a freeze holds at once, so here it is a rejection that opens the gate.
+    widened = [each for each in declared if has_open_edit(each) and _holds(inputs, each, now)]
+    if widened := [each for each in widened if not _holds(inputs, as_approved(each), now)]:
+        message = f"{verdict.message}; if the edit that waits is rejected, the freeze does not apply"
+        return replace(verdict, message=message).behind(*widened)
     if (calendar := inputs.objects.calendar) is not None and has_open_edit(calendar) and not is_exempt:
         added = [each.freeze for each in critical_days(calendar, range(now.year - 1, now.year + 2)) if each.is_edit]
         if any(each.freeze in added for each in closing):
@@ -206,13 +210,16 @@ def _once_due(inputs: GateInput, _now: datetime, due: datetime) -> Verdict | Non
 
 def _ends_if_approved(s: PartialInput, freeze: FreezeWindow, now: datetime) -> bool:
     """Whether an edit waits that lifts the freeze, or with which it would not apply here now."""
-    written, target = as_written(freeze), promotion_target(s)
+    written = as_written(freeze)
     if written.spec.lift is not None:
         return rejection_of(freeze) is None
-    if target is None or not has_open_edit(freeze):
-        return False
-    before, after = (freezes_for_target((each,), target, now) for each in (freeze, written))
-    return bool(before.active or before.invalid) and not (after.active or after.invalid)
+    return has_open_edit(freeze) and _holds(s, freeze, now) and not _holds(s, written, now)
+
+
+def _holds(s: PartialInput, freeze: FreezeWindow, now: datetime) -> bool:
+    """Whether this version of a freeze keeps the promotion from starting now."""
+    found = freezes_for_target((freeze,), target, now) if (target := promotion_target(s)) else None
+    return found is not None and bool(found.active or found.invalid) and not freeze_permits(s, freeze, now)
 
 
 def _lifting(found: ActiveFreeze | InvalidFreeze, needs: Sequence[RoleCount], why: str) -> NextStep:
