@@ -73,7 +73,7 @@ FAULTS = (
     Fault(
         "a train deploys into an incident",
         "policy/gates/concurrency.py",
-        "closed := waits_for_incident(s, now) or waits)",
+        "closed := waits_for_incident(inputs, now) or waits)",
         "closed := waits)",
     ),
 )
