@@ -565,11 +565,14 @@ async def test_a_waiting_edit_that_ends_a_freeze_before_the_train_is_the_next_st
     assert await company.running("production") == {"app": "1.1.0"}
 
 
-async def test_plan_keeps_a_fix_on_its_route_while_its_change_is_on_hold(company):
+@pytest.mark.parametrize(
+    ("person", "line"), [("jo", "change hold {} --reason Doubts"), ("carl", "approve {} --role cab --condition Backup")]
+)
+async def test_plan_keeps_a_fix_on_its_route_while_its_change_is_paused(company, person, line):
     await accepted_candidate(company)
     fix = await company.build("payments", "1.0.1", **HOTFIX)
     await company.run("jo", f"{NEW} {fix} --hotfix PAY-1")
-    await company.run("jo", f"change hold {fix}-production --reason Doubts")
+    await company.run(person, line.format(f"{fix}-production"))
     assert "earliest start Fri 2027-02-19" in await company.run("jo", f"plan {fix} --env production")
 
 

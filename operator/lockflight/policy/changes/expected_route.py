@@ -75,7 +75,10 @@ def _with_missing_change[Input: PartialInput](s: Input, now: datetime) -> Input 
 
 
 def _as_assessed(change: ChangeRequest, now: datetime) -> ChangeRequest:
-    """A change that is new, on hold, or incomplete does not say which approvals it lacks. People see to all that."""
+    """A change that is new, on hold, or incomplete does not say which approvals it lacks. Conditions get met, too."""
+    if change.status.unmet_conditions:
+        as_met = tuple(each.with_fields(enforces_condition=None) for each in change.status.observed)
+        change = change.with_fields(status=change.status.with_fields(observed=as_met))
     is_unready = (change.spec.hold or change.status.missing_statements) and not is_beyond_its_pattern(change)
     if find(change.status.conditions, reasons.APPROVED) is not None and not is_unready:
         return change
