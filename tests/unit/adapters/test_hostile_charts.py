@@ -246,13 +246,14 @@ async def test_a_schema_that_refers_to_a_url_is_refused(
     assert listener.asked == []
 
 
-async def test_the_url_is_fetched_without_the_address_check(
+async def test_without_the_address_check_only_helms_version_decides_whether_the_url_is_fetched(
     renderer: Renderer, listener: Listener, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     monkeypatch.setattr(charts, "check_schemas", lambda *_: None)
-    with pytest.raises(RenderError, match="hush-hush"):
+    with pytest.raises(RenderError) as refusal:
         await renderer.render({"a": "x"}, templates__x_yaml=NOTHING, values_schema_json=referring(listener))
-    assert listener.asked
+    # Helm 4.3.3 refuses by itself. Older programs, which an installation may still use, fetch it.
+    assert ("hush-hush" if listener.asked else "external schema $ref resolution") in str(refusal.value)
 
 
 async def test_a_schema_can_refer_to_itself(renderer: Renderer) -> None:
