@@ -286,13 +286,14 @@ COST_AFTER_AN_APPROVAL = Counter(
         "list Environment": 4,
         "list FreezeWindow": 4,
         "list ReleaseCalendar": 4,
-        "list ClusterRoleBinding": 2,
-        "list RoleBinding": 2,
+        # Access does not stop what has begun, so it is read only before the intent.
+        "list ClusterRoleBinding": 1,
+        "list RoleBinding": 1,
         "list all policies": 2,
         "dry run of a forgery": 6,
         # The fake keeps no answers, so this includes those for the status of the change.
-        "review SubjectAccessReview": 20,
-        "list Secret (Helm's storage)": 3,
+        "review SubjectAccessReview": 14,
+        "list Secret (Helm's storage)": 2,
         "get Lease": 2,
         # Its use, and once for everything that the promotion changes.
         "patch ChangeRequest": 2,

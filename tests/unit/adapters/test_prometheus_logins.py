@@ -122,7 +122,7 @@ async def test_azure_gets_a_token_for_azure_monitor_that_is_renewed(ask, clock, 
         clock.ahead = timedelta(hours=1)
         assert await ask(azure, login="Azure") == (0.5,)
         azure.instead = as_json({"error": {"message": f"cannot use {cloud.secrets[-1]}"}}, 500)
-        with pytest.raises(PortError, match=r"status 500: cannot use \*\*\*$"):
+        with pytest.raises(PortError, match=r"status 500: cannot use …$"):
             await ask(azure, login="Azure")
         cloud.tokens.instead, clock.ahead = cloud.refusal, timedelta(hours=2)
         with pytest.raises(PortError, match=r"^metrics server main has no login: .*AADSTS700213"):
