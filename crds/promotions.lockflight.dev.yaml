@@ -3169,6 +3169,10 @@ spec:
                     minLength: 1
                     pattern: ^[a-z0-9]([-a-z0-9]*[a-z0-9])?$
                     type: string
+                  command:
+                    description: 'If a person has to decide: the command that goes back to that release.'
+                    maxLength: 256
+                    type: string
                   finishedAt:
                     description: When the result was known.
                     format: date-time

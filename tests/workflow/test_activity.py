@@ -112,7 +112,7 @@ async def test_an_activity_frozen_during_its_schedule_expires(fake: FakeWorld) -
     await fake.settle()
     await fake.advance(hours=1)
     assert ((await status(fake))["phase"], (await authorized(fake))[1]) == ("Scheduled", "FreezeActive")
-    assert "may not start now: production: freeze " in (await status(fake))["waitsFor"]
+    assert "may not start now: production: Freeze: freeze " in (await status(fake))["waitsFor"]
     await fake.advance(hours=3)
     assert (await status(fake))["phase"] == "Expired"
 

@@ -42,7 +42,7 @@ async def test_a_confirmation_starts_the_deployment_and_is_sealed(fake, person):
     status = await fake.status("ChangeRequest", "chg")
     assert await fake.gate(promotion, "ChangeControl") == "ConditionUnmet"
     assert (status["phase"], status.get("missingApprovals") or None) == ("Authorize", None)
-    assert "lockflight -n payments confirm chg --role cab" in status["waitsFor"]
+    assert "lockflight -n payments confirm chg --role cab" in status["nextSteps"][0]["command"]
     (request,) = change_requests(
         ChangeRequest.model_validate(await fake.raw("ChangeRequest", "chg")), None, meetings=(), steps=None
     )

@@ -88,7 +88,7 @@ async def test_a_change_blocked_by_a_freeze_shows_the_reason(fake: FakeWorld) ->
     await fake.freeze()
     await fake.settle()
     waits = (await fake.status("ChangeRequest", "chg-1"))["waitsFor"]
-    assert waits.startswith("approved by alice; may not start now: production: freeze ")
+    assert waits.startswith("approved by alice; may not start now: production: Freeze: freeze ")
 
 
 async def test_an_approved_emergency_does_not_seem_to_wait_for_what_it_skips() -> None:

@@ -66,7 +66,8 @@ async def test_emergency_access_is_recorded_and_needs_a_review(world: FakeWorld)
     assert await findings(world) == [("jo", f"emergency access: by jo until {until}: INC-1: the queue is stuck")]
     status = await world.status("ChangeRequest", RECORD)
     assert (status["phase"], status["subject"]) == ("Review", "unauthorized changes to payments")
-    assert "lockflight -n payments change review" in status["waitsFor"]
+    assert status["waitsFor"] == "changed without permission; needs a review"
+    assert "lockflight -n payments change review" in status["nextSteps"][0]["command"]
 
 
 async def test_the_same_emergency_access_causes_no_further_request(world: FakeWorld) -> None:

@@ -30,8 +30,7 @@ async def test_an_emergency_between_trains_goes_live_after_system_test() -> None
         await bank.approve("inc-77", person)
     await bank.review("inc-77", "rhea")
     await bank.until("2026-12-12")
-    waits = (await bank.status("ChangeRequest", "inc-77"))["waitsFor"]
-    assert "change review inc-77 --role ROLE --outcome OUTCOME --summary SUMMARY --accept Order --accept Soak" in waits
+    assert (await bank.status("ChangeRequest", "inc-77"))["waitsFor"].endswith("accept what cannot be made up for")
     await bank.review("inc-77", "rhea", accepts=["Order", "Soak"])
     await bank.settle()
     assert (await bank.status("ChangeRequest", "inc-77"))["phase"] == "Closed"

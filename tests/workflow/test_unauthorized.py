@@ -46,7 +46,8 @@ async def test_several_findings_share_one_record_that_needs_a_review(world: Fake
     assert await whats(world) == ["image differs", "replicas differ"]
     status = await world.status("ChangeRequest", RECORD)
     assert (status["phase"], status["inUse"]) == ("Review", True)
-    assert "lockflight -n payments change review" in status["waitsFor"]
+    assert status["waitsFor"] == "changed without permission; needs a review"
+    assert "lockflight -n payments change review" in status["nextSteps"][0]["command"]
 
 
 async def test_the_same_finding_causes_no_further_request(world: FakeWorld) -> None:

@@ -248,6 +248,9 @@ class WatchStatus(Schema):
         None, description="After a failure: Rollback, or Hold if a person has to decide."
     )
     rollback_to: ObjectName | None = Field(None, description="The Release that ran before.")
+    command: Annotated[str, Field(max_length=256)] | None = Field(
+        None, description="If a person has to decide: the command that goes back to that release."
+    )
     rollback: ObjectName | None = Field(None, description="The Promotion that rolls back, once it is created.")
     unrecorded: bool | None = Field(
         None, description="True until the Release and the change have a bad result. It cannot be deleted until then."

@@ -41,6 +41,7 @@ from lockflight.cli.rollback import (
     values_options,
     with_values,
 )
+from lockflight.insight.views.next_steps import instruction
 from lockflight.operations.emergencies import (
     Emergency,
     check_emergency,
@@ -67,6 +68,7 @@ from lockflight.policy.account.consequences import Order
 from lockflight.policy.changes.obstacles import HEADING, describe_closed_gates
 from lockflight.policy.changes.review import NOT_ASSESSED
 from lockflight.policy.changes.strategies import refuse_strategy
+from lockflight.policy.changes.unfit import steps_to_complete
 from lockflight.policy.terms.approving import approve_command
 from lockflight.policy.terms.undone_text import undone_rows
 
@@ -376,6 +378,8 @@ def _tell(app: App, change: ChangeRequest, target: Environment) -> None:
     if status.waits_for:
         output.line(f"waiting for: {status.waits_for}")
     # An edit would void the approval, so what is missing comes first.
+    for step in steps_to_complete(change, ()) if status.missing_statements else ():
+        output.line(instruction(step))
     awaits_override = any(each.override and not each.override_requested for g in status.obstacles for each in g.freezes)
     for role in () if status.missing_statements else roles or ["ROLE"]:
         # Asking for an override makes another version, which the command shows before it asks.

@@ -33,6 +33,7 @@ from lockflight.policy.analysis.reach import LONG_RANGE
 from lockflight.policy.analysis.rules import SHORTEN_RANGE, waits_for_ranges
 from lockflight.policy.approvals.failures import standing_failures
 from lockflight.policy.changes.bulk import part_for_stack
+from lockflight.policy.changes.edit_steps import completing_step, submit_step
 from lockflight.policy.changes.lifecycle import missing_statements
 from lockflight.policy.changes.route_status import held_candidates
 from lockflight.policy.changes.standard import is_unfit
@@ -43,6 +44,7 @@ from lockflight.policy.plans.definitions import goes_back
 from lockflight.policy.plans.stand_ins import scalars
 from lockflight.policy.plans.values import ValuesSourceError, parse_values
 from lockflight.policy.terms.persons import BUILT_IN, Persons
+from lockflight.policy.terms.steps import add_command
 from lockflight.policy.terms.undone_text import describe_ways_on, waiting_reason
 from lockflight.policy.terms.versions import parse_chart_version
 from lockflight.policy.tools.objects import Site
@@ -406,7 +408,11 @@ def _statements(
     for statement in missing_statements(change, persons, production=production):
         if is_new.get(statement.field) and statement.field not in known:
             message = f"it cannot be approved without {statement.field}"
-            yield _about(change, Level.ATTENTION, reasons.STATEMENT_MISSING, message, statement.message)
+            is_edit = statement.field.startswith("spec.")
+            remedy = add_command(
+                statement.message, [completing_step(change, [statement]) if is_edit else submit_step(change)]
+            )
+            yield _about(change, Level.ATTENTION, reasons.STATEMENT_MISSING, message, remedy)
 
 
 def _tickets(installation: Installation) -> Iterator[Finding]:

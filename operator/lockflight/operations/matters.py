@@ -28,6 +28,7 @@ from lockflight.policy.changes.asked import roles_for_next_start, why_approval_i
 from lockflight.policy.changes.decision_request import DecisionRequest
 from lockflight.policy.changes.emergency import APPROVER, emergency_approvers, owes_ratification
 from lockflight.policy.changes.outcome import actual_outcome
+from lockflight.policy.changes.unfit import steps_to_complete
 from lockflight.policy.environments.effective import merge_baseline
 from lockflight.policy.environments.fates import Fate
 from lockflight.policy.snapshot import EffectiveEnvironment
@@ -35,6 +36,7 @@ from lockflight.policy.terms.baselines import baseline_for_tier
 from lockflight.policy.terms.edits import rejection_of
 from lockflight.policy.terms.persons import Persons
 from lockflight.policy.terms.rights import APPROVE, RELEASE_MANAGER
+from lockflight.policy.terms.steps import add_command
 
 Decidable = ChangeRequest | Promotion | Rule
 
@@ -240,11 +242,10 @@ def _why_change_is_closed(change: ChangeRequest, choice: str) -> str | None:
     is_processed = status.observed_generation == change.metadata.generation
     needs_plan = choice == APPROVED or change.spec.unauthorized is not None
     if needs_plan and (status.plan_digest is None or not is_processed):
-        # What an earlier generation waited for may be a command that approves.
         cause = (is_processed and status.waits_for) or "the operator has not planned this generation yet"
         return f"change {name} has no plan to {VERBS[choice]}: {cause}"
     if choice == APPROVED and (obstacle := why_approval_is_useless(change)):
-        return f"change {name} cannot be approved yet: {obstacle}"
+        return add_command(f"change {name} cannot be approved yet: {obstacle}", steps_to_complete(change, ()))
     return None
 
 

@@ -443,7 +443,7 @@ async def reconcile_standard_change(deps: Deps, standard: StandardChange) -> dat
         count_in_force = approved.count(await ask_about(deps, approved, fresh=False))
     suspend_after = (rule.suspend_after_failures if rule else None) or DEFAULT_SUSPEND_AFTER
     verdict = check_standard_change(standard, count_in_force, suspend_after, uses, now)
-    reason, message = reasons.APPROVED if verdict.open else verdict.reason, verdict.with_command
+    reason, message = reasons.APPROVED if verdict.open else verdict.reason, verdict.message
     if rule is None:
         reason = reasons.NO_APPROVAL_RULE
         message = "none of the environments it names has changeControl.standard, so it has no effect"

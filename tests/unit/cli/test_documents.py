@@ -272,19 +272,6 @@ def test_the_history_shows_the_inherited_rules_of_an_environment() -> None:
     assert "change control" in rules["Weaker than its tier requires"].lower().replace("changecontrol", "change control")
 
 
-def test_requirements_are_named_without_terms_of_kubernetes() -> None:
-    api = _history()
-    needs = {"unit-tests": "attest on evidencetypes/unit-tests, or a waiver", "passed uat": "outputs of uat"}
-    inputs = [{"name": name, "givenBy": text} for name, text in needs.items()]
-    api.objects["Environment", STACK, "production"]["status"]["inputs"] = inputs
-    said = data(run(api, "report", "environment", "production", "-o", "json"))
-    rows = said["sections"][0]["blocks"][1]["table"]
-    assert [row["Responsible"] for row in rows] == [
-        "whoever may report unit-tests, or a waiver",
-        "tests and sign-offs in uat",
-    ]
-
-
 def test_documents_list_access() -> None:
     api = _history()
     held = {"namespace": "payments-production", "subject": "Group admins", "level": "Admin", "via": "RoleBinding x"}
@@ -498,7 +485,7 @@ def test_the_record_of_an_unauthorized_change_asks_for_a_review_and_not_for_appr
         "by-hand",
         phase="Review",
         approvalsSummary="0/2 cab",
-        waitsFor="changed without permission; needs a review: lockflight change review by-hand --role ROLE …",
+        waitsFor="changed without permission; needs a review",
     )
     by_hand["metadata"]["annotations"] = {
         "lockflight.dev/creator": "system:serviceaccount:lockflight-system:lockflight"

@@ -70,10 +70,10 @@ def test_entry_and_exit_requirements_are_listed() -> None:
     for words in (
         "uat: tier UAT",
         "evidence unit-tests",
-        "attest on evidencetypes/unit-tests",
+        "whoever may report unit-tests",
         "merged to main, tagged as its version",
         "verification smoke",
-        "helm test",
+        "automated test of the chart",
         "role security, within 72h",
         "2 sign-offs",
         "role business",

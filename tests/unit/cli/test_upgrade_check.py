@@ -59,7 +59,7 @@ def test_what_outlasts_the_upgrade_needs_no_attention(format_):
 def test_people_get_the_finding_its_fix_and_a_summary():
     result = run(installed("not_approved"), "upgrade", "check")
     assert "Attention: ChangeRequest chg in payments (StatementMissing)" in result.stdout
-    assert "kubectl -n payments patch lfchg chg" in result.stdout
+    assert "lockflight -n payments change edit chg --security-impact IMPACT" in result.stdout
     assert result.stdout.endswith("1 finding(s) need attention\n")
 
 

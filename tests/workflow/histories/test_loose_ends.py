@@ -51,7 +51,7 @@ async def test_nobody_is_asked_for_a_release_that_production_has_left_behind(com
     await company.advance(minutes=5)
     status = await company.status("ChangeRequest", "first")
     assert not status.get("missingApprovals")
-    assert "change cancel first" in status["waitsFor"]
+    assert "change cancel first" in status["nextSteps"][0]["command"]
     await company.ask("back", "payments-1.0.0", "Manual")
     assert (await company.status("ChangeRequest", "back"))["missingApprovals"]
 

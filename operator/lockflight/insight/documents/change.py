@@ -36,7 +36,6 @@ from lockflight.insight.documents.model import (
     trail,
     verification,
     without_columns,
-    without_commands,
 )
 from lockflight.insight.documents.tools import artifacts
 from lockflight.insight.population import describe_approval, people
@@ -117,7 +116,7 @@ def _summary(account: Account, m: Material) -> Facts:
         ("Risk", account.risk if status.risk else None),
         ("Approved by", _approvers(change, m)),
         *((each.label, each.whole) for each in account.key(Part.OUTCOME)),
-        ("Open", without_commands(status.waits_for)),
+        ("Open", status.waits_for),
         ("Running", running_now(change, m.environments) or None),
     )
 
@@ -156,7 +155,7 @@ def _gates(promotions: Sequence[Promotion], records: Iterable[AuditRecord]) -> B
     starts = (record.spec for record in records if record.spec.action is AuditAction.APPLIED)
     verdicts |= {start.subject.name: start.facts["verdicts"] for start in starts if "verdicts" in start.facts}
     rows = [
-        (promotion, verdict.get("gate"), without_commands(verdict["message"]))
+        (promotion, verdict.get("gate"), verdict["message"])
         for promotion, of_promotion in verdicts.items()
         for verdict in of_promotion
         if verdict.get("message")

@@ -1,6 +1,5 @@
 """The history of an environment: requirements, deployments, changes, and freezes."""
 
-import re
 from collections.abc import Callable, Sequence
 from datetime import datetime, tzinfo
 from typing import Final
@@ -167,23 +166,9 @@ def _summary(environment: Environment, m: Material) -> Facts:
     )
 
 
-_RESPONSIBLE: Final = (
-    (re.compile(r"attest on evidencetypes/([\w.-]+)"), r"whoever may report \1"),
-    (re.compile(r"outputs of "), "tests and sign-offs in "),
-    (re.compile(r"^(helm test|a Job in the target)"), "automated test"),
-)
-
-
-def _responsible(text: str) -> str:
-    """Who or what meets a requirement, without terms of Kubernetes."""
-    for pattern, words in _RESPONSIBLE:
-        text = pattern.sub(words, text)
-    return text
-
-
 def _items(environment: Environment) -> tuple[Block | None, Block | None]:
     def rows(title: str, items: Sequence[Item]) -> Block | None:
-        return table((title, "Responsible"), [(i.name, _responsible(i.given_by)) for i in items], "") if items else None
+        return table((title, "Responsible"), [(i.name, i.given_by) for i in items], "") if items else None
 
     return rows("Before a deployment", environment.status.inputs), rows("Afterwards", environment.status.outputs)
 

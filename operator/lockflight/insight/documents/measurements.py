@@ -4,7 +4,7 @@ from collections.abc import Iterable, Iterator
 from zoneinfo import ZoneInfo
 
 from lockflight.api.promotion import Promotion
-from lockflight.insight.documents.model import Block, Material, Section, facts, section, without_commands
+from lockflight.insight.documents.model import Block, Material, Section, facts, section
 from lockflight.insight.views.measurements import Series, remarks, series_of_release, value_of
 
 
@@ -15,7 +15,7 @@ def measurements(material: Material, releases: Iterable[str], promotions: Iterab
     return section(
         "Metrics",
         *(_analysis(series, material.zone) for series in found),
-        facts(*((f"Watch period of {name}", without_commands(watch.message)) for name, watch in failed if watch)),
+        facts(*((f"Watch period of {name}", watch.message) for name, watch in failed if watch)),
     )
 
 
@@ -24,7 +24,7 @@ def _analysis(series: Series, zone: ZoneInfo) -> Block:
     return facts(
         ("Analysis", series.title),
         ("Promotion", series.promotion),
-        ("Result", f"{analysis.state.value}: {without_commands(analysis.message) or series.counts}"),
+        ("Result", f"{analysis.state.value}: {analysis.message or series.counts}"),
         ("Began", analysis.started_at),
         ("Ended", analysis.finished_at),
         ("Query", analysis.query),

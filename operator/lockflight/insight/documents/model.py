@@ -29,7 +29,6 @@ _UTC: Final = ZoneInfo("UTC")
 _DIGEST: Final = re.compile(r"sha256:[0-9a-f]{64}")
 _SHORT: Final = 12
 """How many characters of a digest are shown outside the appendix."""
-_COMMAND: Final = re.compile(r"(?::| with|, then)? lockflight [^;]*")
 
 
 @dataclass(frozen=True, slots=True)
@@ -219,11 +218,6 @@ def clean(value: object) -> str:
     if isinstance(value, list | tuple | set | frozenset):
         return ", ".join(clean(item) for item in value) or NOTHING
     return on_one_line(str(value)) or NOTHING
-
-
-def without_commands(message: str | None) -> str | None:
-    """A message of the operator without the commands that it advises, which are not for readers of documents."""
-    return _COMMAND.sub("", message) if message else None
 
 
 def facts(*rows: tuple[str, object]) -> Facts:

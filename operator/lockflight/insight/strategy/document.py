@@ -26,7 +26,6 @@ from lockflight.insight.documents.model import (
     section,
     table,
     text,
-    without_commands,
 )
 from lockflight.insight.process.rules import Process, Stage, key_of
 from lockflight.insight.strategy import always
@@ -360,4 +359,4 @@ def _why_unusable(pattern: StandardChange) -> str | None:
     """What the operator says about a pattern that has expired, is used up, or is suspended."""
     conditions = pattern.status.conditions
     stopped = (reasons.STANDARD_CHANGE_EXPIRED, reasons.STANDARD_CHANGE_SUSPENDED)
-    return next((without_commands(each.message) for each in conditions if each.reason in stopped), None)
+    return next((each.message for each in conditions if each.reason in stopped), None)

@@ -138,7 +138,7 @@ def _targets_of(promotion: Promotion, environment: Environment | None) -> tuple[
 def describe_watch(watch: WatchStatus) -> str:
     """The result. Its message announces a rollback, which is no news anymore once that is created."""
     if watch.rollback is None:
-        return watch.message
+        return f"{watch.message} (to go back: {watch.command})" if watch.command else watch.message
     failed = "; ".join(describe_analysis(each) for each in watch.analyses if each.state is AnalysisState.FAILED)
     return f"{failed}; promotion {watch.rollback} was created to roll back to {watch.rollback_to}"
 

@@ -11,7 +11,7 @@ from lockflight.api.approval_conditions import ApprovalCondition
 from lockflight.api.changerequest import Approval, ChangeRequest
 from lockflight.api.common import ChangeType
 from lockflight.api.history import EventType
-from lockflight.policy.terms.approving import confirm_command, how_to_approve
+from lockflight.policy.terms.approving import how_to_approve
 
 CONDITION: Final = "Condition: "
 """Begins the comment of an approval with a condition."""
@@ -103,13 +103,6 @@ def describe_end(condition: ApprovalCondition) -> str:
     if condition.ended_by is None:
         return "not confirmed"
     return f"{'confirmed' if condition.confirmed_by else 'taken back'} by {condition.ended_by}"
-
-
-def describe_unmet(change: ChangeRequest, unmet: Iterable[ApprovalCondition]) -> str:
-    """What has to be confirmed, and the commands that do it."""
-    conditions = tuple(unmet)
-    commands = dict.fromkeys(confirm_command(change, each.role) for each in conditions)
-    return f"{list_conditions(conditions)}: once that is met, run {' and '.join(commands)}"
 
 
 def list_conditions(conditions: Iterable[ApprovalCondition]) -> str:

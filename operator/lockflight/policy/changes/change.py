@@ -311,7 +311,7 @@ def with_gates(change: ChangeRequest, status: ChangeRequestStatus, gates: Verdic
     if status.phase not in phases or gates.reason in (reasons.NOT_AUTHORIZED, reasons.SCHEDULE_NOT_STARTED):
         return status
     may = "it may be carried out" if change.spec.activity else "a promotion may use it"
-    message = f"{status.waits_for}; {may if gates.open else f'may not start now: {gates.with_command}'}"
+    message = f"{status.waits_for}; {may if gates.open else f'may not start now: {gates.message}'}"
     return status.with_fields(waits_for=message[:512])
 
 
@@ -432,11 +432,8 @@ def with_overtaken_release(change: ChangeRequest, status: ChangeRequestStatus) -
     is_undecided = change.spec.type is ChangeType.NORMAL and status.phase is ChangePhase.AUTHORIZE
     if not is_undecided or change.spec.removes:
         return status
-    meta = change.metadata
-    problem = (
-        f"{change.spec.release} can no longer be deployed, because a higher version runs in "
-        f"{', '.join(change.spec.environments)}: lockflight -n {meta.namespace} change cancel {meta.name} --reason WHY"
-    )
+    places = ", ".join(change.spec.environments)
+    problem = f"{change.spec.release} can no longer be deployed, because a higher version runs in {places}"
     return _needs_edit(status, "spec.releaseRef", problem).with_fields(waits_for=problem[:512])
 
 

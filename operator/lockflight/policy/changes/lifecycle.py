@@ -15,7 +15,7 @@ from lockflight.api.environment_rules import REVIEW
 from lockflight.api.promotion import Action, Phase, Promotion
 from lockflight.api.release import Release
 from lockflight.policy.analysis.watch import is_watched
-from lockflight.policy.approvals.conditions import condition_of, describe_end, describe_unmet, enforced_conditions
+from lockflight.policy.approvals.conditions import condition_of, describe_end, enforced_conditions, list_conditions
 from lockflight.policy.approvals.decisions import reviews, sign_offs
 from lockflight.policy.approvals.required import Count, barred_from_approving, lacks_submission, same_person
 from lockflight.policy.calendar.times import local_or_utc
@@ -30,13 +30,11 @@ from lockflight.policy.changes.emergency import (
     owes_ratification,
 )
 from lockflight.policy.changes.outcome import outcome_of_uses
-from lockflight.policy.changes.review import review_command_for
 from lockflight.policy.changes.risk import activity_in_progress, security_impact_advice
 from lockflight.policy.changes.strategies import Objection, Reversal, advised_strategy, refuse_strategy
 from lockflight.policy.changes.tickets import why_ticket_falls_short
 from lockflight.policy.snapshot import EffectiveEnvironment
-from lockflight.policy.terms.commands import edit_strategy_command
-from lockflight.policy.terms.debts import acceptance, describe_debt, open_debts
+from lockflight.policy.terms.debts import describe_debt, open_debts
 from lockflight.policy.terms.persons import Persons
 from lockflight.policy.terms.rights import APPROVE, SIGN_OFF, AssumedRights
 from lockflight.policy.terms.undone_text import awaiting_acceptance
@@ -298,7 +296,7 @@ def _incomplete(  # noqa: PLR0913
     if lacks_submission(change, persons):
         message = (
             f"{meta.creator}, which created this change, may be a program: {'once it is complete, ' if lacks else ''}"
-            f"a person has to submit it with lockflight -n {meta.namespace} change submit {meta.name}"
+            "a person has to submit it"
         )
         lacks.append(ChangeState(ChangePhase.NEW, reasons.NOT_SUBMITTED, message))
     if not lacks:
@@ -335,9 +333,7 @@ def missing_statements(
     """Everything that the requester has to add before an approval can last."""
     statements = [statement for _, statement in _missing_in_spec(change, reversals, production=production)]
     if lacks_submission(change, persons):
-        meta = change.metadata
-        message = f"a person has to submit it: lockflight -n {meta.namespace} change submit {meta.name}"
-        statements.append(MissingStatement(field="status.submissions", message=message))
+        statements.append(MissingStatement(field="status.submissions", message="a person has to submit it"))
     return tuple(statements)
 
 
@@ -352,39 +348,28 @@ def _missing_in_spec(
     proposal = advised_strategy(reversals) if reversals else None
     if spec.rollback_plan is None:
         message = "spec.rollbackPlan is missing: describe how to roll back"
-        if reversals:
-            meta = change.metadata
-            message += f": {edit_strategy_command(meta.namespace, meta.name, advised_strategy(reversals))}"
         yield reasons.NO_ROLLBACK_PLAN, MissingStatement(field="spec.rollbackPlan", message=message, proposal=proposal)
     elif (refusal := _refuse_rollback_plan(change, reversals)) is not None:
         message = refusal.message[:MAX_MESSAGE]
         yield refusal.reason, MissingStatement(field="spec.rollbackPlan", message=message, proposal=proposal)
     if production and change.lacks_security_impact:
-        meta, patch = change.metadata, '{"spec":{"impact":{"security":"IMPACT"}}}'
-        message = (
-            f"spec.impact.security, the impact on security, is missing: {security_impact_advice(change)}: "
-            f"kubectl -n {meta.namespace} patch lfchg {meta.name} --type=merge -p '{patch}'"
-        )
-        statement = MissingStatement(field="spec.impact.security", message=message[:MAX_MESSAGE])
-        yield reasons.SECURITY_IMPACT_MISSING, statement
+        message = f"spec.impact.security, the impact on security, is missing: {security_impact_advice(change)}"
+        yield reasons.SECURITY_IMPACT_MISSING, MissingStatement(field="spec.impact.security", message=message)
 
 
 def _refuse_rollback_plan(change: ChangeRequest, reversals: Sequence[Reversal]) -> Objection | None:
     """What gate RollbackPlan will say. An emergency has that among its obstacles, and may skip gates."""
-    plan, meta = change.spec.rollback_plan, change.metadata
+    plan = change.spec.rollback_plan
     if plan is None or change.spec.type is ChangeType.EMERGENCY:
         return None
-    for target in reversals:
-        if (refusal := refuse_strategy(plan.strategy, "spec.rollbackPlan", target, reversals)) is not None:
-            command = edit_strategy_command(meta.namespace, meta.name, advised_strategy(reversals))
-            return replace(refusal, message=f"{refusal.message}: {command}")
-    return None
+    refusals = (refuse_strategy(plan.strategy, "spec.rollbackPlan", target, reversals) for target in reversals)
+    return next(filter(None, refusals), None)
 
 
 def _awaiting_approval(change: ChangeRequest, count: Count) -> ChangeState:
     schedule = change.spec.schedule
     if count.lacks_only_conditions:
-        message = f"approved under the condition {describe_unmet(change, count.unmet)}"
+        message = f"approved under the condition {list_conditions(count.unmet)}, which has to be confirmed"
         return ChangeState(ChangePhase.AUTHORIZE, reasons.CONDITION_UNMET, message, schedule.end if schedule else None)
     return ChangeState(
         ChangePhase.AUTHORIZE,
@@ -590,19 +575,14 @@ def _in_review(
     until = min(times, default=None)
     if review is not None and owed:
         message = f"reviewed by {review.by} ({review.role}) as {review.outcome}; still to settle: {owed}"
-        accepted = acceptance(overdue_debts(change, now))
-        if accepted:
-            command = review_command_for(change) + accepted
-            message += f". To accept what cannot be made up for: {command}"
+        if overdue_debts(change, now):
+            message += "; another review can accept what cannot be made up for"
         return ChangeState(ChangePhase.REVIEW, reasons.REVIEW_OUTSTANDING, message, until, approved=approved)
     if review is not None:
         message = f"reviewed by {review.by} ({review.role}) as {review.outcome}: {review.summary}"
         return ChangeState(ChangePhase.CLOSED, reasons.CLOSED, message, approved=approved, outcome=review.outcome)
     not_counted = f"; not counted: {', '.join(ignored)}" if ignored else ""
-    message = (
-        f"{outcome}; needs a review: {review_command_for(change)}"
-        f"{not_counted}{f'; still to settle: {owed}' if owed else ''}"
-    )
+    message = f"{outcome}; needs a review{not_counted}{f'; still to settle: {owed}' if owed else ''}"
     reason = reasons.IMPLEMENTED if approved else reasons.UNAUTHORIZED
     return ChangeState(ChangePhase.REVIEW, reason, message, until, approved=approved)
 

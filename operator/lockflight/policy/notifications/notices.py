@@ -17,6 +17,7 @@ from lockflight.api.notifier import News
 from lockflight.api.promotion import Phase, Promotion
 from lockflight.api.release import Release
 from lockflight.policy.approvals.required import same_person
+from lockflight.policy.changes.unfit import steps_to_complete
 from lockflight.policy.environments.outage import OUTAGE_ADVICE, outage_of
 from lockflight.policy.notifications.holds import hold_news
 from lockflight.policy.notifications.message import Item, item_id, plain
@@ -52,7 +53,7 @@ def change_notices(change: ChangeRequest, now: datetime) -> Iterator[Item]:
                 "Nobody is asked to approve it until then.",
                 *(plain(each.message, len(each.message)) for each in status.missing_statements),
             ),
-            command=f"kubectl -n {meta.namespace} edit lfchg {meta.name}",
+            command=next((each.command for each in steps_to_complete(change, ()) if each.command), ""),
             only_for=requesters,
         )
 

@@ -31,10 +31,13 @@ def with_remediation(watch: WatchStatus, s: PartialInput, later: Sequence[Promot
             remediation="Rollback", rollback_to=target, message=f"{watch.message}; a rollback to {target} follows"
         )
     environment, application = s.request.environment, s.request.status.application
-    command = f" (to go back: lockflight -n {s.stack} rollback {application} --env {environment})"
     can_go_back = target not in (None, s.request.release) and _obstacle_on_the_way(s, target) is None
-    outcome = f"left as it is, because {obstacle}: a person has to decide{command if can_go_back else ''}"
-    return watch.with_fields(remediation="Hold", rollback_to=target, message=f"{watch.message}; {outcome}"[:2048])
+    return watch.with_fields(
+        remediation="Hold",
+        rollback_to=target,
+        message=f"{watch.message}; left as it is, because {obstacle}: a person has to decide"[:2048],
+        command=f"lockflight -n {s.stack} rollback {application} --env {environment}" if can_go_back else None,
+    )
 
 
 def _obstacle_in_release(s: PartialInput, target: str | None) -> str | None:

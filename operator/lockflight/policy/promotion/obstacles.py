@@ -14,7 +14,8 @@ from lockflight.api.common import ChangeType, Tier, find, shown
 from lockflight.api.environment import Environment
 from lockflight.api.promotion import Action, Outcome, Phase, Promotion
 from lockflight.api.release import Obstacle, Release
-from lockflight.policy.approvals.conditions import describe_unmet
+from lockflight.policy.approvals.conditions import list_conditions
+from lockflight.policy.changes.decision_steps import confirmation_step
 from lockflight.policy.changes.pause_steps import held_or_deferred
 from lockflight.policy.changes.pauses import is_planned_work
 from lockflight.policy.changes.replacement import replaced_by
@@ -28,7 +29,7 @@ from lockflight.policy.terms.plan import Plan, PlanProblem
 from lockflight.policy.terms.request import Request
 from lockflight.policy.terms.rights import Rights
 from lockflight.policy.terms.undone_text import waiting_reason
-from lockflight.policy.terms.verdicts import Verdict, passed
+from lockflight.policy.terms.verdicts import Verdict, passed, waiting
 
 _MAX_MESSAGE_LENGTH = 1024
 _CHART_FAULTS: Final = (reasons.RENDER_FAILED, reasons.HELM_STORAGE_SECRET)
@@ -142,35 +143,30 @@ def check_authorized(
     approved = find(status.conditions, reasons.APPROVED)
     if status.phase not in _CARRIED_OUT or approved is None or approved.status != "True":
         phase = status.phase.value if status.phase else "New"
-        return _unauthorized(
+        return waiting(
             reasons.NOT_AUTHORIZED,
             f"the change is {phase}: {approved.message if approved else 'nobody has approved it yet'}",
         )
     if not targets:
-        return _unauthorized(reasons.NOT_AUTHORIZED, "the environments in spec.environments do not exist")
+        return waiting(reasons.NOT_AUTHORIZED, "the environments in spec.environments do not exist")
     if (paused := _paused(targets[0].change)) is not None:
         return paused
     if blocking := [each.message for each in status.undoes or () if each.blocks]:
-        return _unauthorized(waiting_reason(status.undoes or ()), "; ".join(shown(blocking, 4)))
+        return waiting(waiting_reason(status.undoes or ()), "; ".join(shown(blocking, 4)))
     verdicts = ((s, row) for s in targets for row in evaluate(_still_asked(gates, s), s, now))
     rows = [(s, row) for s, row in verdicts if not skips(s, GATES[row.gate], row.verdict)]
     times = [row.verdict.retry_at for _, row in rows if row.verdict.retry_at and row.verdict.retry_at > now]
     next_check = min(times, default=None)
     closed = [(s.request.environment, row) for s, row in rows if not row.verdict.open]
     if closed:
-        message = "; ".join(dict.fromkeys(f"{environment}: {row}" for environment, row in closed))
-        return _unauthorized(closed[0][1].verdict.reason, message, retry_at=next_check)
+        message = "; ".join(dict.fromkeys(f"{name}: {row.gate}: {row.verdict.message}" for name, row in closed))
+        steps = (each for _, row in closed for each in row.verdict.steps)
+        return waiting(closed[0][1].verdict.reason, message, *steps, retry_at=next_check)
     for promotion in (each for s in targets for each in s.objects.upstream_promotions if _is_under_change(each, s)):
         if waits_for := gates_closed_despite_approval(promotion):
-            meta, names = promotion.metadata, ", ".join(gate for gate, _ in waits_for)
-            message = f"promotion {meta.name} waits for {names}: lockflight -n {meta.namespace} why {meta.name}"
-            return _unauthorized(waits_for[0][1], message, retry_at=next_check)
+            message = f"promotion {promotion.metadata.name} waits for {', '.join(gate for gate, _ in waits_for)}"
+            return waiting(waits_for[0][1], message, retry_at=next_check)
     return passed("the change may be carried out now", reasons.AUTHORIZED, next_check)
-
-
-def _unauthorized(reason: str, message: str, retry_at: datetime | None = None) -> Verdict:
-    """A condition is only a text, so it has no steps, and its message names the commands."""
-    return Verdict(Outcome.WAITING, reason, message, retry_at)
 
 
 def _paused(change: ChangeRequest | None) -> Verdict | None:
@@ -178,9 +174,9 @@ def _paused(change: ChangeRequest | None) -> Verdict | None:
     if change is None or not is_planned_work(change):
         return None
     if unmet := change.status.unmet_conditions:
-        return _unauthorized(reasons.CONDITION_UNMET, f"it has inherited the condition {describe_unmet(change, unmet)}")
-    paused = held_or_deferred(change)
-    return _unauthorized(paused.reason, paused.with_command) if paused is not None else None
+        message = f"it has inherited the condition {list_conditions(unmet)}"
+        return waiting(reasons.CONDITION_UNMET, message, confirmation_step(change, unmet[0].role, unmet))
+    return held_or_deferred(change)
 
 
 def why_replaced(change: ChangeRequest, targets: Sequence[PartialInput], now: datetime) -> str | None:

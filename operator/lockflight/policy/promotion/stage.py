@@ -103,7 +103,8 @@ def _rules(spec: EnvironmentSpec) -> Iterator[RuleFact]:
 def _upstream(spec: EnvironmentSpec) -> Iterator[RuleFact]:
     names = spec.promotes_from or ()
     is_any = len(names) > 1 and spec.require is Require.ANY
-    passed = [_item(f"passed {each}{' (any of these)' * is_any}", f"outputs of {each}", gate.ORDER) for each in names]
+    which = " (any of these)" * is_any
+    passed = [_item(f"passed {each}{which}", f"tests and sign-offs in {each}", gate.ORDER) for each in names]
     yield RuleFact(passed, "Previous environments", (" or " if is_any else ", ").join(names) or "none", brief="")
     places = (" or " if is_any else " and ").join(names)
     soak = [_item(f"{spec.soak} of operation in {places}", "time", gate.SOAK)] if spec.soak else []
@@ -127,7 +128,8 @@ def _build(spec: EnvironmentSpec) -> Iterator[RuleFact]:
         yield RuleFact(items, "Signed charts and images", rules, "signed charts and images")
     if scan := entry.scan:
         findings, right = f"without findings of {scan.fail_on} or worse", f"attest on evidencetypes/{IMAGE_SCAN}"
-        item = _item(f"scans of the last {scan.max_age} {findings}", right, gate.EVIDENCE, right)
+        name = f"scans of the last {scan.max_age} {findings}"
+        item = _item(name, f"whoever may report {IMAGE_SCAN}", gate.EVIDENCE, right)
         yield RuleFact([item], "Scans", f"at most {scan.max_age} old, {findings}", "a recent scan of its images")
     if entry.reviews is not None:
         count = entry.reviews.count or 1
@@ -158,7 +160,8 @@ def _source(entry: Entry) -> Iterator[RuleFact]:
 def _evidence_row(entry: Entry, kind: str) -> Item:
     right = f"attest on evidencetypes/{kind}"
     name = f"signed evidence {kind}" if kind in (entry.signed or ()) else f"evidence {kind}"
-    return _item(name, f"{right}, or a waiver" if kind in (entry.waivable or ()) else right, gate.EVIDENCE, right)
+    waiver = ", or a waiver" if kind in (entry.waivable or ()) else ""
+    return _item(name, f"whoever may report {kind}{waiver}", gate.EVIDENCE, right)
 
 
 def _holds(spec: EnvironmentSpec) -> Iterator[RuleFact]:
@@ -259,5 +262,5 @@ def _verification_row(check: Verification) -> Item:
     if check.metrics is not None:
         takes = format_duration(time_to_measure(check.metrics, check.metrics.count))
         return _item(name=name, given_by=f"metrics server {check.metrics.server}, measured for {takes}")
-    source = "helm test" if check.helm_test else "a Job in the target"
+    source = "automated test of the chart" if check.helm_test else "automated test in the target"
     return _item(name=name, given_by=f"{source}, which may fail" if check.ignores_failure else source)

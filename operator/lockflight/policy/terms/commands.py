@@ -20,11 +20,6 @@ def create_change_command(stack: str, release: str, environment: str, strategy: 
     return command if strategy is None else f"{command} --strategy {strategy}{step_option(strategy)}"
 
 
-def edit_strategy_command(namespace: str, change: str, strategy: str) -> str:
-    """The command that gives a change another rollback strategy."""
-    return f"lockflight -n {namespace} change edit {change} --strategy {strategy}" + step_option(strategy)
-
-
 def schedule_command(namespace: str, change: str, start: str) -> str:
     """The command that gives a change a schedule of the default length. ``start`` is in RFC 3339."""
     return f"lockflight -n {namespace} change edit {change} --schedule-start {start}"
