@@ -121,7 +121,7 @@ class Bank(Shop):
         return [[run["status"]["phase"] for run in each] for each in runs]
 
     def population(self) -> list[tuple[str, ...]]:
-        """Kind, version, cluster, outcome, and fate of each change. Each has the ticket that alice approved."""
+        """Kind, version, cluster, outcome, and outcome of each change. Each has the ticket that alice approved."""
         now = datetime.now(UTC)
         period = (f"--from={now - timedelta(days=1):%F}", f"--to={now:%F}")
         listed = json.loads(self.stack.lockflight("audit", "population", *period, "-ojson", person="audra").stdout)
@@ -150,7 +150,7 @@ class Bank(Shop):
         for person in ("admin", "audra"):
             self.said("audit", "verify", person=person)
         assert f"{self.stack.name} {eu if eu == us else f'{eu} (eu), {us} (us)'}" in self.said("board")
-        running = {cluster: version for _, version, cluster, _, fate in self.population() if fate == "Runs"}
+        running = {cluster: version for _, version, cluster, _, outcome in self.population() if outcome == "Runs"}
         assert running == {"eu": eu, "us": us}
 
     def _has_ended(self, promotion: str) -> bool:

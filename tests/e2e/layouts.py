@@ -140,9 +140,9 @@ def explore(application: Application, seed: int, steps: int) -> None:
     application.ends(application.release(running))
     version, uids = application.version, application.check(running, application.version, {})
     for _ in range(steps):
-        layout, fate = random_layout(chance), chance.choice(("stays", "fails", "returns"))
-        print(f"seed {seed}: {running} -> {layout} {fate}")
-        if fate == "fails":
+        layout, outcome = random_layout(chance), chance.choice(("stays", "fails", "returns"))
+        print(f"seed {seed}: {running} -> {layout} {outcome}")
+        if outcome == "fails":
             layout[chance.choice([*layout])].append(REFUSED)
             application.ends(application.release(layout), "RolledBack")
             # What stands in the way of new pods is deleted at once, unless a component gets it.
@@ -153,7 +153,7 @@ def explore(application: Application, seed: int, steps: int) -> None:
             continue
         application.ends(application.release(layout))
         uids = application.check(layout, application.version, uids)
-        if fate == "returns":
+        if outcome == "returns":
             application.roll_back(version)
             uids = application.check(running, version, uids)
         else:

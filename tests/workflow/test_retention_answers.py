@@ -5,7 +5,7 @@ import json
 import pytest
 
 from lockflight.api.auditrecord import AuditAction
-from lockflight.policy.environments.fates import Fates
+from lockflight.policy.history.outcomes import Outcomes
 from lockflight.policy.retention import finished, in_use
 from lockflight.policy.retention.needs import Need
 from lockflight.policy.retention.plan import Periods
@@ -88,7 +88,7 @@ async def test_a_back_out_stays_as_long_as_its_release(fake: FakeWorld) -> None:
     assert marked == {"1.0.0", "1.2.0"}
 
 
-async def test_a_release_that_stays_keeps_its_fate(fake: FakeWorld) -> None:
+async def test_a_release_that_stays_keeps_its_outcome(fake: FakeWorld) -> None:
     await fake.environment("integration", INTEGRATION)
     for major in (1, 2, 3):
         for minor in range(5 if major == 1 else 2):
@@ -102,8 +102,8 @@ async def test_a_release_that_stays_keeps_its_fate(fake: FakeWorld) -> None:
     await fake.advance(days=15)
     await prune(fake)
 
-    fates = Fates(fake.cluster.everything())
-    replaced, undone = (fates.of_release("payments", f"payments-1.{minor}.0", "integration") for minor in (0, 3))
+    outcomes = Outcomes(fake.cluster.everything())
+    replaced, undone = (outcomes.of_release("payments", f"payments-1.{minor}.0", "integration") for minor in (0, 3))
     assert names(fake).isdisjoint({"1.1.0", "1.4.0"})
     assert replaced.describe().startswith("Replaced on 2026-12-01")
     assert (undone.state, undone.ended_by.metadata.name) == ("RolledBack", "back-1")
@@ -119,8 +119,8 @@ async def test_a_release_that_stays_is_not_said_to_be_replaced_by_the_next_one_t
     await prune(fake, Periods.in_days(builds=14, releases=90, finished=1))
 
     assert ("1.1.0" in names(fake), names(fake, "Promotion")) == (False, {"1.0.0-integration", "1.3.0-integration"})
-    fate = Fates(fake.cluster.everything()).of_release("payments", "payments-1.0.0", "integration")
-    assert (fate.state, fate.successor) == ("Replaced", None)
+    outcome = Outcomes(fake.cluster.everything()).of_release("payments", "payments-1.0.0", "integration")
+    assert (outcome.state, outcome.successor) == ("Replaced", None)
 
 
 async def test_drafts_that_were_overtaken_do_not_keep_every_build(fake: FakeWorld) -> None:

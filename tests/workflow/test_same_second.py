@@ -6,7 +6,7 @@ from unittest.mock import patch
 
 import pytest
 
-from lockflight.policy.environments.fates import Fates
+from lockflight.policy.history.outcomes import Outcomes
 from lockflight.workflow import environment as environment_workflow
 from lockflight.workflow.promotion import reconcile
 from lockflight.workflow.runtime.keys import Key
@@ -85,8 +85,8 @@ async def _records_after(steps: str, deleted: str, *, pause: int, operator: str 
     for name in deleted:
         await world.delete("Promotion", name)
     await world.advance(minutes=1)
-    fates = Fates(await world.objects()).of_application(world.stack, "payments", "integration")
-    return {"running": await shown_to_run(world), "fates": [(each.release, each.state) for each in fates]}
+    outcomes = Outcomes(await world.objects()).of_application(world.stack, "payments", "integration")
+    return {"running": await shown_to_run(world), "outcomes": [(each.release, each.state) for each in outcomes]}
 
 
 @pytest.mark.parametrize("deleted", ["", "d", "c"])

@@ -12,12 +12,12 @@ from lockflight.insight.views.calendar import with_setbacks
 from lockflight.insight.views.change import change_diff
 from lockflight.insight.views.pipeline import Pipeline
 from lockflight.policy.calendar.schedule import build_schedule
-from lockflight.policy.environments.fates import Fates
+from lockflight.policy.history.outcomes import Outcomes
 from lockflight.web.objects import Objects
 from lockflight.writers import markdown
 from tests.unit.cli.fakes import FakeApi, data, obj, run
 from tests.workflow.reader import facts
-from tests.workflow.test_fates import act, deployed
+from tests.workflow.test_outcomes import act, deployed
 from tests.workflow.test_waves import approved
 from tests.workflow.world import ROOT, FakeWorld
 
@@ -95,7 +95,7 @@ async def test_commands_calendar_and_change_record_tell_a_rollback():
     objects, words = world.cluster.everything(), "Rolled back by jo on 2026-12-01 at 09:00 UTC"
     changes = [each for each in objects if isinstance(each, ChangeRequest) and each.spec.schedule]
     planned = build_schedule((), (), changes, now, now + timedelta(days=1))
-    assert words in with_setbacks(planned, changes, Fates(objects), zone).entries[0].title
+    assert words in with_setbacks(planned, changes, Outcomes(objects), zone).entries[0].title
 
     def listed(model, namespace):
         return [each for each in objects if isinstance(each, model) and each.metadata.namespace == namespace]

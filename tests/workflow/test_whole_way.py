@@ -182,7 +182,7 @@ class WholeWorld(DeployedWorld, Hub):
         await self.said("audit", "verify")
 
     async def population(self):
-        """What followed the installation, once the operator has compared it: kind, cluster, outcome, and fate."""
+        """What followed the installation, once the operator has compared it: kind, cluster, outcome, and outcome."""
         self.clock.advance(timedelta(hours=1))
         await self.comparer.round()
         listed = json.loads(await self.said("audit", "population", "--from=2026-12-01", "--to=2026-12-01", "-ojson"))

@@ -298,8 +298,8 @@ def _show_board(app: App, stack: Stack, root: str) -> None:
     if setbacks := stack.setbacks():
         zone = zone_of_stack(app, root, stack.name)
         click.echo()
-        for (application, environment), fate in setbacks.items():
-            output.line(f"{application} {fate.version} in {environment}: {fate.describe(zone)}")
+        for (application, environment), outcome in setbacks.items():
+            output.line(f"{application} {outcome.version} in {environment}: {outcome.describe(zone)}")
     if refused := [each for each in stack.unpromoted if each.refusal is not None]:
         click.echo()
         for each in refused:

@@ -32,7 +32,7 @@ from lockflight.memory import files
 from lockflight.operations.builds import train_scope
 from lockflight.operations.errors import CliError, ForbiddenError, NotFoundError
 from lockflight.operations.objects import list_all
-from lockflight.operations.reading import objects_in_root, read_fates
+from lockflight.operations.reading import objects_in_root, read_outcomes
 from lockflight.operations.stacks import calendars_with_dates
 from lockflight.policy.calendar.icalendar import icalendar
 from lockflight.policy.calendar.schedule import Entry, Schedule, build_schedule
@@ -87,7 +87,7 @@ def calendar(
     changes = [*list_all(app, ChangeRequest, app.namespace), *(bulk_changes or ())]
     schedule = build_schedule(followed, freezes, changes, since, until, app.now(), for_tiers=for_tiers)
     if any(change.spec.schedule and change.status.used_by for change in changes):
-        schedule = month_view.with_setbacks(schedule, changes, read_fates(app), zone)
+        schedule = month_view.with_setbacks(schedule, changes, read_outcomes(app), zone)
     for warning in schedule.warnings:
         note(f"warning: {warning}")
     for problem in schedule.problems:

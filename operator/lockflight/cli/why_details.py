@@ -31,7 +31,7 @@ from lockflight.operations.errors import ForbiddenError, NotFoundError
 from lockflight.operations.objects import get, if_archived, list_all, listing_once
 from lockflight.operations.reading import (
     read_displaced,
-    read_fates,
+    read_outcomes,
     readable_objects,
     readable_release,
     releases_behind,
@@ -39,8 +39,8 @@ from lockflight.operations.reading import (
 )
 from lockflight.policy.changes.route_status import route_lines
 from lockflight.policy.changes.route_warnings import route_warnings
-from lockflight.policy.environments.fates import Fates
 from lockflight.policy.environments.health_text import health_lines
+from lockflight.policy.history.outcomes import Outcomes
 from lockflight.policy.terms.companions import has_ended
 from lockflight.policy.terms.debts import SETTLED_BY_REVIEW, acceptance, describe_debt, in_working_order, open_debts
 from lockflight.policy.terms.internal_errors import internal_error_of
@@ -74,7 +74,7 @@ def explain_in_detail(app: App, name: str, root: str, *, everything: bool) -> No
     failed = _failed_migrations(app, current.spec.release_ref.name) if has_ended(current) else {}
     if app.as_data:
         more = _dump_migrations(failed) | ({"internalErrors": errors} if errors else {})
-        output.show_data(app, _dump(app, current, _fates_around(app, current)) | more)
+        output.show_data(app, _dump(app, current, _outcomes_around(app, current)) | more)
     else:
         release = readable_release(app, current.spec.release_ref.name)
         # What comes after a promotion that has ended is a matter of its release.
@@ -108,7 +108,7 @@ def _how_it_ended(app: App, promotion: Promotion, steps: Sequence[NextStep]) -> 
     release = promotion.spec.release_ref.name
     if _leads_on(steps):
         return f"{promotion.metadata.name} has ended ({promotion.status.phase}), and {release}"
-    return f"{promotion_view.title(promotion, _fates_around(app, promotion).of_promotion(promotion))}; {release}"
+    return f"{promotion_view.title(promotion, _outcomes_around(app, promotion).of_promotion(promotion))}; {release}"
 
 
 def _leads_on(steps: Sequence[NextStep]) -> bool:
@@ -205,8 +205,8 @@ def _explain_release(app: App, release: str, root: str, *, everything: bool) -> 
         stops = [
             {"environment": end.environment, "reason": end.reason, "message": describe_standstill(end)} for end in ends
         ]
-        fates = read_fates(app, stored.spec.application)
-        items = [_dump(app, each, fates) for each in shown]
+        outcomes = read_outcomes(app, stored.spec.application)
+        items = [_dump(app, each, outcomes) for each in shown]
         problems = {name: found for name, found in (("stops", stops), ("internalErrors", errors)) if found}
         output.show_data(
             app,
@@ -273,15 +273,15 @@ def _nearest(promotions: Sequence[Promotion], first: NextStep) -> list[Promotion
     return sorted(promotions, key=distance)[:1]
 
 
-def _fates_around(app: App, promotion: Promotion) -> Fates:
-    return read_fates(app, promotion.application or None)
+def _outcomes_around(app: App, promotion: Promotion) -> Outcomes:
+    return read_outcomes(app, promotion.application or None)
 
 
-def _dump(app: App, promotion: Promotion, fates: Fates) -> dict[str, object]:
-    fate, environment = fates.of_promotion(promotion), _environment_of(app, promotion)
+def _dump(app: App, promotion: Promotion, outcomes: Outcomes) -> dict[str, object]:
+    outcome, environment = outcomes.of_promotion(promotion), _environment_of(app, promotion)
     rows = environment.status.health or () if environment is not None else ()
     health = [each.dump() for each in rows if each.promotion_uid == promotion.metadata.uid]
-    more = ({"fate": fate.dump()} if fate is not None else {}) | ({"health": health} if health else {})
+    more = ({"fate": outcome.dump()} if outcome is not None else {}) | ({"health": health} if health else {})
     return promotion_view.dump(promotion) | more
 
 
@@ -317,10 +317,10 @@ def _health_elsewhere(app: App, release: str, explained: Collection[str]) -> Ite
 
 
 def _explain(app: App, current: Promotion, root: str, *, everything: bool) -> None:
-    fates, zone = _fates_around(app, current), zone_of_stack(app, root)
-    output.heading(promotion_view.title(current, fates.of_promotion(current)))
+    outcomes, zone = _outcomes_around(app, current), zone_of_stack(app, root)
+    output.heading(promotion_view.title(current, outcomes.of_promotion(current)))
     gates = promotion_view.gates(current, zone, everything=everything)
-    for text in since_then(current, fates, zone):
+    for text in since_then(current, outcomes, zone):
         output.line(text, 2)
     summary = promotion_view.summary(current, _environment_of(app, current))
     for text in (*summary, *describe_tools(current)):

@@ -14,9 +14,9 @@ from lockflight.api.promotion import Phase, Promotion
 from lockflight.api.release import Passage, Release
 from lockflight.insight.views.board import ordered
 from lockflight.policy.changes.route_status import successor_of
-from lockflight.policy.environments.fates import Fates
 from lockflight.policy.environments.soak_time import soaked_time
 from lockflight.policy.environments.upstream import upstream_environments
+from lockflight.policy.history.outcomes import Outcomes
 from lockflight.policy.terms.baselines import (
     baseline_for_tier,
     merge_soak,
@@ -71,7 +71,7 @@ def find_displaced(
     """For the ``releases`` of one application, upstream first. ``environments`` are all of the stack."""
     by_name = {each.metadata.name: each for each in releases}
     own = [each for each in promotions if each.spec.release_ref.name in by_name]
-    fates = Fates((*environments, *releases, *own))
+    outcomes = Outcomes((*environments, *releases, *own))
     production = [each.metadata.name for each in environments if each.spec.tier is Tier.PRODUCTION]
     for environment in ordered(environments):
         name = environment.metadata.name
@@ -80,7 +80,7 @@ def find_displaced(
         there = [each for each in own if each.spec.environment_ref.name == name]
         following = (each for each in environments if name in upstream_environments(each, environments))
         soaks = {each.metadata.name: _required_soak(each, baselines) for each in following if not each.spec.retired}
-        if (displaced := _Place(environment, by_name, there, soaks, production, fates, now).displaced()) is not None:
+        if (displaced := _Place(environment, by_name, there, soaks, production, outcomes, now).displaced()) is not None:
             yield displaced
 
 
@@ -103,7 +103,7 @@ class _Place:
     soaks: Mapping[str, timedelta]
     """What each of the following environments requires."""
     production: Sequence[str]
-    fates: Fates
+    outcomes: Outcomes
     now: datetime
 
     def displaced(self) -> Displaced | None:
@@ -145,9 +145,9 @@ class _Place:
         """Whether it was rejected here, or taken back here or in production."""
         meta, last = self.environment.metadata, self._last_promotion(release)
         places = (meta.name, *self.production)
-        fates = (self.fates.of_release(meta.namespace, release.metadata.name, name) for name in places)
+        outcomes = (self.outcomes.of_release(meta.namespace, release.metadata.name, name) for name in places)
         is_rejected = last is not None and last.status.phase is Phase.REJECTED
-        return is_rejected or any(fate is not None and fate.is_taken_back for fate in fates)
+        return is_rejected or any(outcome is not None and outcome.is_taken_back for outcome in outcomes)
 
     def _is_unfinished(self, release: Release) -> bool:
         passage = self._passage(release)

@@ -22,7 +22,7 @@ from lockflight.policy.analysis.watch import is_inconclusive
 from lockflight.policy.audit.deliveries import is_uninstall_rollback
 from lockflight.policy.changes.counted import approvals_in_status, standing_approvals
 from lockflight.policy.changes.removal_words import removal_noun
-from lockflight.policy.environments.fates import Fate
+from lockflight.policy.history.outcome import Outcome
 
 HEADERS: Final = ("Raised by", "Approved by", "Released by", "Reviewed by")
 """The columns of ``people`` and ``people_in``."""
@@ -83,9 +83,9 @@ def _last_version(specs: Sequence[AuditRecordSpec], ended: Sequence[Mapping[str,
     return {**last, "approvals": older.decisions_behind(last, decided)}
 
 
-def describe_taken_back(fates: Iterable[Fate | None], zone: tzinfo, now: datetime) -> list[str]:
+def describe_taken_back(outcomes: Iterable[Outcome | None], zone: tzinfo, now: datetime) -> list[str]:
     """A line for each of these deployments that was taken back."""
-    taken_back = (fate for fate in fates if fate is not None and fate.is_taken_back)
+    taken_back = (outcome for outcome in outcomes if outcome is not None and outcome.is_taken_back)
     return [*dict.fromkeys(f"{each.version} in {each.environment}: {each.describe(zone, now)}" for each in taken_back)]
 
 
@@ -240,7 +240,7 @@ class RecordedChange:
     """How the promotion as a whole has ended."""
     went_wrong: bool = False
     """Whether it has ended as anything but a healthy success."""
-    fate: Fate | None = None
+    afterward: Outcome | None = None
     """What became of the release that it brought, also after the period."""
     freezes: tuple[str, ...] = ()
     """The freezes that were active, and did not stop it."""
@@ -339,7 +339,7 @@ class RecordedChange:
             "hash": spec.hash,
             "ticket": self.ticket.data() if self.ticket else None,
             "cluster": self.cluster,
-            "fate": self.fate.dump() if self.fate else None,
+            "fate": self.afterward.dump() if self.afterward else None,
             "freezes": list(self.freezes),
             "reason": self.reason,
         }
@@ -487,7 +487,7 @@ class _Context:
         self._starts: dict[tuple[str, str], list[AuditRecordSpec]] = {}
         self._under_change: dict[tuple[str, str], list[AuditRecordSpec]] = {}
         self._targets: set[tuple[str, str, str]] = set()
-        self._fates = RecordedFates(records)
+        self._outcomes = RecordedFates(records)
         for record in records:
             spec = record.spec
             change_key = spec.stack, spec.subject.uid
@@ -555,7 +555,7 @@ class _Context:
             not_started=tuple(name for name, state in states.items() if state == "NotStarted"),
             promotion_phase=ended.get("phase"),
             went_wrong=outcome not in ("", Phase.SUCCEEDED),
-            fate=self._fates.of(record),
+            afterward=self._outcomes.of(record),
             freezes=older.freezes(spec),
         )
 
@@ -566,7 +566,7 @@ class _Context:
             return f"uninstall version {version}"
         if start.spec.facts.get("action") != Action.ROLLBACK:
             return f"version {version}"
-        before = self._fates.version_before(start)
+        before = self._outcomes.version_before(start)
         return f"back to version {version}" if before in (None, version) else f"back from {before} to version {version}"
 
     def _activity(self, record: AuditRecord) -> Iterator[RecordedChange]:

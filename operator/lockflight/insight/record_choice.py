@@ -85,9 +85,9 @@ def about_release(name: str) -> Choice:
     return lambda spec: of_others(spec) or spec.facts.get("release") == name
 
 
-def about_change(namespace: str, name: str, *, with_fates: bool = False) -> Choice:
+def about_change(namespace: str, name: str, *, with_outcomes: bool = False) -> Choice:
     """For the records of a change. What became of its deployments can depend on any other deployment."""
-    of_others, names = _about_deployments(lambda _: with_fates), (name, f"{namespace}/{name}")
+    of_others, names = _about_deployments(lambda _: with_outcomes), (name, f"{namespace}/{name}")
     own = ("ChangeRequest", namespace, name)
     return lambda spec: (
         of_others(spec)

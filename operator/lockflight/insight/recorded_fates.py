@@ -1,4 +1,4 @@
-"""What became of each deployment, according to the audit records alone. The words are those of ``Fate``."""
+"""What became of each deployment, according to the audit records alone. The words are those of ``Outcome``."""
 
 from collections.abc import Iterable, Mapping
 from dataclasses import replace
@@ -11,7 +11,7 @@ from lockflight.api.common import ChangeType
 from lockflight.api.promotion import Action, Phase
 from lockflight.api.removals import recorded_options
 from lockflight.policy.audit.deliveries import is_back_out, is_uninstall_rollback
-from lockflight.policy.environments.fates import Fate, State
+from lockflight.policy.history.outcome import Outcome, State
 
 LOCKFLIGHT: Final = "Lockflight"
 """In place of a person: the operator acted according to its rules."""
@@ -30,7 +30,7 @@ class RecordedFates:
         self._ends: dict[str, AuditRecordSpec] = {}
         self._verified: dict[tuple[str, str], AuditRecordSpec] = {}
         self._back_outs: dict[str, AuditRecordSpec] = {}
-        self._fates: dict[str, Fate] = {}
+        self._outcomes: dict[str, Outcome] = {}
         self._before: dict[str, list[AuditRecord]] = {}
         by_place: dict[tuple[object, ...], list[AuditRecord]] = {}
         self._lost: dict[tuple[str, object], AuditRecordSpec] = {}
@@ -51,9 +51,9 @@ class RecordedFates:
         for starts in by_place.values():
             self._follow(starts)
 
-    def of(self, start: AuditRecord) -> Fate | None:
+    def of(self, start: AuditRecord) -> Outcome | None:
         """What became of what it brought. None for a removal, and if a failure or a running promotion leaves doubt."""
-        return self._fates.get(start.metadata.name)
+        return self._outcomes.get(start.metadata.name)
 
     def was_deployed(self, start: AuditRecord) -> bool:
         """Whether all that it brought was deployed, and it did not back out."""
@@ -81,13 +81,13 @@ class RecordedFates:
             if action == Action.ROLLBACK:
                 self._before[start.metadata.name] = list(may_run)
             if back_out := self._backed_out(start.spec):
-                self._fates[start.metadata.name] = back_out
+                self._outcomes[start.metadata.name] = back_out
                 continue
             if done_at := self._done_at(start.spec):
                 for each in may_run:
-                    self._fates[each.metadata.name] = _ended(each.spec, start, done_at)
+                    self._outcomes[each.metadata.name] = _ended(each.spec, start, done_at)
                 for each in self._passed_over(earlier, start.spec) if action == Action.ROLLBACK else ():
-                    self._fates[each.metadata.name] = _ended(each.spec, start, done_at)
+                    self._outcomes[each.metadata.name] = _ended(each.spec, start, done_at)
                 may_run = []
             if action != Action.REMOVE:
                 earlier.append(start)
@@ -96,7 +96,7 @@ class RecordedFates:
             last = may_run[0].spec
             restore = self._lost.get((last.stack, last.facts.get("namespace")))
             is_lost = restore is not None and last.sequence < restore.sequence
-            self._fates[may_run[0].metadata.name] = _fate(last, State.UNKNOWN if is_lost else State.RUNS, since)
+            self._outcomes[may_run[0].metadata.name] = _outcome(last, State.UNKNOWN if is_lost else State.RUNS, since)
 
     def _passed_over(self, earlier: list[AuditRecord], rollback: AuditRecordSpec) -> list[AuditRecord]:
         """What was deployed and replaced since the version to which a rollback returns. It undoes those, too."""
@@ -104,12 +104,12 @@ class RecordedFates:
         for start in reversed(earlier):
             if start.spec.facts.get("version") == rollback.facts.get("version"):
                 return since
-            if (fate := self.of(start)) and fate.state is State.REPLACED:
+            if (outcome := self.of(start)) and outcome.state is State.REPLACED:
                 since.append(start)
         return []
 
-    def _backed_out(self, start: AuditRecordSpec) -> Fate | None:
-        """Its fate, if it failed or was aborted, and returned to what ran before."""
+    def _backed_out(self, start: AuditRecordSpec) -> Outcome | None:
+        """Its outcome, if it failed or was aborted, and returned to what ran before."""
         end, back_out = self._ends.get(start.subject.uid), self._back_outs.get(start.subject.uid)
         if end is None:
             return None
@@ -118,8 +118,8 @@ class RecordedFates:
         if not (state == "RolledBack" if state else is_undone):
             return None
         # An abort is no failure.
-        fate = _fate(start, State.ROLLED_BACK if phase == Phase.ABORTED else State.BACKED_OUT, end.instant)
-        return replace(fate, reason=back_out.facts.get("why") if back_out else None)
+        outcome = _outcome(start, State.ROLLED_BACK if phase == Phase.ABORTED else State.BACKED_OUT, end.instant)
+        return replace(outcome, reason=back_out.facts.get("why") if back_out else None)
 
     def _done_at(self, start: AuditRecordSpec) -> datetime | None:
         """When everything was deployed or removed there; None if the records do not say that it was."""
@@ -144,23 +144,23 @@ def _state_in(end: Mapping[str, Any], start: AuditRecordSpec) -> str | None:
     return state
 
 
-def _fate(start: AuditRecordSpec, state: State, at: datetime) -> Fate:
+def _outcome(start: AuditRecordSpec, state: State, at: datetime) -> Outcome:
     facts = start.facts
-    return Fate(str(facts.get("environment")), str(facts.get("release")), str(facts.get("version")), state, at)
+    return Outcome(str(facts.get("environment")), str(facts.get("release")), str(facts.get("version")), state, at)
 
 
-def _ended(start: AuditRecordSpec, following: AuditRecord, at: datetime) -> Fate:
-    """The fate of a deployment that another promotion has ended."""
+def _ended(start: AuditRecordSpec, following: AuditRecord, at: datetime) -> Outcome:
+    """The outcome of a deployment that another promotion has ended."""
     facts = following.spec.facts
     successor, action = str(facts.get("version")), facts.get("action")
     is_undone = action == Action.ROLLBACK and successor != start.facts.get("version")
     if not is_undone and action != Action.REMOVE:
-        return replace(_fate(start, State.REPLACED, at), successor=successor)
+        return replace(_outcome(start, State.REPLACED, at), successor=successor)
     is_automatic = name_in(following, facts.get("creator")) == LOCKFLIGHT
     is_emergency = (facts.get("change") or {}).get("type") == ChangeType.EMERGENCY
     removed = State.HANDED_OVER if recorded_options(facts).keep_running else State.REMOVED
     return replace(
-        _fate(start, State.ROLLED_BACK if is_undone or is_uninstall_rollback(following.spec) else removed, at),
+        _outcome(start, State.ROLLED_BACK if is_undone or is_uninstall_rollback(following.spec) else removed, at),
         successor=successor if is_undone else None,
         by=None if is_automatic else facts.get("creator"),
         is_automatic=is_automatic,

@@ -116,8 +116,10 @@ class Sources:
         archived = [*_holding(files, subjects), *self._around(files, m, change.spec.release)]
         m = self._completed(m, records, [*(deleted.objects if deleted else ()), *archived])
         if deleted is not None:
-            fates = self._recorded_fates(change, m) if change.status.used_by and not m.fates.of_change(change) else ()
-            m = replace(m, remarks=[*deleted.remarks, *fates], described_release=deleted.release)
+            outcomes = (
+                self._recorded_fates(change, m) if change.status.used_by and not m.outcomes.of_change(change) else ()
+            )
+            m = replace(m, remarks=[*deleted.remarks, *outcomes], described_release=deleted.release)
         for stack in sorted({row.stack for row in change.spec.releases or ()} - {self._stack}):
             m = replace(m, promotions=[*m.promotions, *self._promotions_in(stack, change, records)])
         return change, m
@@ -177,11 +179,11 @@ class Sources:
 
     def _recorded_fates(self, change: ChangeRequest, m: Material) -> list[str]:
         """Without the promotions, only the records tell that a deployment was taken back after its change had ended."""
-        choice = record_choice.about_change(self._stack, change.metadata.name, with_fates=True)
+        choice = record_choice.about_change(self._stack, change.metadata.name, with_outcomes=True)
         created = change.metadata.creation_timestamp or m.now
         done = recorded_changes(self._records(choice, since=self._since) or (), created, m.now + timedelta(seconds=1))
-        fates = (each.fate for each in done if each.change_uid == change.metadata.uid)
-        return [f"According to the audit trail, {text}." for text in describe_taken_back(fates, m.zone, m.now)]
+        outcomes = (each.afterward for each in done if each.change_uid == change.metadata.uid)
+        return [f"According to the audit trail, {text}." for text in describe_taken_back(outcomes, m.zone, m.now)]
 
     def _last_copy(self, name: str) -> ChangeRequest | None:
         """It only tells which records to read first, so a damaged one does not matter here."""

@@ -30,7 +30,7 @@ from lockflight.policy.changes.emergency import APPROVER, emergency_approvers, o
 from lockflight.policy.changes.outcome import actual_outcome
 from lockflight.policy.changes.unfit import steps_to_complete
 from lockflight.policy.environments.effective import merge_baseline
-from lockflight.policy.environments.fates import Fate
+from lockflight.policy.history.outcome import Outcome
 from lockflight.policy.snapshot import EffectiveEnvironment
 from lockflight.policy.terms.baselines import baseline_for_tier
 from lockflight.policy.terms.edits import rejection_of
@@ -322,9 +322,9 @@ def asked_to_approve_rule(rule: Rule) -> Iterator[DecisionRequest]:
         yield DecisionRequest(need.role, APPROVE, need.count, matter.barred, decided)
 
 
-def offered_outcomes(change: ChangeRequest, fates: Collection[Fate]) -> list[ReviewOutcome]:
-    """The outcomes that a review can have, the likely one first. ``fates`` are those of what it deployed."""
+def offered_outcomes(change: ChangeRequest, deployed: Collection[Outcome]) -> list[ReviewOutcome]:
+    """The outcomes that a review can have, the likely one first. ``deployed``: what became of its deployments."""
     actual = actual_outcome(change)
-    likely = ReviewOutcome.BACKED_OUT if any(fate.is_taken_back for fate in fates) else actual
+    likely = ReviewOutcome.BACKED_OUT if any(each.is_taken_back for each in deployed) else actual
     others = [each for each in ReviewOutcome if each is not ReviewOutcome.SUCCESSFUL]
     return list(dict.fromkeys([likely, *others, actual]))

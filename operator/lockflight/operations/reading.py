@@ -16,7 +16,7 @@ from lockflight.operations.errors import CliError, ForbiddenError, NotFoundError
 from lockflight.operations.objects import list_all, parse
 from lockflight.operations.session import Session
 from lockflight.policy.calendar.times import InvalidTime, load_time_zone
-from lockflight.policy.environments.fates import Fates
+from lockflight.policy.history.outcomes import Outcomes
 from lockflight.policy.terms.baselines import (
     baseline_for_tier,
     calendar_namespaces,
@@ -68,10 +68,10 @@ def objects_in_root[T: AnyObject](app: Session, model: type[T], root: str) -> Se
     return () if root == app.namespace else readable_objects(app, model, root)
 
 
-def read_fates(app: Session, application: str | None = None) -> Fates:
+def read_outcomes(app: Session, application: str | None = None) -> Outcomes:
     """What became of the releases of the stack, or of one application, as far as the caller may read it."""
     stack = app.namespace
-    return Fates(
+    return Outcomes(
         (
             *readable_objects(app, Environment, stack),
             *readable(app, Release, stack, lambda: list_for_application(app, Release, application)),

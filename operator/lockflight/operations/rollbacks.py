@@ -26,9 +26,9 @@ from lockflight.policy.changes.bulk import change_name_in_stack
 from lockflight.policy.changes.removal_words import removal_verb
 from lockflight.policy.changes.strategies import Reversal
 from lockflight.policy.environments.places import copies_of
-from lockflight.policy.environments.running import TargetHistory
 from lockflight.policy.environments.waves import environment_targets
 from lockflight.policy.environments.way_back import changed_only_values, release_before, way_back
+from lockflight.policy.history.helm import HelmHistory
 from lockflight.policy.snapshot import ApplicationReleases, TargetPromotions
 from lockflight.policy.terms.commands import emergency_rollback_command, promote_command
 from lockflight.policy.terms.names import numbered, promotion_name
@@ -151,7 +151,7 @@ def choose_retreat(
 
 
 def _is_undone_by_uninstalling(
-    history: TargetHistory, target: Environment, running: TargetStatus, change: ChangeRequest | None
+    history: HelmHistory, target: Environment, running: TargetStatus, change: ChangeRequest | None
 ) -> bool:
     """``change`` is None if it may not be read. Then the gate decides."""
     if change is None:
@@ -243,7 +243,7 @@ def _how_to_restore(app: Session, name: str) -> str:
     return f"create it again with the same version and content, or if retention has archived it, run {command}"
 
 
-def _deleted_release_before(history: TargetHistory, running: TargetStatus, existing: Release | None) -> str | None:
+def _deleted_release_before(history: HelmHistory, running: TargetStatus, existing: Release | None) -> str | None:
     """The last verified release before the one that runs, if it is gone, and came later than ``existing``."""
     arrivals = [each.deployed_at for each in history.verified_passages(existing)] if existing else []
     verified = (
@@ -317,7 +317,7 @@ def expected_reversals(app: Session, release: Release, target: Environment) -> l
     try:
         history = history_of(app, target, application)
     except ForbiddenError:
-        history = TargetHistory(meta.name, meta.uid, TargetPromotions(), ApplicationReleases())
+        history = HelmHistory(meta.name, meta.uid, TargetPromotions(), ApplicationReleases())
     rows = {row.namespace: row for row in target.installed if row.application == application}
     return [
         Reversal.expected(replace(history, shown=rows.get(each.target_namespace(application))), release, each)
@@ -325,13 +325,11 @@ def expected_reversals(app: Session, release: Release, target: Environment) -> l
     ]
 
 
-def _history(app: Session, target: Environment, running: TargetStatus) -> TargetHistory:
+def _history(app: Session, target: Environment, running: TargetStatus) -> HelmHistory:
     return history_of(app, target, running.application, running)
 
 
-def history_of(
-    app: Session, target: Environment, application: str, running: TargetStatus | None = None
-) -> TargetHistory:
+def history_of(app: Session, target: Environment, application: str, running: TargetStatus | None = None) -> HelmHistory:
     """The history of a target, as far as people can read it."""
     name = target.metadata.name
     releases = releases_of_application(app, application)
@@ -340,7 +338,7 @@ def history_of(
         for p in list_for_application(app, Promotion, application)
         if p.spec.environment_ref.name == name and p.application == application and not p.spec.left_in
     )
-    return TargetHistory(name, target.metadata.uid, promotions, ApplicationReleases(releases), shown=running)
+    return HelmHistory(name, target.metadata.uid, promotions, ApplicationReleases(releases), shown=running)
 
 
 def covering_change(
@@ -357,9 +355,7 @@ def covering_change(
     return name if change is None or (_still_covers(app, change) and not plans_uninstall(change)) else None
 
 
-def _last_change(
-    app: Session, history: TargetHistory, running: TargetStatus
-) -> tuple[str | None, ChangeRequest | None]:
+def _last_change(app: Session, history: HelmHistory, running: TargetStatus) -> tuple[str | None, ChangeRequest | None]:
     """The name of the change of the last deployment, and that change if it may be read."""
     last = history.last_change()
     # An uninstall or a rollback that has failed can be ordered again.

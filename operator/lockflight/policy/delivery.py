@@ -16,7 +16,8 @@ from lockflight.api.changerequest import ChangeRequest
 from lockflight.api.common import ChangeType
 from lockflight.api.promotion import Action, Phase, Promotion
 from lockflight.api.release import Release, ReleaseType
-from lockflight.policy.environments.fates import Fates, State
+from lockflight.policy.history.outcome import State
+from lockflight.policy.history.outcomes import Outcomes
 from lockflight.policy.terms.progress import clusters_with_release, failed_watch
 
 WINDOWS: Final = {"30d": timedelta(days=30), "90d": timedelta(days=90)}
@@ -82,8 +83,8 @@ def deployments(
 ) -> list[Deployment]:
     """The deployments of one stack to these environments, the earliest first."""
     started = _started(promotions, environments)
-    fates = Fates((*(promotion for _, promotion in started), *releases.values()))
-    failed = failed_deployments([promotion for _, promotion in started], changes, fates)
+    outcomes = Outcomes((*(promotion for _, promotion in started), *releases.values()))
+    failed = failed_deployments([promotion for _, promotion in started], changes, outcomes)
     return [
         _deployment(promotion, started_at, releases, changes, failed)
         for started_at, promotion in started
@@ -92,15 +93,15 @@ def deployments(
 
 
 def failed_deployments(
-    promotions: Sequence[Promotion], changes: Mapping[str, ChangeRequest], fates: Fates
+    promotions: Sequence[Promotion], changes: Mapping[str, ChangeRequest], outcomes: Outcomes
 ) -> frozenset[str]:
     """The UIDs of the deployments that have failed, or were rolled back later. A change knows of deleted rollbacks."""
     started = _started(promotions, (each.spec.environment_ref.name for each in promotions))
     taken_back = _rolled_back_later(started, changes)
 
     def was_rolled_back(promotion: Promotion) -> bool:
-        fate = fates.of_promotion(promotion)
-        return promotion.metadata.uid in taken_back or (fate is not None and fate.state is State.ROLLED_BACK)
+        outcome = outcomes.of_promotion(promotion)
+        return promotion.metadata.uid in taken_back or (outcome is not None and outcome.state is State.ROLLED_BACK)
 
     deployed = (promotion for _, promotion in started if promotion.spec.action is Action.DEPLOY)
     return frozenset(each.metadata.uid for each in deployed if has_failed(each) or was_rolled_back(each))
@@ -126,9 +127,9 @@ def rollbacks(
 ) -> list[Rollback]:
     """The rollbacks of one stack in these environments, the earliest first."""
     started = _started(promotions, environments)
-    fates = Fates((*(promotion for _, promotion in started), *changes.values()))
+    outcomes = Outcomes((*(promotion for _, promotion in started), *changes.values()))
     return [
-        Rollback(promotion, began, fates.is_emergency(promotion))
+        Rollback(promotion, began, outcomes.is_emergency(promotion))
         for began, promotion in started
         if promotion.rolls_back
     ]

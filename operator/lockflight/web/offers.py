@@ -260,8 +260,8 @@ class StackOffers:
 
     def _was_taken_back(self, release: Release, environment: str) -> bool:
         stack = self._objects.stack(self._stack)
-        fate = stack.fates.of_release(self._stack, release.metadata.name, environment) if stack else None
-        return fate is not None and fate.is_taken_back
+        outcome = stack.outcomes.of_release(self._stack, release.metadata.name, environment) if stack else None
+        return outcome is not None and outcome.is_taken_back
 
     @cached_property
     def _environments(self) -> dict[str, Environment]:

@@ -20,7 +20,7 @@ from lockflight.insight.stack_objects import StackObjects
 from lockflight.insight.views.board import Stack, stacks
 from lockflight.policy.calendar.windows import calendars_for_tier
 from lockflight.policy.environments.effective import merge_baseline
-from lockflight.policy.environments.fates import Fates
+from lockflight.policy.history.outcomes import Outcomes
 from lockflight.policy.snapshot import EffectiveEnvironment
 from lockflight.policy.steps.changes import steps_to_authorize
 from lockflight.policy.steps.order import in_order
@@ -124,10 +124,10 @@ class ReadableObjects:
             return replace(built[0], unpromoted=())
         return built[0] if built else None
 
-    def fates(self, stacks: Collection[str]) -> Fates:
+    def outcomes(self, stacks: Collection[str]) -> Outcomes:
         """What became of the releases in these stacks."""
         changes = self.all(ChangeRequest, (*stacks, self._root))
-        return Fates(
+        return Outcomes(
             (*self.all(Environment, stacks), *self.all(Release, stacks), *self.all(Promotion, stacks), *changes)
         )
 

@@ -4,7 +4,7 @@ from datetime import UTC, datetime
 
 from lockflight.operations import matters
 from lockflight.operations.matters import APPROVALS, REVIEW, SIGN_OFFS, Matter
-from lockflight.policy.environments.fates import Fate, State
+from lockflight.policy.history.outcome import Outcome, State
 from tests.unit.cli.fakes import DIGEST, OTHER
 from tests.unit.operations.desk import (
     BY_HAND,
@@ -350,5 +350,7 @@ def test_who_is_asked_to_approve_a_rule(subject, requests):
     },
 )
 def test_which_outcomes_are_offered(uses, states, outcomes):
-    fates = [Fate("production", "payments-2.0.0", "2.0.0", each, datetime(2026, 1, 1, tzinfo=UTC)) for each in states]
-    assert matters.offered_outcomes(model(change(usedBy=uses)), fates) == outcomes.split()
+    ended = [
+        Outcome("production", "payments-2.0.0", "2.0.0", each, datetime(2026, 1, 1, tzinfo=UTC)) for each in states
+    ]
+    assert matters.offered_outcomes(model(change(usedBy=uses)), ended) == outcomes.split()

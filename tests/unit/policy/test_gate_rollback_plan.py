@@ -9,8 +9,8 @@ from lockflight.api import reasons
 from lockflight.api.changerequest import RollbackPlan, Strategy
 from lockflight.api.promotion import Outcome, Promotion, WaveStatus
 from lockflight.policy.environments.revisions import rollback_revisions
-from lockflight.policy.environments.running import TargetHistory
 from lockflight.policy.environments.way_back import way_back
+from lockflight.policy.history.helm import target_history
 from lockflight.policy.terms.plan import HelmStatus, Revision
 from tests.unit.policy.builders import (
     BEFORE,
@@ -179,11 +179,11 @@ def test_the_direct_way_back_passes_over_a_release_that_missed_a_cluster(verifie
         releases_by_name={**s.objects.releases_by_name, between.metadata.name: between},
         revisions=(s.observed.revisions[0], revision(2, "2.3.5", status=HelmStatus.SUPERSEDED), revision(3, "2.4.0")),
     )
-    assert way_back(TargetHistory.of(s), BEFORE).is_direct is not verified_everywhere
+    assert way_back(target_history(s), BEFORE).is_direct is not verified_everywhere
 
 
 def test_a_version_label_that_cannot_be_read_does_not_close_the_way_back() -> None:
     s = back_out_world()
     s = altered(s, revisions=(s.observed.revisions[0], replace(s.observed.revisions[1], version="latest")))
-    way = way_back(TargetHistory.of(s), BEFORE)
+    way = way_back(target_history(s), BEFORE)
     assert (way.is_direct, way.obstacle) == (True, None)

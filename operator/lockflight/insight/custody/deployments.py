@@ -145,7 +145,7 @@ def _commit_of(start: RecordedChange) -> Mapping[str, Any]:
 @dataclass(frozen=True, slots=True)
 class _Trail:
     histories: SealedHistories
-    fates: RecordedFates
+    outcomes: RecordedFates
     persons_at: Callable[[datetime], Persons]
 
 
@@ -178,7 +178,7 @@ class _Follower:
         yield from by_promotion.values()
 
     def _advance(self, start: RecordedChange) -> None:
-        if not self._trail.fates.was_deployed(start.record):
+        if not self._trail.outcomes.was_deployed(start.record):
             return
         self._running.pop(start.cluster, None)
         self._running[start.cluster] = start
@@ -202,7 +202,7 @@ class _Follower:
             starts=(start,),
             revision=commit.get("id"),
             repository=commit.get("repository", ""),
-            is_deployed=self._trail.fates.was_deployed(start.record),
+            is_deployed=self._trail.outcomes.was_deployed(start.record),
             since=_commit_of(origins[1]).get("id") if before else None,
             has_starting_commit=before is not None and _checks_reviews(start) and not _checks_reviews(origins[1]),
             artifacts=tuple(CheckedArtifact.model_validate(each, extra="ignore") for each in sealed_artifacts),

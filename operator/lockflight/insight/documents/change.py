@@ -55,11 +55,11 @@ def change_record(change: ChangeRequest, m: Material, pattern: StandardChange | 
     """
     meta, spec = change.metadata, change.spec
     release = next((each for each in m.releases if each.metadata.name == spec.release), None)
-    fates = m.fates.of_change(change)
+    outcomes = m.outcomes.of_change(change)
     # A described release has no evidence, so the checklist has to stay as the change has it.
     promotions = None if m.described_release and not release else m.promotions
     release = release or m.described_release
-    account = account_of(change, m.zone, release=release, promotions=promotions, fates=fates, pattern=pattern)
+    account = account_of(change, m.zone, release=release, promotions=promotions, outcomes=outcomes, pattern=pattern)
     under_change = {use.promotion_uid for use in change.status.used_by}
     own = [
         each

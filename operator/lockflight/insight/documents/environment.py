@@ -44,7 +44,8 @@ from lockflight.policy.audit.deliveries import DeliveryRecords
 from lockflight.policy.changes.following import followed_destination
 from lockflight.policy.delivery import ENDS, End, change_type, failed_deployments
 from lockflight.policy.environments.effective import merge_baseline
-from lockflight.policy.environments.fates import Fate, Fates
+from lockflight.policy.history.outcome import Outcome
+from lockflight.policy.history.outcomes import Outcomes
 from lockflight.policy.promotion.stage import entry_facts, exit_facts
 from lockflight.policy.terms.baselines import baseline_for_tier
 from lockflight.policy.terms.status_text import when_verified
@@ -199,14 +200,17 @@ def _running(environment: Environment) -> Block:
 
 def _taken_back(environment: str, m: Material, inside: Callable[[datetime], bool]) -> Section | None:
     """What was rolled back or removed in the period, even if it was deployed before."""
-    fates = (fate for fate in m.fates.setbacks_in(m.stack, environment) if inside(fate.at))
-    rows = [(m.version(fate.release), fate.describe(m.zone), fate.reason, _name_of_end(fate)) for fate in fates]
+    outcomes = (outcome for outcome in m.outcomes.setbacks_in(m.stack, environment) if inside(outcome.at))
+    rows = [
+        (m.version(outcome.release), outcome.describe(m.zone), outcome.reason, _name_of_end(outcome))
+        for outcome in outcomes
+    ]
     headers = ("Release", "What happened", "Reason", "By promotion")
     return section("Rolled back or removed", table(headers, rows, "")) if rows else None
 
 
-def _name_of_end(fate: Fate) -> str | None:
-    return fate.ended_by.metadata.name if fate.ended_by is not None else None
+def _name_of_end(outcome: Outcome) -> str | None:
+    return outcome.ended_by.metadata.name if outcome.ended_by is not None else None
 
 
 def _drift(environment: Environment) -> tuple[Block | None, Block | None]:
@@ -232,8 +236,8 @@ def _figures(name: str, m: Material, inside: Callable[[datetime | None], bool]) 
     types = [change_type(p, m.change(p.status.change)) for p in started]
     actions = [Action.ROLLBACK if p.rolls_back else p.spec.action for p in started if not p.spec.hands_over]
     deployed = [p for p in started if p.spec.action is Action.DEPLOY and not p.status.adoption]
-    fates = Fates((*m.environments, *history.releases.values(), *history.promotions))
-    failed = failed_deployments(started, history.changes, fates)
+    outcomes = Outcomes((*m.environments, *history.releases.values(), *history.promotions))
+    failed = failed_deployments(started, history.changes, outcomes)
     others = (p.status.phase for p in deployed if p.metadata.uid not in failed)
     ends = [ENDS[phase] for phase in others if phase and phase.final]
     return facts(

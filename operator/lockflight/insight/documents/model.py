@@ -21,7 +21,7 @@ from lockflight.insight.text import on_one_line
 from lockflight.policy.audit.losses import Gap
 from lockflight.policy.changes.ratifications import decision_words
 from lockflight.policy.changes.tickets import relayed_from
-from lockflight.policy.environments.fates import Fates
+from lockflight.policy.history.outcomes import Outcomes
 from lockflight.policy.terms.progress import failed_watch
 
 NOTHING: Final = "-"
@@ -328,7 +328,7 @@ class Material:
     tiers: Mapping[str, str] = field(init=False)
     others: Sequence[Release | Promotion | ChangeRequest] = ()
     """Objects that the document is not about. They tell what became of its releases."""
-    fates: Fates = field(init=False, compare=False, repr=False)
+    outcomes: Outcomes = field(init=False, compare=False, repr=False)
     has_archive: bool = False
     """Whether what has moved to the archive is among the objects and records."""
     remarks: Sequence[str] = ()
@@ -342,7 +342,7 @@ class Material:
         """Build the lookup tables."""
         object.__setattr__(self, "tiers", {e.metadata.name: e.spec.tier.value for e in self.environments})
         objects = (*self.others, *self.environments, *self.releases, *self.promotions, *self.changes)
-        object.__setattr__(self, "fates", Fates(objects))
+        object.__setattr__(self, "outcomes", Outcomes(objects))
 
     @property
     def subtitle(self) -> str:
@@ -402,7 +402,7 @@ def deployments(material: Material, promotions: Iterable[Promotion], empty: str)
             p.status.change,
             kind_of(material.change(p.status.change)),
             "Failed its watch period" if failed_watch(p) else (p.status.phase or Phase.WAITING).value,
-            fate.describe(material.zone) if (fate := material.fates.of_promotion(p)) else None,
+            outcome.describe(material.zone) if (outcome := material.outcomes.of_promotion(p)) else None,
         )
         for p in in_order(promotions)
     ]

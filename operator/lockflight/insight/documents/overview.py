@@ -138,7 +138,10 @@ def _summary(
         ("Changes", count_by_kind(changes)),
         *by_type,
         ("Deployments without a change", sum(each.change is None for each in deployments) or None),
-        ("Deployments that were rolled back", sum(bool(d.fate and d.fate.is_rolled_back) for d in deployments)),
+        (
+            "Deployments that were rolled back",
+            sum(bool(d.afterward and d.afterward.is_rolled_back) for d in deployments),
+        ),
         ("Records complete", "yes" if completeness.is_proven else unproven),
         ("Company-wide rules complete", "not proven: see Changed rules" if shared and shared.findings else None),
     )
@@ -166,8 +169,8 @@ def _changes(changes: Sequence[RecordedChange], ratifications: Ratifications, zo
             yield f"During freeze {', '.join(change.freezes)}"
         if ratification := ratifications.of(change.change_uid):
             yield ratification.sentence
-        if change.fate is not None:
-            yield change.fate.explain(zone)
+        if change.afterward is not None:
+            yield change.afterward.explain(zone)
 
     cells = [
         (each.at, each.kind.value, each.record.spec.stack, each.place, each.application, each.what, each.change,

@@ -39,8 +39,8 @@ from lockflight.policy.approvals.failures import replaced_failures
 from lockflight.policy.approvals.replaced import describe_replacement
 from lockflight.policy.changes.route_status import describe_lateness, takes_train
 from lockflight.policy.changes.route_warnings import route_warnings
-from lockflight.policy.environments.fates import Fate
 from lockflight.policy.environments.soak_time import soaked_time
+from lockflight.policy.history.outcome import Outcome
 from lockflight.policy.terms.git_links import without_login
 from lockflight.policy.terms.status_text import when_verified
 from lockflight.policy.terms.verdicts import format_utc
@@ -92,14 +92,14 @@ def release_note(release: Release, m: Material) -> Document:
 def _summary(release: Release, m: Material) -> Facts:
     spec, status = release.spec, release.status
     back_merge, route, trains = status.back_merge, status.route, status.trains if takes_train(release) else ()
-    fates = (m.fates.of_release(m.stack, release.metadata.name, each.metadata.name) for each in m.environments)
+    outcomes = (m.outcomes.of_release(m.stack, release.metadata.name, each.metadata.name) for each in m.environments)
     return facts(
         ("Application", spec.application),
         ("Version", spec.version),
         ("Type", kind_of_release(release)),
         ("Based on", spec.based_on.name if spec.based_on else None),
         ("Contains the hotfixes", spec.includes),
-        ("Runs in", [_where_it_runs(fate, m) for fate in fates if fate is not None and fate.runs]),
+        ("Runs in", [_where_it_runs(outcome, m) for outcome in outcomes if outcome is not None and outcome.runs]),
         *_setbacks(release, m),
         ("Route", route.message if route else None),
         ("Late", describe_lateness(route.replaces) if route and route.replaces else None),
@@ -115,11 +115,11 @@ def _summary(release: Release, m: Material) -> Facts:
     )
 
 
-def _where_it_runs(fate: Fate, m: Material) -> str:
-    clusters = fate.still_runs_in or fate.clusters
+def _where_it_runs(outcome: Outcome, m: Material) -> str:
+    clusters = outcome.still_runs_in or outcome.clusters
     return (
-        m.where(fate.environment)
-        + " in part" * fate.is_partial
+        m.where(outcome.environment)
+        + " in part" * outcome.is_partial
         + (f" only in {', '.join(clusters)}" if clusters else "")
     )
 
@@ -127,10 +127,10 @@ def _where_it_runs(fate: Fate, m: Material) -> str:
 def _setbacks(release: Release, m: Material) -> Iterator[tuple[str, str]]:
     """Each time that it was rolled back or removed."""
     for name in (each.metadata.name for each in m.environments):
-        current = m.fates.of_release(m.stack, release.metadata.name, name)
-        for fate in m.fates.setbacks(m.stack, release.metadata.name, name):
-            is_current = current is not None and current.ended_by is fate.ended_by
-            yield f"In {name}" if is_current else f"Earlier in {name}", fate.explain(m.zone)
+        current = m.outcomes.of_release(m.stack, release.metadata.name, name)
+        for outcome in m.outcomes.setbacks(m.stack, release.metadata.name, name):
+            is_current = current is not None and current.ended_by is outcome.ended_by
+            yield f"In {name}" if is_current else f"Earlier in {name}", outcome.explain(m.zone)
 
 
 def _scope(release: Release) -> Block:
@@ -230,8 +230,8 @@ def _passages(release: Release, m: Material) -> Block:
         for verified in ["no: adopted" if release.spec.adopts else when_verified(p)]
         for signed_off in ["no: no check ran" if p.needs_check else p.signed_off_at]
         for passed in ["no: it failed its watch period" if p.unhealthy else signed_off]
-        for fate in [m.fates.of_release(m.stack, release.metadata.name, p.name)]
-        for since_then in [fate.describe(m.zone) if fate else None]
+        for outcome in [m.outcomes.of_release(m.stack, release.metadata.name, p.name)]
+        for since_then in [outcome.describe(m.zone) if outcome else None]
         for longest in [duration_field(soaked_time(p, as_of))]
     ]
     headers = (

@@ -297,9 +297,12 @@ def population_row(row: RecordedChange) -> tuple[str, ...]:
 def population_table(changes: Sequence[RecordedChange]) -> tuple[tuple[str, ...], list[tuple[str, ...]]]:
     """Headers and rows. The last columns are only there if there are tickets, clusters, or rollbacks."""
     headers, rows = _with_ticket_and_cluster(changes)
-    if any(change.fate and change.fate.is_taken_back for change in changes):
+    if any(change.afterward and change.afterward.is_taken_back for change in changes):
         headers += ("What became of it",)
-        rows = [(*row, each.fate.describe() if each.fate else "-") for row, each in zip(rows, changes, strict=True)]
+        rows = [
+            (*row, each.afterward.describe() if each.afterward else "-")
+            for row, each in zip(rows, changes, strict=True)
+        ]
     return headers, rows
 
 
@@ -311,7 +314,7 @@ def population_sheet(
 
     def more(change: RecordedChange) -> Iterator[object]:
         ratification = ratifications.of(change.change_uid)
-        yield from (change.type, change.fate and change.fate.explain(), list(change.freezes))
+        yield from (change.type, change.afterward and change.afterward.explain(), list(change.freezes))
         yield from (ratification and list(ratification.ratifiers), completeness, ratification and ratification.sentence)
 
     rows = [(*row, *map(_cell, more(change))) for row, change in zip(rows, changes, strict=True)]

@@ -26,8 +26,9 @@ from lockflight.insight.views.next_steps import dump_steps, steps_in_date
 from lockflight.policy.calendar.aboard import describe_stop, is_drop, place_of, stops_in_force
 from lockflight.policy.calendar.times import InvalidTime
 from lockflight.policy.changes.removal_words import removal_noun
-from lockflight.policy.environments.fates import Fate, Fates, State
 from lockflight.policy.environments.health_text import brief_health
+from lockflight.policy.history.outcome import Outcome, State
+from lockflight.policy.history.outcomes import Outcomes
 from lockflight.policy.terms.progress import PARTLY_REMOVED, is_in_all_clusters
 from lockflight.policy.terms.services import service_of
 from lockflight.policy.terms.status_text import describe_components
@@ -129,7 +130,7 @@ class Cell:
     """Whether somebody has changed what runs there by hand."""
     targets: tuple[TargetStatus, ...] = ()
     """What runs in each cluster. ``runs`` is the first of them."""
-    setback: Fate | None = None
+    setback: Outcome | None = None
     """The release that was rolled back or removed there, until another deployment comes."""
     unpromoted: tuple[Unpromoted, ...] = ()
     unhealthy: tuple[TargetHealth, ...] = ()
@@ -165,7 +166,7 @@ class Stack:
     """Promotions with the action Rollback that have succeeded."""
     watched: tuple[PromotionOverview, ...] = ()
     """Promotions that have succeeded, and whose watch period is running, has failed, or had gaps."""
-    fates: Fates = field(default_factory=Fates, compare=False, repr=False)
+    outcomes: Outcomes = field(default_factory=Outcomes, compare=False, repr=False)
     unpromoted: tuple[Unpromoted, ...] = ()
     next_steps: Mapping[str, Sequence[NextStep]] = field(default_factory=dict, compare=False, repr=False)
     """By release."""
@@ -201,8 +202,8 @@ class Stack:
                 cells[key] = replace(cell, unhealthy=(*cell.unhealthy, health))
         for key, each in unknown.items():
             cells[key] = replace(cells[key], parts=(Part(describe_unknown(each)), *cells[key].parts))
-        for key, fate in self.setbacks().items():
-            cells[key] = replace(cells.get(key) or Cell(None, ()), setback=fate)
+        for key, outcome in self.setbacks().items():
+            cells[key] = replace(cells.get(key) or Cell(None, ()), setback=outcome)
         shown = {each.metadata.name for each in self.environments}
         for waiting in (each for each in self.unpromoted if each.environment in shown):
             cell = cells.get(key := (waiting.release.spec.application, waiting.environment)) or Cell(None, ())
@@ -238,13 +239,13 @@ class Stack:
         """Each with the name of its environment, the highest tier first."""
         return [(e.metadata.name, each) for e in self.environments[::-1] for each in e.status.failed_migrations or ()]
 
-    def setbacks(self) -> Mapping[tuple[str, str], Fate]:
+    def setbacks(self) -> Mapping[tuple[str, str], Outcome]:
         """By application and environment: what was rolled back or removed, unless another deployment has come."""
         names = {each.metadata.name for each in self.environments}
         return {
-            (application, environment): fate
-            for application, environment in self.fates.places_with_setbacks(self.name)
-            if environment in names and (fate := self.fates.last_setback(self.name, application, environment))
+            (application, environment): outcome
+            for application, environment in self.outcomes.places_with_setbacks(self.name)
+            if environment in names and (outcome := self.outcomes.last_setback(self.name, application, environment))
         }
 
     def dump(self) -> dict[str, object]:
@@ -273,7 +274,11 @@ class Stack:
             "applications": list(self.applications),
             "promotions": [_dump(m) for m in by_name(self.moving)],
             "withoutSuccess": [_dump(m) for m in by_name(self.turned_away)],
-            **({"takenBack": [fate.dump() for fate in fates.values()]} if (fates := self.setbacks()) else {}),
+            **(
+                {"takenBack": [outcome.dump() for outcome in outcomes.values()]}
+                if (outcomes := self.setbacks())
+                else {}
+            ),
             **({"unpromoted": [each.dump() for each in self.unpromoted]} if self.unpromoted else {}),
         }
 
@@ -313,7 +318,7 @@ def _stack(
         tuple(by_name.values()),
         tuple(each for each in overviews if _is_rollback(each.promotion)),
         tuple(each for each in overviews if _is_watched(each.promotion)),
-        Fates((*environments, *releases, *promotions)),
+        Outcomes((*environments, *releases, *promotions)),
         _unpromoted(releases, steps, of_release),
         steps,
     )

@@ -9,7 +9,7 @@ from zoneinfo import ZoneInfo
 
 from lockflight.api.changerequest import ChangeRequest
 from lockflight.policy.calendar.schedule import Entry, EntryKind, Schedule, change_uid
-from lockflight.policy.environments.fates import Fates
+from lockflight.policy.history.outcomes import Outcomes
 
 MARKS: Final = {
     EntryKind.CUT_OFF: "C",
@@ -42,16 +42,18 @@ class Day:
         return "".join(marker for marker in MARKS.values() if marker in touching)
 
 
-def with_setbacks(schedule: Schedule, changes: Iterable[ChangeRequest], fates: Fates, zone: ZoneInfo) -> Schedule:
+def with_setbacks(schedule: Schedule, changes: Iterable[ChangeRequest], outcomes: Outcomes, zone: ZoneInfo) -> Schedule:
     """The schedule, in which the title of a change says so if its release was rolled back or removed."""
     by_uid = {change_uid(change): change for change in changes}
 
     def told(entry: Entry) -> Entry:
-        deployed = fates.of_change(by_uid[entry.uid]) if entry.uid in by_uid else ()
+        deployed = outcomes.of_change(by_uid[entry.uid]) if entry.uid in by_uid else ()
         setbacks = [
-            f"{fate.release} in {fate.environment}: {fate.describe(zone)}" if len(deployed) > 1 else fate.describe(zone)
-            for fate in deployed
-            if fate.is_taken_back
+            f"{outcome.release} in {outcome.environment}: {outcome.describe(zone)}"
+            if len(deployed) > 1
+            else outcome.describe(zone)
+            for outcome in deployed
+            if outcome.is_taken_back
         ]
         return replace(entry, title=f"{entry.title} ({'; '.join(setbacks)})") if setbacks else entry
 

@@ -29,7 +29,8 @@ from lockflight.policy.changes.past import decision_events, in_order
 from lockflight.policy.changes.ratifications import VOID_WITHDRAWAL, describe_decision
 from lockflight.policy.changes.removals import removal_notes
 from lockflight.policy.changes.unauthorized import change_application
-from lockflight.policy.environments.fates import Fate, Fates
+from lockflight.policy.history.outcome import Outcome as DeploymentOutcome
+from lockflight.policy.history.outcomes import Outcomes
 from lockflight.policy.plans.whole_difference import WholeChange, WholeDifference, unpack
 from lockflight.policy.terms.persons import BUILT_IN, Persons, persons_of
 from lockflight.policy.terms.rights import AssumedRights
@@ -87,13 +88,18 @@ class ChangeDiff:
     needs_no_evidence: frozenset[str] = frozenset()
     """The environments in ``counted_evidence`` where the gate does not apply."""
     promotions: tuple[Promotion, ...] = field(default=(), kw_only=True, repr=False)
-    fates: tuple[Fate, ...] = field(default=(), kw_only=True)
+    outcomes: tuple[DeploymentOutcome, ...] = field(default=(), kw_only=True)
     """What became of the deployments under the change."""
 
     def account(self, zone: tzinfo | None) -> Account:
         """The account of the change, with what only the objects of its stack tell. Times are in ``zone``."""
         account = account_of(
-            self.change, zone, release=self.release, promotions=self.promotions, fates=self.fates, persons=self.persons
+            self.change,
+            zone,
+            release=self.release,
+            promotions=self.promotions,
+            outcomes=self.outcomes,
+            persons=self.persons,
         )
         return replace(account, statements=(*account.statements, *self._from_stack()))
 
@@ -161,10 +167,18 @@ def change_diff(
     evidence = {name: gate.message for name, gate in gates.items()}
     exempt = frozenset(name for name, gate in gates.items() if gate.outcome is Outcome.NOT_APPLICABLE)
     measured = series_of_release(change.spec.release or "", promotions)
-    fates = Fates((change, release, *environments.values(), *promotions)).of_change(change) if uses else ()
+    outcomes = Outcomes((change, release, *environments.values(), *promotions)).of_change(change) if uses else ()
     persons = persons_of(environments.values())
     return ChangeDiff(
-        change, release, tuple(rows), evidence, persons, measured, exempt, promotions=tuple(promotions), fates=fates
+        change,
+        release,
+        tuple(rows),
+        evidence,
+        persons,
+        measured,
+        exempt,
+        promotions=tuple(promotions),
+        outcomes=outcomes,
     )
 
 

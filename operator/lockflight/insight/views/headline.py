@@ -16,7 +16,9 @@ from lockflight.api.promotion import Action, GateStatus, Outcome, Phase, Promoti
 from lockflight.api.reasons import SHARED, SUCCEEDED, Awaits
 from lockflight.api.release import Refusal
 from lockflight.insight.views.next_steps import role_name
-from lockflight.policy.environments.fates import Fate, Fates, State
+from lockflight.policy.history.outcome import Outcome as DeploymentOutcome
+from lockflight.policy.history.outcome import State
+from lockflight.policy.history.outcomes import Outcomes
 from lockflight.policy.terms.verdicts import NamedVerdict
 
 
@@ -82,18 +84,18 @@ def headline(
     now: datetime,
     zone: tzinfo,
     changes: Iterable[ChangeRequest] = (),
-    fate: Fate | None = None,
+    outcome: DeploymentOutcome | None = None,
 ) -> Headline:
     """The one thing to know about a promotion. With its change among ``changes``, missing approvals are counted.
 
-    ``fate`` is what became of it. If its release was taken back, that matters more than how it ended.
+    ``outcome`` is what became of it. If its release was taken back, that matters more than how it ended.
     """
     status = promotion.status
     if status.phase is None:
         return Headline("Not processed yet", Tone.TIME)
     if status.phase.final:
-        is_news = fate is not None and fate.is_taken_back and status.phase is not Phase.ROLLED_BACK
-        return fate_headline(fate, now, zone) if fate is not None and is_news else _ended(promotion, fate)
+        is_news = outcome is not None and outcome.is_taken_back and status.phase is not Phase.ROLLED_BACK
+        return outcome_headline(outcome, now, zone) if outcome is not None and is_news else _ended(promotion, outcome)
     if status.phase.executing:
         return _executing(promotion)
     if status.phase is Phase.AWAITING_SIGN_OFF:
@@ -129,25 +131,27 @@ def refusal_headline(refusal: Refusal | GateStatus) -> Headline:
     return Headline(meaning_of(refusal.reason, refusal.meaning).words, Tone.BAD)
 
 
-def fate_headline(fate: Fate, now: datetime, zone: tzinfo) -> Headline:
+def outcome_headline(outcome: DeploymentOutcome, now: datetime, zone: tzinfo) -> Headline:
     """What became of a release."""
-    return Headline(fate.describe(zone, now), _TONE_OF_STATE.get(fate.state, Tone.QUIET))
+    return Headline(outcome.describe(zone, now), _TONE_OF_STATE.get(outcome.state, Tone.QUIET))
 
 
-def since_then(promotion: Promotion, fates: Fates, zone: tzinfo | None, now: datetime | None = None) -> Iterator[str]:
+def since_then(
+    promotion: Promotion, outcomes: Outcomes, zone: tzinfo | None, now: datetime | None = None
+) -> Iterator[str]:
     """What a promotion has taken back, what became of it, and each other time that its release was taken back."""
     stack, spec = promotion.metadata.namespace, promotion.spec
-    own, undone = fates.of_promotion(promotion), fates.undone_by(promotion)
-    if spec.reason and all(fate.reason != spec.reason for fate in undone):
+    own, undone = outcomes.of_promotion(promotion), outcomes.undone_by(promotion)
+    if spec.reason and all(outcome.reason != spec.reason for outcome in undone):
         yield f"Reason: {spec.reason}"
-    yield from (f"{fate.version}: {fate.explain(zone, now)}" for fate in undone if fate != own)
+    yield from (f"{outcome.version}: {outcome.explain(zone, now)}" for outcome in undone if outcome != own)
     if own is not None and (own.is_taken_back or own.clusters):
         yield own.explain(zone, now)
     place = stack, spec.release_ref.name, spec.environment_ref.name
-    told = [fate.ended_by for fate in (own, *undone) if fate is not None and fate.is_taken_back]
-    others = (fate for fate in fates.setbacks(*place) if fate.ended_by not in told)
-    yield from (f"Another deployment of {fate.version} here: {fate.explain(zone, now)}" for fate in others)
-    current = fates.of_release(*place)
+    told = [outcome.ended_by for outcome in (own, *undone) if outcome is not None and outcome.is_taken_back]
+    others = (outcome for outcome in outcomes.setbacks(*place) if outcome.ended_by not in told)
+    yield from (f"Another deployment of {outcome.version} here: {outcome.explain(zone, now)}" for outcome in others)
+    current = outcomes.of_release(*place)
     if own is not None and own.is_taken_back and not own.runs and current is not None and current.runs:
         yield f"{current.version} runs in {current.environment} now, from another promotion"
 
@@ -294,13 +298,13 @@ def _executing(promotion: Promotion) -> Headline:
     return Headline(f"{text}, cluster {wave} of {len(status.waves)}" if wave else text, Tone.BUSY)
 
 
-def _ended(promotion: Promotion, fate: Fate | None) -> Headline:
+def _ended(promotion: Promotion, outcome: DeploymentOutcome | None) -> Headline:
     status, reason = promotion.status, _reason(promotion)
     tested = any(row.state == "Failed" for row in status.verification)
     match status.phase:
         case Phase.SUCCEEDED if promotion.rolls_back:
             by_operator = promotion.metadata.creator is not None and promotion.metadata.may_be_by_operator
-            is_automatic = by_operator or (fate is not None and fate.came_automatically)
+            is_automatic = by_operator or (outcome is not None and outcome.came_automatically)
             return Headline("Automatic rollback" if is_automatic else "Manual rollback", Tone.ROLLBACK)
         case Phase.SUCCEEDED if status.adoption:
             return Headline("Adopted", Tone.QUIET)

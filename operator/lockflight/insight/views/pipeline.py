@@ -21,8 +21,8 @@ from lockflight.insight.views.headline import (
     Headline,
     Tone,
     day_or_time,
-    fate_headline,
     headline,
+    outcome_headline,
     reason_headline,
     refusal_headline,
 )
@@ -195,8 +195,8 @@ class Pipeline:
             if current_cluster(promotion) in lost:
                 return reason_headline(reasons.CLUSTER_NOT_READY)
         has_ended = promotion.status.phase is not None and promotion.status.phase.final
-        fate = self.stack.fates.of_promotion(promotion) if has_ended else None
-        return headline(promotion, self.now, self.zone, self.changes, fate)
+        outcome = self.stack.outcomes.of_promotion(promotion) if has_ended else None
+        return headline(promotion, self.now, self.zone, self.changes, outcome)
 
     def _notes(self, application: str, environment: Environment, cell: Cell) -> Iterator[Note]:
         running = {target.promotion_uid for target in cell.targets}
@@ -227,9 +227,9 @@ class Pipeline:
         for ended in (*(() if cell.setback else self.stack.rollbacks), *self.stack.watched):
             if ended.promotion.metadata.uid in running:
                 yield Note(self.headline(ended.promotion), ended)
-        if (fate := cell.setback) is not None:
-            told, is_removed = fate_headline(fate, self.now, self.zone), fate.state.is_removed
-            yield Note(told, release=fate.release, version=fate.version, is_settled=is_removed)
+        if (outcome := cell.setback) is not None:
+            told, is_removed = outcome_headline(outcome, self.now, self.zone), outcome.state.is_removed
+            yield Note(told, release=outcome.release, version=outcome.version, is_settled=is_removed)
         for each in cell.unpromoted:
             told = Headline(each.text, Tone.QUIET if each.state in ("Skipped", "Dropped") else Tone.PEOPLE)
             told = refusal_headline(each.refusal) if each.refusal is not None else told

@@ -21,10 +21,10 @@ from lockflight.insight.views.wording import when
 from lockflight.policy.approvals.replaced import describe_replacement, replaced_results
 from lockflight.policy.changes.removal_words import removal_verb
 from lockflight.policy.changes.removals import describe_removals
-from lockflight.policy.environments.fates import Fate
 from lockflight.policy.environments.health_text import health_of_promotion
 from lockflight.policy.environments.outage import gates_waiting_for_cluster
 from lockflight.policy.environments.places import describe_left_behind
+from lockflight.policy.history.outcome import Outcome as DeploymentOutcome
 from lockflight.policy.terms.companions import has_ended
 from lockflight.policy.terms.long_lists import describe_unlisted
 from lockflight.policy.terms.progress import authorized_step, failed_watch
@@ -95,13 +95,12 @@ def sorted_gates(gates: Sequence[GateStatus]) -> list[GateStatus]:
     return sorted(gates, key=lambda g: _ORDER.index(g.outcome))
 
 
-def title(promotion: Promotion, fate: Fate | None = None) -> str:
-    """Name and phase. ``fate`` is what became of it."""
+def title(promotion: Promotion, outcome: DeploymentOutcome | None = None) -> str:
+    """Name and phase. ``outcome`` is what became of it."""
     phase = promotion.status.phase or Phase.WAITING
-    if phase is Phase.SUCCEEDED and fate is not None and fate.is_taken_back:
-        return (
-            f"{promotion.metadata.name}: {'Rolled back' if fate.is_rolled_back else 'Removed'} after it had succeeded"
-        )
+    if phase is Phase.SUCCEEDED and outcome is not None and outcome.is_taken_back:
+        what = "Rolled back" if outcome.is_rolled_back else "Removed"
+        return f"{promotion.metadata.name}: {what} after it had succeeded"
     is_outdated = phase is Phase.SUCCEEDED and failed_watch(promotion) is not None
     return f"{promotion.metadata.name}: {'Failed its watch period' if is_outdated else phase.value}"
 

@@ -15,16 +15,16 @@ from lockflight.insight.stack_objects import StackObjects
 from lockflight.insight.views.headline import (
     Headline,
     Tone,
-    fate_headline,
     not_yet,
+    outcome_headline,
     refusal_headline,
     verdict_headline,
 )
 from lockflight.insight.views.next_steps import role_name
 from lockflight.insight.views.pipeline import Pipeline
-from lockflight.policy.environments.fates import Fate, State
 from lockflight.policy.forecast.path import PathStage, forecast_path
 from lockflight.policy.gates import GATES
+from lockflight.policy.history.outcome import Outcome, State
 from lockflight.policy.terms.companions import has_ended
 from lockflight.policy.terms.progress import failed_watch
 from lockflight.policy.terms.verdicts import NamedVerdict
@@ -88,16 +88,16 @@ def timeline(pipeline: Pipeline, objects: StackObjects, release: Release, promot
             stages = {stage.environment: stage for stage in path.stages} | stages
     passages, created = passages_of(release), release.metadata.creation_timestamp or pipeline.now
     own = [each for each in promotions if each.spec.release_ref.name == release.metadata.name]
-    fates, steps = pipeline.stack.fates.with_release(release), []
+    outcomes, steps = pipeline.stack.outcomes.with_release(release), []
     for environment in environments:
         name = environment.metadata.name
         promotion = _latest(each for each in own if each.spec.environment_ref.name == name)
-        fate = fates.of_release(pipeline.stack.name, release.metadata.name, name)
+        outcome = outcomes.of_release(pipeline.stack.name, release.metadata.name, name)
         if _is_on_the_way(environment) or name in passages or promotion is not None:
             upstream = (passages.get(each) for each in objects.effective_environments[name].promotes_from)
             passed = [each.signed_off_at if each else None for each in upstream]
             reached = None if None in passed else max(filter(None, passed), default=created)
-            stay = _Stay(name, passages.get(name), promotion, fate, release.status.refusal_by(name))
+            stay = _Stay(name, passages.get(name), promotion, outcome, release.status.refusal_by(name))
             step = _step(pipeline, stay, reached, stages.get(name))
             steps.append(replace(step, notes=tuple(_notes(pipeline, release, stay))))
     return Timeline(release, created, pipeline.now, tuple(steps))
@@ -112,26 +112,28 @@ def progress(pipeline: Pipeline, release: Release, promotions: Iterable[Promotio
     """How far a release came, for each environment of the stack; None where it has not been."""
     own = [each for each in promotions if each.spec.release_ref.name == release.metadata.name]
     passages, row = passages_of(release), list[Headline | None]()
-    fates = pipeline.stack.fates.with_release(release)
+    outcomes = pipeline.stack.outcomes.with_release(release)
     for name in (environment.metadata.name for environment in pipeline.stack.environments):
         promotion = _latest(each for each in own if each.spec.environment_ref.name == name)
-        fate = fates.of_release(pipeline.stack.name, release.metadata.name, name)
-        row.append(_state(pipeline, _Stay(name, passages.get(name), promotion, fate, release.status.refusal_by(name))))
+        outcome = outcomes.of_release(pipeline.stack.name, release.metadata.name, name)
+        row.append(
+            _state(pipeline, _Stay(name, passages.get(name), promotion, outcome, release.status.refusal_by(name)))
+        )
     return row
 
 
-def earlier_setbacks(pipeline: Pipeline, release: Release, environment: str) -> list[Fate]:
+def earlier_setbacks(pipeline: Pipeline, release: Release, environment: str) -> list[Outcome]:
     """Each time that a release was taken back, except the one that its state there is about."""
     place = pipeline.stack.name, release.metadata.name, environment
-    fates = pipeline.stack.fates.with_release(release)
-    fate, setbacks = fates.of_release(*place), fates.setbacks(*place)
+    outcomes = pipeline.stack.outcomes.with_release(release)
+    outcome, setbacks = outcomes.of_release(*place), outcomes.setbacks(*place)
     is_on_its_way = any(
         (each.promotion.spec.release_ref.name, each.environment) == place[1:]
         and each.promotion.spec.action is Action.DEPLOY
         for each in pipeline.stack.moving
     )
-    is_told = fate is not None and fate.is_taken_back and not is_on_its_way
-    return [each for each in setbacks if not (is_told and fate is not None and each.ended_by is fate.ended_by)]
+    is_told = outcome is not None and outcome.is_taken_back and not is_on_its_way
+    return [each for each in setbacks if not (is_told and outcome is not None and each.ended_by is outcome.ended_by)]
 
 
 @dataclass(frozen=True, slots=True)
@@ -142,26 +144,26 @@ class _Stay:
     passage: Passage | None
     promotion: Promotion | None
     """The open deployment, or else the last one."""
-    fate: Fate | None
+    outcome: Outcome | None
     refusal: Refusal | None
 
     @property
-    def setback(self) -> Fate | None:
+    def setback(self) -> Outcome | None:
         """That it was taken back, unless it is on its way again."""
         is_on_its_way = self.promotion is not None and not has_ended(self.promotion)
-        return self.fate if self.fate is not None and self.fate.is_taken_back and not is_on_its_way else None
+        return self.outcome if self.outcome is not None and self.outcome.is_taken_back and not is_on_its_way else None
 
 
 def _notes(pipeline: Pipeline, release: Release, stay: _Stay) -> Iterator[str]:
-    zone, now, fate = pipeline.zone, pipeline.now, stay.fate
+    zone, now, outcome = pipeline.zone, pipeline.now, stay.outcome
     for answer in not_yet(stay.promotion) if stay.promotion is not None else ():
         yield f"{answer.by}: {answer.comment or 'not yet'}"
     if stay.refusal is not None and stay.promotion is None:
         yield stay.refusal.message
     if stay.setback is not None and stay.setback.reason:
         yield f"Reason: {stay.setback.reason}"
-    if fate is not None and not fate.is_taken_back:
-        yield fate.describe(zone, now)
+    if outcome is not None and not outcome.is_taken_back:
+        yield outcome.describe(zone, now)
     yield from (f"Earlier: {each.explain(zone, now)}" for each in earlier_setbacks(pipeline, release, stay.environment))
 
 
@@ -175,14 +177,18 @@ def _latest(promotions: Iterable[Promotion]) -> Promotion | None:
 
 
 def _state(pipeline: Pipeline, stay: _Stay) -> Headline | None:
-    passage, promotion, fate = stay.passage, stay.promotion, stay.fate
-    if fate is not None and fate.is_taken_back:
+    passage, promotion, outcome = stay.passage, stay.promotion, stay.outcome
+    if outcome is not None and outcome.is_taken_back:
         if promotion is not None and not has_ended(promotion):
             return pipeline.headline(promotion)
         # A deployment that has backed out by itself says what failed.
-        if fate.state is State.BACKED_OUT and fate.promotion is not None and fate.promotion is fate.ended_by:
-            return pipeline.headline(fate.promotion)
-        return fate_headline(fate, pipeline.now, pipeline.zone)
+        if (
+            outcome.state is State.BACKED_OUT
+            and outcome.promotion is not None
+            and outcome.promotion is outcome.ended_by
+        ):
+            return pipeline.headline(outcome.promotion)
+        return outcome_headline(outcome, pipeline.now, pipeline.zone)
     if passage is not None and passage.withdrawn is not None:
         return Headline("Sign-off withdrawn", Tone.BAD)
     if passage is not None and passage.unhealthy is not None and promotion is None:

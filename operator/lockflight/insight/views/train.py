@@ -59,10 +59,11 @@ from lockflight.policy.calendar.trains import all_trains, trains
 from lockflight.policy.calendar.windows import FOREVER
 from lockflight.policy.changes.fixes.acceptance import undone_fixes
 from lockflight.policy.changes.route_status import successor_of, takes_train
-from lockflight.policy.environments.fates import Fate, Fates, State
 from lockflight.policy.forecast.forecast import Delay
 from lockflight.policy.forecast.outlook import Stack
 from lockflight.policy.forecast.path import PathStage, ReleasePath, forecast_path
+from lockflight.policy.history.outcome import Outcome, State
+from lockflight.policy.history.outcomes import Outcomes
 from lockflight.policy.terms.companions import group_of, has_ended
 from lockflight.policy.terms.services import service_of
 from lockflight.policy.terms.undone_text import describe_undone
@@ -141,9 +142,9 @@ class Passenger:
     """Its last promotion to production."""
     path: ReleasePath | None = field(default=None, compare=False, repr=False)
     """Its forecast; None once it has started in production, or if none was needed."""
-    fate: Fate | None = field(default=None, compare=False, repr=False)
+    outcome: Outcome | None = field(default=None, compare=False, repr=False)
     """What became of it, if it was deployed and does not simply run."""
-    earlier: tuple[Fate, ...] = field(default=(), compare=False, repr=False)
+    earlier: tuple[Outcome, ...] = field(default=(), compare=False, repr=False)
     """Each other time that it was taken back in production."""
     replaces: str | None = None
     """The candidate whose place it took after the cut-off."""
@@ -320,7 +321,7 @@ def _passenger_data(row: Passenger) -> dict[str, Any]:
         **row.progress.data(),
         **({"heldUpBy": row.held_up_by.release} if row.held_up_by else {}),
         **({"replaces": row.replaces} if row.replaces else {}),
-        **({"fate": row.fate.dump()} if row.fate else {}),
+        **({"fate": row.outcome.dump()} if row.outcome else {}),
         **({"earlier": [each.dump() for each in row.earlier]} if row.earlier else {}),
     }
 
@@ -401,9 +402,9 @@ class StackContent:
     """Where a release has been. The outline of a release does not say that itself."""
 
     @cached_property
-    def fates(self) -> Fates:
+    def outcomes(self) -> Outcomes:
         """What became of its releases."""
-        return Fates((*self.environments, *self.releases, *self.promotions, *self.changes))
+        return Outcomes((*self.environments, *self.releases, *self.promotions, *self.changes))
 
     @cached_property
     def promotions_by_release(self) -> Mapping[str, Sequence[Promotion]]:
@@ -752,8 +753,8 @@ def _passenger(train: TrainStatus, content: StackContent, place: Place, environm
     release, calendar, now, row = place.release, place.calendar, place.now, place.recorded or place.train
     spec, promotions = release.spec, _into(content, release.metadata.name, [environment])
     target = content.name, release.metadata.name, environment
-    fate, is_on_later_train = content.fates.of_release(*target), place.has_missed(train)
-    last_promotion, status = _decisive_deployment(release, environment, promotions, fate)
+    outcome, is_on_later_train = content.outcomes.of_release(*target), place.has_missed(train)
+    last_promotion, status = _decisive_deployment(release, environment, promotions, outcome)
     has_started = status.execution is not None or status.phase in _DEPLOYED
     changes = [
         each
@@ -764,7 +765,7 @@ def _passenger(train: TrainStatus, content: StackContent, place: Place, environm
     viable = [each for each in challengers if each.rejection is None]
     rejections = (*_rejections(content, release), *filter(None, (each.rejection for each in challengers)))
 
-    def passenger(standing: Standing, why: str, told: Fate | None = None, **more: Any) -> Passenger:
+    def passenger(standing: Standing, why: str, told: Outcome | None = None, **more: Any) -> Passenger:
         return Passenger(
             content.name,
             spec.application,
@@ -774,11 +775,11 @@ def _passenger(train: TrainStatus, content: StackContent, place: Place, environm
             why,
             change=status.change or next((change.metadata.name for change in changes), None),
             promotion=last_promotion,
-            fate=told,
+            outcome=told,
             replaces=row.replaces,
             challengers=tuple(each.change.metadata.name for each in viable),
             rejections=() if has_started else rejections,
-            earlier=_other_setbacks(content.fates.setbacks(*target), told),
+            earlier=_other_setbacks(content.outcomes.setbacks(*target), told),
             left_behind=None if is_on_later_train or place.has_boarded(train) else _why_left_behind(place, row),
             **more,
         )
@@ -787,7 +788,7 @@ def _passenger(train: TrainStatus, content: StackContent, place: Place, environm
         deployed_at = status.deployed_at
         if deployed_at is None or (is_on_later_train and deployed_at >= train.production_until):
             return passenger(Standing.MISSED, f"went to {environment} with a later train", start=deployed_at)
-        return passenger(*_since_deployment(calendar, environment, status, fate), start=deployed_at)
+        return passenger(*_since_deployment(calendar, environment, status, outcome), start=deployed_at)
     if status.phase is not None and status.phase.executing:
         return passenger(Standing.DEPLOYING, f"is being deployed to {environment}")
     has_missed, drop = is_on_later_train or now >= train.production_until, place.drop_from(train)
@@ -808,7 +809,7 @@ def _passenger(train: TrainStatus, content: StackContent, place: Place, environm
         later_train = f"; it is on train {place.train_name} now" if is_on_later_train else ""
         has_failed = _started_with(train, content, release, environment)
         return (
-            passenger(*_since_failure(calendar, fate, later_train))
+            passenger(*_since_failure(calendar, outcome, later_train))
             if has_failed
             else forecast(Standing.MISSED, f"did not start in time{later_train}")
         )
@@ -823,7 +824,7 @@ def _passenger(train: TrainStatus, content: StackContent, place: Place, environm
         )
     steps = _after_late_fix(content, late, steps) if late is not None else steps
     if status.phase in _UNSUCCESSFUL and (failed := find(status.conditions, SUCCEEDED)) is not None:
-        told = fate if fate is not None and fate.ended_by is last_promotion else None
+        told = outcome if outcome is not None and outcome.ended_by is last_promotion else None
         # After a denial, the condition has the advice of that time.
         cause = steps[0].step.why if steps and status.execution is None else None
         return forecast(Standing.AT_RISK, f"the last attempt failed: {cause or failed.message}", told, steps=steps)
@@ -1025,36 +1026,42 @@ def _was_replaced(content: StackContent, release: Release, promotions: Iterable[
 
 
 def _since_deployment(
-    calendar: ReleaseCalendar, environment: str, status: PromotionStatus, fate: Fate | None
-) -> tuple[Standing, str, Fate | None]:
-    """How a release that went with the train stands, why, and the fate that this tells."""
-    if fate is not None and not _simply_runs(fate):
-        return _AFTERWARDS.get(fate.state, Standing.LIVE), fate.explain(load_time_zone(calendar.spec.time_zone)), fate
+    calendar: ReleaseCalendar, environment: str, status: PromotionStatus, outcome: Outcome | None
+) -> tuple[Standing, str, Outcome | None]:
+    """How a release that went with the train stands, why, and the outcome that this tells."""
+    if outcome is not None and not _simply_runs(outcome):
+        return (
+            _AFTERWARDS.get(outcome.state, Standing.LIVE),
+            outcome.explain(load_time_zone(calendar.spec.time_zone)),
+            outcome,
+        )
     waits = f"; {status.waits_for}" if status.phase is not Phase.SUCCEEDED and status.waits_for else ""
     return Standing.LIVE, f"runs in {environment}{waits}", None
 
 
-def _since_failure(calendar: ReleaseCalendar, fate: Fate | None, later_train: str) -> tuple[Standing, str, Fate | None]:
+def _since_failure(
+    calendar: ReleaseCalendar, outcome: Outcome | None, later_train: str
+) -> tuple[Standing, str, Outcome | None]:
     """The same for one that has started with the train and has not gone live, once the train's time is over."""
-    if fate is not None and fate.is_taken_back and not later_train:
-        return _AFTERWARDS[fate.state], fate.explain(load_time_zone(calendar.spec.time_zone)), fate
+    if outcome is not None and outcome.is_taken_back and not later_train:
+        return _AFTERWARDS[outcome.state], outcome.explain(load_time_zone(calendar.spec.time_zone)), outcome
     return Standing.MISSED, f"started, but did not go live{later_train}", None
 
 
-def _other_setbacks(setbacks: Iterable[Fate], told: Fate | None) -> tuple[Fate, ...]:
+def _other_setbacks(setbacks: Iterable[Outcome], told: Outcome | None) -> tuple[Outcome, ...]:
     return tuple(each for each in setbacks if told is None or each.ended_by is not told.ended_by)
 
 
 def _decisive_deployment(
-    release: Release, environment: str, promotions: Sequence[Promotion], fate: Fate | None
+    release: Release, environment: str, promotions: Sequence[Promotion], outcome: Outcome | None
 ) -> tuple[Promotion | None, PromotionStatus]:
     """The decisive promotion and its status. If that was deleted, the passage tells that it had succeeded."""
-    if fate is not None and _simply_runs(fate):
+    if outcome is not None and _simply_runs(outcome):
         # What waits to deploy it again, such as with new values, does not change that it is live.
         promotions = [each for each in promotions if has_ended(each) or each.status.execution]
-    last, known = _decisive_promotion(promotions, fate), {each.metadata.uid for each in promotions}
+    last, known = _decisive_promotion(promotions, outcome), {each.metadata.uid for each in promotions}
     is_last_word = last is not None and (
-        not has_ended(last) or last.status.phase in _DEPLOYED or (fate is not None and fate.promotion is last)
+        not has_ended(last) or last.status.phase in _DEPLOYED or (outcome is not None and outcome.promotion is last)
     )
     for passage in () if is_last_word else release.status.environments:
         if passage.name == environment and passage.verified_at and passage.promotion_uid not in known:
@@ -1062,18 +1069,18 @@ def _decisive_deployment(
     return last, last.status if last is not None else PromotionStatus()
 
 
-def _decisive_promotion(promotions: Sequence[Promotion], fate: Fate | None) -> Promotion | None:
+def _decisive_promotion(promotions: Sequence[Promotion], outcome: Outcome | None) -> Promotion | None:
     """The last one, unless that has ended without changing what became of an earlier one that went live."""
     last = promotions[-1] if promotions else None
-    if last is None or fate is None or not (last.status.phase and last.status.phase.final):
+    if last is None or outcome is None or not (last.status.phase and last.status.phase.final):
         return last
-    if fate.state is State.BACKED_OUT or (fate.runs and fate.promotion is last):
+    if outcome.state is State.BACKED_OUT or (outcome.runs and outcome.promotion is last):
         return last
     return next((each for each in reversed(promotions) if each.status.phase in _DEPLOYED), last)
 
 
-def _simply_runs(fate: Fate) -> bool:
-    return fate.state is State.RUNS and not fate.clusters and not fate.is_partial
+def _simply_runs(outcome: Outcome) -> bool:
+    return outcome.state is State.RUNS and not outcome.clusters and not outcome.is_partial
 
 
 def _covers(change: ChangeRequest, release: Release, environment: str) -> bool:

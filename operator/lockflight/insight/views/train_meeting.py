@@ -116,7 +116,7 @@ def _row(passenger: Passenger, train: TrainStatus, now: datetime, zone: tzinfo) 
         return Row(passenger, _outcome(passenger, now, zone), last)
     first = next(iter(passenger.steps), None)
     if last is not None and passenger.has_failed and passenger.standing is Standing.AT_RISK:
-        return Row(passenger, headline(last, now, zone, fate=passenger.fate).text, last, first)
+        return Row(passenger, headline(last, now, zone, outcome=passenger.outcome).text, last, first)
     way_out = first if first is not None and first.step.action in AFTER_TROUBLE else None
     if passenger.stops:
         return Row(passenger, passenger.why, last, way_out)
@@ -130,8 +130,8 @@ def _row(passenger: Passenger, train: TrainStatus, now: datetime, zone: tzinfo) 
 def _outcome(passenger: Passenger, now: datetime, zone: tzinfo) -> str:
     if passenger.standing is Standing.DROPPED:
         return passenger.why
-    if passenger.standing is not Standing.MISSED and passenger.fate is not None:
-        return passenger.fate.explain(zone, now)
+    if passenger.standing is not Standing.MISSED and passenger.outcome is not None:
+        return passenger.outcome.explain(zone, now)
     if passenger.standing is not Standing.MISSED and passenger.promotion is not None:
         return headline(passenger.promotion, now, zone).text
     return _capitalized(passenger.why)

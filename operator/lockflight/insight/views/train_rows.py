@@ -49,11 +49,11 @@ def _lines(
     shown = () if row.standing is Standing.READY else row.due or row.steps[:1]
     yield from ((remark, "-", "-") for remark in row.remarks)
     if row.why or not shown:
-        start = "" if shown or row.fate else _start_in_parentheses(row.start, zone, now)
+        start = "" if shown or row.outcome else _start_in_parentheses(row.start, zone, now)
         yield f"{row.why}{start}".strip() or "-", "-", "-"
     yield from ((each, "-", "-") for each in row.progress.undoes)
-    for fate in row.earlier:
-        yield f"earlier: {fate.explain(zone)}", "-", "-"
+    for outcome in row.earlier:
+        yield f"earlier: {outcome.explain(zone)}", "-", "-"
     said = row.why
     for each in shown:
         people, who = holders(each.step) if each.step.who else (), each.step.who or "-"

@@ -118,7 +118,7 @@ def _review(member: Member, change: ChangeRequest, item: Item, decider: Decider,
     outdated = max(use.earlier_reviews or 0 for use in change.status.used_by)
     if (index := matter.last_index(decider.name)) is not None and index >= outdated:
         return replace(item, text="you have reviewed it", is_done=True)
-    outcome = offered_outcomes(change, [passenger.fate] if passenger.fate else [])[0]
+    outcome = offered_outcomes(change, [passenger.outcome] if passenger.outcome else [])[0]
     role = decider.check(matter, Vote(APPROVED, role)).role
     if refusal := foreseen_refusal(matter, decider.name):
         raise CliError(refusal)
@@ -129,7 +129,7 @@ def _review(member: Member, change: ChangeRequest, item: Item, decider: Decider,
         decider.record(current, change.metadata.generation, assessment.fields())
         return f"reviewed as {role}: {outcome}"
 
-    topics = [fate.explain(member.view.zone) for fate in passenger.earlier]
+    topics = [outcome.explain(member.view.zone) for outcome in passenger.earlier]
     topics += health_topics(member, change.spec.environments)
     if passenger.replaces:
         topics.append(f"was late, in place of {passenger.replaces}")

@@ -54,9 +54,9 @@ def _promotion(member: Member, environment: str) -> Item:
     withdrawal = withdrawal_in(member, environment)
     has_succeeded = bool(there) and there[-1].status.phase is Phase.SUCCEEDED and withdrawal is None
     if has_succeeded or any(each.name == environment and each.signed for each in member.release.status.environments):
-        fate = member.passenger.fate
-        if fate is not None and fate.is_taken_back and fate.environment == environment:
-            return member.item(fate.explain(member.view.zone))
+        outcome = member.passenger.outcome
+        if outcome is not None and outcome.is_taken_back and outcome.environment == environment:
+            return member.item(outcome.explain(member.view.zone))
         return replace(member.item(f"has passed {environment}"), is_done=True)
     if why := _why_retired(member, environment):
         return member.item(why)

@@ -30,8 +30,11 @@ def objections_to(member: Member) -> Iterator[str]:
     elif last is not None and last.spec.cancel is not None:
         yield f"change {last.metadata.name} was canceled: {last.spec.cancel.reason}"
     yield from route_warnings(member.release)
-    for fate in (*passenger.earlier, *([passenger.fate] if passenger.fate and passenger.fate.is_taken_back else ())):
-        yield fate.explain(member.view.zone)
+    for outcome in (
+        *passenger.earlier,
+        *([passenger.outcome] if passenger.outcome and passenger.outcome.is_taken_back else ()),
+    ):
+        yield outcome.explain(member.view.zone)
 
 
 def health_topics(member: Member, names: Iterable[str]) -> Iterator[str]:

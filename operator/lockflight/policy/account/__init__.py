@@ -12,7 +12,7 @@ from lockflight.api.promotion import Promotion
 from lockflight.api.release import Release
 from lockflight.api.standardchange import StandardChange
 from lockflight.policy.account.content import content_statements
-from lockflight.policy.account.outcome import fate_statements, outcome_statements
+from lockflight.policy.account.outcome import later_statements, outcome_statements
 from lockflight.policy.account.request import (
     people_statements,
     request_statements,
@@ -26,7 +26,7 @@ from lockflight.policy.account.way import checklist, setback_statements
 from lockflight.policy.approvals.required import is_among
 from lockflight.policy.changes.stages import stages_of
 from lockflight.policy.changes.story import story_of
-from lockflight.policy.environments.fates import Fate
+from lockflight.policy.history.outcome import Outcome
 from lockflight.policy.terms.persons import BUILT_IN, Persons
 
 
@@ -36,7 +36,7 @@ def account_of(  # noqa: PLR0913
     *,
     release: Release | None = None,
     promotions: Iterable[Promotion] | None = None,
-    fates: Iterable[Fate] = (),
+    outcomes: Iterable[Outcome] = (),
     pattern: StandardChange | None = None,
     persons: Persons = BUILT_IN,
     stack: str | None = None,
@@ -44,8 +44,8 @@ def account_of(  # noqa: PLR0913
     """The account of a change, with times in ``zone``.
 
     The change alone is enough, because the operator keeps the way of its releases in its status. A reader who also has
-    the ``release`` and its ``promotions`` gets their latest state, and with the ``fates`` of the change's deployments
-    what became of them after the change had ended. For a bulk change, ``stack`` leaves out the other stacks.
+    the ``release`` and its ``promotions`` gets their latest state, and with ``outcomes``
+    what became of its deployments after the change had ended. For a bulk change, ``stack`` leaves out the other stacks.
     """
     story = story_of(change, stack)
     all_stages = stages_of(change, [release] if release and promotions is not None else [], promotions or ())
@@ -56,7 +56,7 @@ def account_of(  # noqa: PLR0913
     by_author = bool(release and source and is_among(release.metadata.creator or "", source.authors, persons))
     statements = [
         *outcome_statements(change, stages, zone, stack),
-        *fate_statements(fates, story, zone),
+        *later_statements(outcomes, story, zone),
         *request_statements(change, zone, stack),
         *checklist(change, stages, story, zone, by_author=by_author),
         *content_statements(change, release, stack),

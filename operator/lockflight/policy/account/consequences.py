@@ -23,9 +23,10 @@ from lockflight.policy.approvals.coverage import brings
 from lockflight.policy.changes.fixes.acceptance import is_stopped_by
 from lockflight.policy.changes.fixes.record import losses_shown
 from lockflight.policy.changes.routine import scaled_by_hand_in
-from lockflight.policy.environments.fates import Fate, Fates, State
 from lockflight.policy.environments.related_applications import accepts, required_version
 from lockflight.policy.environments.settings import hold_in_force
+from lockflight.policy.history.outcome import Outcome, State
+from lockflight.policy.history.outcomes import Outcomes
 from lockflight.policy.snapshot import EffectiveEnvironment
 from lockflight.policy.terms.commands import removal_flags, unhold_environment_command
 from lockflight.policy.terms.services import service_of
@@ -54,7 +55,7 @@ class Surroundings(Protocol):
     def dependents(self, application: str) -> Iterable[str]:
         """The other applications of which some release requires it."""
 
-    def fates(self, application: str) -> Fates:
+    def outcomes(self, application: str) -> Outcomes:
         """What became of its deployments."""
 
     def open_changes(self) -> Iterable[ChangeRequest]:
@@ -130,11 +131,16 @@ def left_running(release: Release, environment: str, around: Surroundings) -> It
     """If the release still runs there, although another environment of production has rolled it back since."""
     name, application = release.metadata.name, release.spec.application
     others = _other_productions(around, environment)
-    if not others or not (fates := _rollbacks(around.fates(application), around.stack, name, others)):
+    if not others or not (outcomes := _rollbacks(around.outcomes(application), around.stack, name, others)):
         return
     running = next((each for each in around.running(environment, application) if each.release == name), None)
-    if running is not None and (fate := next((f for f in fates if f.at >= running.deployed_at), None)) is not None:
-        message = f"{name} still runs in {environment}, but no longer in {fate.environment}. {fate.explain()[:512]}"
+    if (
+        running is not None
+        and (outcome := next((f for f in outcomes if f.at >= running.deployed_at), None)) is not None
+    ):
+        message = (
+            f"{name} still runs in {environment}, but no longer in {outcome.environment}. {outcome.explain()[:512]}"
+        )
         command = around.command(f"rollback {application} --env {environment} --reason WHY")
         yield _consequence(Kind.STILL_RUNS, around.stack, environment, message, command, name)
 
@@ -153,14 +159,16 @@ def _other_productions(around: Surroundings, environment: str) -> list[str]:
     return sorted(name for name in names if name != environment) if environment in names else []
 
 
-def _rollbacks(fates: Fates, stack: str, release: str, environments: Iterable[str]) -> list[Fate]:
+def _rollbacks(outcomes: Outcomes, stack: str, release: str, environments: Iterable[str]) -> list[Outcome]:
     """Where somebody, or its watch period, has rolled it back, and it has not returned."""
-    found = (fates.of_release(stack, release, name) for name in environments)
+    found = (outcomes.of_release(stack, release, name) for name in environments)
     return [each for each in found if each is not None and each.state is State.ROLLED_BACK]
 
 
-def _is_contained(fate: Fate, release: Release, releases: Mapping[str, Release], running: Sequence[str]) -> bool:
-    return fate.is_rolled_back and fate.release in releases and brings(release, fate.version, releases, running)
+def _is_contained(outcome: Outcome, release: Release, releases: Mapping[str, Release], running: Sequence[str]) -> bool:
+    return (
+        outcome.is_rolled_back and outcome.release in releases and brings(release, outcome.version, releases, running)
+    )
 
 
 @dataclass(frozen=True)
@@ -237,11 +245,11 @@ class _Target:
             running = self._releases_running(need.application)
             if release is None or (running and all(accepts(release, need.application, each) for each in running)):
                 continue
-            fates, releases = self.around.fates(need.application), self.around.releases(need.application)
+            outcomes, releases = self.around.outcomes(need.application), self.around.releases(need.application)
             fitting = [
-                fate
-                for fate in fates.of_application(stack, need.application, environment)
-                if fate.release in releases and accepts(release, need.application, releases[fate.release])
+                outcome
+                for outcome in outcomes.of_application(stack, need.application, environment)
+                if outcome.release in releases and accepts(release, need.application, releases[outcome.release])
             ]
             text = f"{release.metadata.name} requires {need.application} {need.version}"
             is_rollback = self.order.action is Action.ROLLBACK
@@ -276,18 +284,18 @@ class _Target:
         running = [self.running.version] if self.running else []
         if release is None or running == [release.spec.version]:
             return
-        name, fates = release.metadata.name, self.around.fates(order.application)
+        name, outcomes = release.metadata.name, self.around.outcomes(order.application)
         releases = self.around.releases(order.application)
         # In test environments, some builds always fail, so what it contains only matters in production.
         is_production = self.effective.spec.tier is Tier.PRODUCTION
         for place in (order.environment, *_other_productions(self.around, order.environment)):
-            for fate in fates.setbacks_in(self.around.stack, place):
-                story = f"was in {place} before. {fate.explain(self.zone)}"
-                if fate.release == name:
+            for outcome in outcomes.setbacks_in(self.around.stack, place):
+                story = f"was in {place} before. {outcome.explain(self.zone)}"
+                if outcome.release == name:
                     yield self._found(Kind.WAS_TAKEN_BACK, f"{name} {story}", None, name)
-                elif is_production and _is_contained(fate, release, releases, running):
-                    message = f"{name} contains {fate.release}, which {story}"
-                    yield self._found(Kind.CONTAINS_ROLLED_BACK, message, None, fate.release)
+                elif is_production and _is_contained(outcome, release, releases, running):
+                    message = f"{name} contains {outcome.release}, which {story}"
+                    yield self._found(Kind.CONTAINS_ROLLED_BACK, message, None, outcome.release)
 
     def lost_fixes(self) -> Iterator[Consequence]:
         """The change of an emergency names them, with the command that accepts their loss."""

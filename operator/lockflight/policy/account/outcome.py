@@ -14,7 +14,7 @@ from lockflight.policy.changes.counted import approvals_in_status
 from lockflight.policy.changes.removal_words import removal_noun
 from lockflight.policy.changes.stages import NO_TESTS
 from lockflight.policy.changes.story import Story
-from lockflight.policy.environments.fates import Fate
+from lockflight.policy.history.outcome import Outcome
 from lockflight.policy.terms.status_text import is_in_stack
 
 
@@ -55,17 +55,17 @@ def outcome_statements(
             yield detail(Part.OUTCOME, "Written meanwhile", writes[0], writes[1:])
 
 
-def untold_setbacks(fates: Iterable[Fate], story: Story) -> list[Fate]:
+def untold_setbacks(outcomes: Iterable[Outcome], story: Story) -> list[Outcome]:
     """The rollbacks of what it deployed that its history lacks: that is no longer written once the change has ended."""
     told = {concern.event.promotion for concern in story.concerns}
-    taken_back = (fate for fate in fates if fate.is_taken_back)
-    return [fate for fate in taken_back if fate.ended_by is None or fate.ended_by.metadata.name not in told]
+    taken_back = (outcome for outcome in outcomes if outcome.is_taken_back)
+    return [outcome for outcome in taken_back if outcome.ended_by is None or outcome.ended_by.metadata.name not in told]
 
 
-def fate_statements(fates: Iterable[Fate], story: Story, zone: tzinfo | None) -> Iterator[Statement]:
+def later_statements(outcomes: Iterable[Outcome], story: Story, zone: tzinfo | None) -> Iterator[Statement]:
     """One for each of the ``untold_setbacks``."""
-    for fate in untold_setbacks(fates, story):
-        yield unusual(Part.OUTCOME, f"{fate.release} in {fate.environment}", fate.explain(zone))
+    for outcome in untold_setbacks(outcomes, story):
+        yield unusual(Part.OUTCOME, f"{outcome.release} in {outcome.environment}", outcome.explain(zone))
 
 
 def describe_use(change: ChangeRequest, use: Use) -> str:

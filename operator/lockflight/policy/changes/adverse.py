@@ -21,7 +21,7 @@ from lockflight.policy.audit.chain import AuditEntry
 from lockflight.policy.changes.base_failures import bases_brought
 from lockflight.policy.changes.past import decision_events, promotion_events, rollback_event
 from lockflight.policy.changes.pauses import PAUSES, pause_events, with_ends_elsewhere, with_open_holds
-from lockflight.policy.environments.fates import Fate, State
+from lockflight.policy.history.outcome import Outcome, State
 from lockflight.policy.snapshot import EffectiveEnvironment
 from lockflight.policy.terms.builds import build_of, is_other_build
 from lockflight.policy.terms.companions import has_ended
@@ -54,7 +54,7 @@ def events_in_objects(
     release: Release,
     changes: Iterable[ChangeRequest],
     promotions: Iterable[Promotion],
-    setbacks: Iterable[Fate],
+    setbacks: Iterable[Outcome],
     tiers: Mapping[str, Tier],
 ) -> Iterator[AdverseEvent]:
     """What the changes and promotions of a release show, and the ``setbacks`` that other promotions have caused.
@@ -97,11 +97,11 @@ def events_in_objects(
             # Of several rejections, the first.
             events = {each.type: each for each in reversed([*promotion_events(promotion, release)])}
             yield from (adverse(promotion, event) for kind, event in events.items() if kind in kinds)
-    for fate in setbacks:
-        is_same_content = fate.promotion is None or fate.promotion.status.release_digest == digest
-        is_rollback = fate.state is State.ROLLED_BACK and tiers.get(fate.environment) is not Tier.LOCAL
-        if is_rollback and is_same_content and fate.ended_by is not None:
-            yield adverse(fate.ended_by, rollback_event(release.metadata.namespace, fate, fate.ended_by))
+    for outcome in setbacks:
+        is_same_content = outcome.promotion is None or outcome.promotion.status.release_digest == digest
+        is_rollback = outcome.state is State.ROLLED_BACK and tiers.get(outcome.environment) is not Tier.LOCAL
+        if is_rollback and is_same_content and outcome.ended_by is not None:
+            yield adverse(outcome.ended_by, rollback_event(release.metadata.namespace, outcome, outcome.ended_by))
 
 
 def _rejection(change: ChangeRequest) -> HistoryEvent | None:

@@ -19,8 +19,8 @@ from lockflight.policy.changes.base_release import (
     runs_in_any_cluster,
     wrong_base,
 )
-from lockflight.policy.environments.running import TargetHistory, redeploys_current_release
 from lockflight.policy.environments.urgency import is_emergency
+from lockflight.policy.history.helm import redeploys_current_release, target_history
 from lockflight.policy.snapshot import Destination, EffectiveEnvironment, PartialInput
 from lockflight.policy.terms.versions import runs_higher_version, version_order
 
@@ -155,14 +155,14 @@ def goes_back(s: PartialInput, release: Release) -> bool:
     )
     if not is_rollback and not (is_production(s) and was_live):
         return False
-    versions, own = TargetHistory.of(s).last_versions(), version_order(release.spec.version)
+    versions, own = target_history(s).last_versions(), version_order(release.spec.version)
     if not is_rollback:
         return is_behind_production(s, release) and any(version_order(each) > own for each in versions)
     return any(version_order(each) >= own for each in versions)
 
 
 def _runs_here(s: PartialInput, release: Release) -> bool:
-    passages = (each for each in TargetHistory.of(s).passages(release) if each.digest == release.status.digest)
+    passages = (each for each in target_history(s).passages(release) if each.digest == release.status.digest)
     # Between two clusters, the release's own status does not show it as running.
     is_shown = any(each.signed and (each.running_since or runs_in_any_cluster(s, [release])) for each in passages)
     # Nothing starts without a plan, and with a plan, Helm's storage was read.

@@ -18,7 +18,6 @@ from lockflight.policy.calendar.times import local_or_utc
 from lockflight.policy.calendar.windows import zone_name
 from lockflight.policy.changes.strategies import Reversal
 from lockflight.policy.environments.places import copies_of
-from lockflight.policy.environments.running import TargetHistory
 from lockflight.policy.environments.urgency import terms_of_promotion
 from lockflight.policy.environments.way_back import (
     changed_only_values,
@@ -26,6 +25,7 @@ from lockflight.policy.environments.way_back import (
     release_before,
     way_back,
 )
+from lockflight.policy.history.helm import HelmHistory, target_history
 from lockflight.policy.observed import if_read
 from lockflight.policy.snapshot import PartialInput, TargetPromotions, with_observed
 from lockflight.policy.terms.helm_history import is_complete
@@ -138,7 +138,7 @@ def _uninstalls(promotion: Promotion, release: Release) -> bool:
 
 
 def changes_for_rollback(
-    changes: Sequence[ChangeRequest], release: Release, history: TargetHistory, now: datetime
+    changes: Sequence[ChangeRequest], release: Release, history: HelmHistory, now: datetime
 ) -> Sequence[ChangeRequest]:
     """Choose among the open changes that a rollback to ``release`` finds if it names none.
 
@@ -230,7 +230,7 @@ def undoes_installation(s: PartialInput, now: datetime) -> bool:
         return False
     if is_covered(s, now):
         return True
-    deployed = {top.promotion_uid for top in TargetHistory.of(s).newest()}
+    deployed = {top.promotion_uid for top in target_history(s).newest()}
     return terms_of_promotion(s) is not None and len(deployed) == 1 and not _why_uninstall_goes_further(s, deployed)
 
 
@@ -238,7 +238,7 @@ def _why_uninstall_goes_further(s: PartialInput, deployed: Collection[str]) -> s
     """What gate RollbackPlan has asked before the deployments with these UIDs, about today's cluster."""
     if s.release is None or s.environment is None:
         return "but its release or its environment was deleted"
-    history, irreversible = TargetHistory.of(s), tuple(s.release.spec.irreversible())
+    history, irreversible = target_history(s), tuple(s.release.spec.irreversible())
     reversal = Reversal.of(history, deployed, irreversible, removes=False, deploys=s.release)
     if (objection := reversal.objection(Strategy.UNINSTALL)) is not None:
         return objection.message
@@ -247,7 +247,7 @@ def _why_uninstall_goes_further(s: PartialInput, deployed: Collection[str]) -> s
     return None
 
 
-def has_replaced_for_good(history: TargetHistory, environment: Environment, deployed: Collection[str]) -> bool:
+def has_replaced_for_good(history: HelmHistory, environment: Environment, deployed: Collection[str]) -> bool:
     """Whether the deployments with these UIDs followed a release of which no copy is left, as at the end of a move."""
     first = min(filter(None, map(history.promotions.by_uid.get, deployed)), key=start_order, default=None)
     if first is None or release_before(history, first) is None:
@@ -281,7 +281,7 @@ def _without_failed_rollbacks(s: PartialInput, deployed: Collection[str]) -> Par
 
 def _why_it_does_not_undo(s: PartialInput, change: str, environment: str, deployed: Collection[str]) -> str | None:
     """None if the rollback takes back exactly what the promotions with the UIDs ``deployed`` have done."""
-    history = TargetHistory.of(_without_failed_rollbacks(s, deployed))
+    history = target_history(_without_failed_rollbacks(s, deployed))
     if not any(top.promotion_uid in deployed for top in history.newest()):
         return (
             f"what runs in {environment} was not deployed under change {change}: name the change that deployed it, "

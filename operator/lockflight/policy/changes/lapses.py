@@ -16,9 +16,10 @@ from lockflight.api.changerequest import ChangeRequest
 from lockflight.api.environment_rules import Debt
 from lockflight.api.promotion import Action, Phase, Promotion
 from lockflight.policy.changes.emergency import passed_since
-from lockflight.policy.environments.fates import Fates, State
 from lockflight.policy.environments.urgency import is_emergency
 from lockflight.policy.environments.waves import targets_and_copies
+from lockflight.policy.history.outcome import State
+from lockflight.policy.history.outcomes import Outcomes
 from lockflight.policy.snapshot import GateInput, PartialInput
 from lockflight.policy.terms.progress import has_left_changes, start_order
 
@@ -45,9 +46,9 @@ def departure_of(s: PartialInput, change: ChangeRequest) -> Departure | None:
     if s.release is None or s.environment is None or not _is_at_rest(s.objects.other_promotions, used):
         return None
     name, environment = s.release.metadata.name, s.environment.metadata.name
-    fates = Fates((s.environment, *s.objects.releases_by_name.values(), *s.objects.other_promotions))
-    everything = fates.of_application(s.stack, s.release.spec.application, environment)
-    running, own = {each.release for each in everything if each.runs}, fates.of_release(s.stack, name, environment)
+    outcomes = Outcomes((s.environment, *s.objects.releases_by_name.values(), *s.objects.other_promotions))
+    everything = outcomes.of_application(s.stack, s.release.spec.application, environment)
+    running, own = {each.release for each in everything if each.runs}, outcomes.of_release(s.stack, name, environment)
     _, copies = targets_and_copies(s.environment, s.objects.other_promotions, s.objects.releases_by_name)
     if name in running or any(each.release == name for each in copies):
         return None

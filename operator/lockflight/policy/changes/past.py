@@ -23,7 +23,8 @@ from lockflight.api.tickets import TicketApproval
 from lockflight.policy.approvals.conditions import condition_of, state_of_condition
 from lockflight.policy.changes.route_status import places_behind
 from lockflight.policy.changes.stages import failed_tests, for_status, stages_of, standing_sign_offs
-from lockflight.policy.environments.fates import Fate, Fates
+from lockflight.policy.history.outcome import Outcome
+from lockflight.policy.history.outcomes import Outcomes
 from lockflight.policy.terms.progress import failed_watch
 
 _MAX_NAME: Final = 253
@@ -77,7 +78,7 @@ class Past:
     ) -> None:
         changes, promotions = tuple(changes), tuple(promotions)
         self._releases = {(each.metadata.namespace, each.metadata.name): each for each in releases}
-        self._fates = Fates((*changes, *promotions, *self._releases.values()))
+        self._outcomes = Outcomes((*changes, *promotions, *self._releases.values()))
         self._changes = defaultdict[tuple[str, ...], list[ChangeRequest]](list)
         for change in filter(_has_something_to_tell, changes):
             for subject in subjects_of(change):
@@ -153,9 +154,9 @@ class Past:
 
     def _rollbacks(self, name: ReleaseName, environment: str) -> Iterator[HistoryEvent]:
         """How other promotions took the release back. Its own back-out is among its failures."""
-        for fate in self._fates.setbacks(*name, environment):
-            if fate.ended_by is not None and fate.ended_by is not fate.promotion:
-                yield rollback_event(name[0], fate, fate.ended_by)
+        for outcome in self._outcomes.setbacks(*name, environment):
+            if outcome.ended_by is not None and outcome.ended_by is not outcome.promotion:
+                yield rollback_event(name[0], outcome, outcome.ended_by)
 
 
 def _train(change: ChangeRequest) -> str | None:
@@ -273,20 +274,20 @@ def promotion_events(promotion: Promotion, release: Release | None) -> Iterator[
     yield from _sign_offs(promotion, release)
 
 
-def rollback_event(stack: str, fate: Fate, ended_by: Promotion) -> HistoryEvent:
+def rollback_event(stack: str, outcome: Outcome, ended_by: Promotion) -> HistoryEvent:
     """That another promotion has taken a release back."""
     return HistoryEvent(
-        type=EventType(fate.state.value),
+        type=EventType(outcome.state.value),
         stack=stack,
-        release=fate.release,
-        environment=fate.environment,
-        clusters=fate.clusters or None,
+        release=outcome.release,
+        environment=outcome.environment,
+        clusters=outcome.clusters or None,
         promotion=ended_by.metadata.name,
-        at=fate.at,
-        by=stamped(fate.by),
-        comment=fate.reason,
-        automatic=fate.is_automatic or None,
-        emergency=fate.is_emergency or None,
+        at=outcome.at,
+        by=stamped(outcome.by),
+        comment=outcome.reason,
+        automatic=outcome.is_automatic or None,
+        emergency=outcome.is_emergency or None,
     )
 
 

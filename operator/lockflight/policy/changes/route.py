@@ -22,9 +22,9 @@ from lockflight.policy.calendar.boarding import board_late
 from lockflight.policy.changes.asked_route import AskedRoute, goes_back, has_only_new_values, is_production
 from lockflight.policy.changes.base_release import wrong_base
 from lockflight.policy.changes.replacement import first_place, why_it_cannot_replace
-from lockflight.policy.environments.running import TargetHistory
 from lockflight.policy.environments.settings import emergency_terms
 from lockflight.policy.environments.urgency import is_emergency
+from lockflight.policy.history.helm import target_history
 from lockflight.policy.snapshot import Assumption, EffectiveEnvironment, PartialInput, once_per_snapshot
 from lockflight.policy.terms.digests import change_digest
 from lockflight.policy.terms.versions import version_order
@@ -169,7 +169,7 @@ def returns_without_lead_time(s: PartialInput) -> bool:
     cab = s.objects.calendar.spec.cab if s.objects.calendar is not None else None
     if cab is None or not cab.exempt_rollbacks or s.release is None or not goes_back(s, s.release):
         return False
-    history = TargetHistory.of(s)
+    history = target_history(s)
     running = max(map(version_order, history.last_versions()))
     earlier = (each for each in history.verified_releases() if version_order(each.spec.version) < running)
     last = next(earlier, None)

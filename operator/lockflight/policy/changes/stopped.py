@@ -12,7 +12,7 @@ from lockflight.policy.calendar.times import InvalidTime
 from lockflight.policy.changes.asked_route import is_production
 from lockflight.policy.changes.base_release import running_in_production
 from lockflight.policy.changes.route_status import earlier_candidates, held_candidates, takes_train
-from lockflight.policy.environments.running import TargetHistory
+from lockflight.policy.history.helm import target_history
 from lockflight.policy.snapshot import GateInput, PartialInput
 from lockflight.policy.terms.builds import config_bases
 from lockflight.policy.terms.companions import is_open
@@ -68,7 +68,7 @@ def _live_here(s: PartialInput) -> Iterator[Release]:
     """What runs in the target, verified. The promotion's own work is left out, because gates are asked during it."""
     rows = s.environment.targets_of(s.release.spec.application) if s.environment and s.release else ()
     revisions = s.replaced_revisions or [each for row in rows for each in revisions_from_status(row)]
-    history = TargetHistory.of(s)
+    history = target_history(s)
     for revision in running_revisions(each for each in revisions if each.promotion_uid not in s.request.own_uids):
         if history.is_verified(revision):
             yield from history.releases.by_labels.get((revision.version, revision.release_digest), ())

@@ -13,7 +13,7 @@ from lockflight.policy.approvals.conditions import describe_end
 from lockflight.policy.changes.answers import all_deferrals, answers_to
 from lockflight.policy.changes.past import decision_events, in_order
 from lockflight.policy.changes.ratifications import ratifying_roles
-from lockflight.policy.environments.fates import Fate, State
+from lockflight.policy.history.outcome import Outcome, State
 from lockflight.policy.terms.long_lists import describe_unlisted
 
 _TITLES: Final = {
@@ -67,9 +67,11 @@ class Concern:
                 f"Contains {event.release}. {replace(self, event=event.with_fields(predecessor=None)).title(zone, now)}"
             )
         if self.has_time_in_title and event.at is not None:
-            fate = Fate(event.environment or "", event.release or "", "", State(event.type.value), event.at)
-            fate = replace(fate, by=event.by, is_automatic=bool(event.automatic), is_emergency=bool(event.emergency))
-            return fate.describe(zone, now)
+            outcome = Outcome(event.environment or "", event.release or "", "", State(event.type.value), event.at)
+            outcome = replace(
+                outcome, by=event.by, is_automatic=bool(event.automatic), is_emergency=bool(event.emergency)
+            )
+            return outcome.describe(zone, now)
         if event.type is EventType.CONDITION:
             return f"Condition of {event.who or 'an unknown user'}"
         if event.type is EventType.SIGN_OFF_WITHDRAWN and event.ended:

@@ -13,8 +13,8 @@ from lockflight.api.changerequest import Strategy
 from lockflight.api.environment import Environment, TargetStatus
 from lockflight.api.promotion import Action, Phase
 from lockflight.api.release import Release
-from lockflight.policy.environments.running import TargetHistory
 from lockflight.policy.environments.way_back import WayBack, deployments_under_change, way_back
+from lockflight.policy.history.helm import HelmHistory, target_history
 from lockflight.policy.observed import if_read
 from lockflight.policy.snapshot import PartialInput
 from lockflight.policy.terms.plan import Plan
@@ -63,7 +63,7 @@ class Reversal:
     @classmethod
     def of(  # noqa: PLR0913
         cls,
-        history: TargetHistory,
+        history: HelmHistory,
         undoing: Collection[str],
         irreversible: Sequence[str],
         *,
@@ -87,7 +87,7 @@ class Reversal:
         return _with_surroundings(reversal, deploys, environment, undoing) if deploys and environment else reversal
 
     @classmethod
-    def expected(cls, history: TargetHistory, deploys: Release, environment: Environment) -> Reversal:
+    def expected(cls, history: HelmHistory, deploys: Release, environment: Environment) -> Reversal:
         """The same for people, who know Helm's history only from the status of the environment's selected cluster."""
         shown, installed = history.shown, deploys.spec.helm_releases(history.environment)
         is_empty = is_target_empty(deploys, environment)
@@ -160,7 +160,7 @@ class Reversal:
         return Objection(reasons.IRREVERSIBLE if way.irreversible else reasons.NO_ROLLBACK_TARGET, problem)
 
 
-def _is_foreign(history: TargetHistory, helm_release: str) -> bool:
+def _is_foreign(history: HelmHistory, helm_release: str) -> bool:
     own = (each for each in history.revisions if each.helm_release == helm_release)
     oldest = min(own, key=lambda each: each.revision, default=None)
     return oldest is not None and not oldest.promotion_uid
@@ -199,7 +199,7 @@ def reversal_of(s: PartialInput) -> Reversal:
     """How a promotion can be taken back in the cluster of the snapshot."""
     declared = tuple(s.release.spec.irreversible()) if s.release else ()
     reversal = Reversal.of(
-        TargetHistory.of(s),
+        target_history(s),
         s.request.own_uids | deployments_under_change(s),
         s.observed.plan.irreversible if isinstance(s.observed.plan, Plan) else declared,
         removes=s.request.action is Action.REMOVE,

@@ -13,7 +13,7 @@ from lockflight.policy.changes.base_release import has_reached_production, is_be
 from lockflight.policy.changes.replacement import current_train, replaced_by
 from lockflight.policy.changes.route import Route, route_of
 from lockflight.policy.environments.precedence import is_approved
-from lockflight.policy.environments.running import TargetHistory
+from lockflight.policy.history.helm import target_history
 from lockflight.policy.snapshot import GateInput, PartialInput, TargetPromotions
 from lockflight.policy.terms.verdicts import NamedVerdict
 from lockflight.policy.terms.versions import version_order
@@ -26,7 +26,7 @@ def displaced_release(s: PartialInput) -> Release | None:
     """Return the release with a higher version that a deployment to a test environment replaces."""
     if s.release is None or not _deploys_for_test(s):
         return None
-    history = TargetHistory.of(s)
+    history = target_history(s)
     in_place = (each for top in history.newest() for each in history.in_place(top.helm_release))
     releases = [each for r in in_place for each in history.releases.by_labels.get((r.version, r.release_digest), ())]
     return max(_higher_than(s.release, releases), key=lambda each: version_order(each.spec.version), default=None)
@@ -53,7 +53,7 @@ def later_migrations(s: GateInput) -> tuple[str, ...]:
     """Return the higher versions that have left something in this environment that cannot be undone."""
     if not _deploys_for_test(s):
         return ()
-    history, own = TargetHistory.of(s), version_order(s.release.spec.version)
+    history, own = target_history(s), version_order(s.release.spec.version)
     earlier = {each.spec.version for each in history.releases.irreversible if any(history.passages(each))}
     in_place = {version for version, certain in history.irreversible_versions().items() if certain}
     return tuple(sorted((each for each in earlier | in_place if version_order(each) > own), key=version_order))

@@ -12,7 +12,7 @@ from lockflight.api.environment import Environment
 from lockflight.api.promotion import Action, Phase
 from lockflight.api.release import Release
 from lockflight.policy.environments.absence import is_from_before
-from lockflight.policy.environments.running import TargetHistory
+from lockflight.policy.history.helm import target_history
 from lockflight.policy.snapshot import GateInput, PartialInput
 from lockflight.policy.terms.progress import has_left_changes, start_order
 from lockflight.policy.terms.services import service_of
@@ -75,9 +75,7 @@ def handed_over_at(s: PartialInput) -> datetime | None:
     if times := [each.removed_at for each in handovers if each.application == application]:
         return max(times)
     # The status of the environment follows a moment later.
-    last = (
-        TargetHistory.of(s).last_change() if any(each.spec.hands_over for each in s.objects.other_promotions) else None
-    )
+    last = target_history(s).last_change() if any(each.spec.hands_over for each in s.objects.other_promotions) else None
     if last is None or last.status.application != application or not last.spec.hands_over:
         return None
     # The history leaves out this promotion, whose gates are asked again when its drift is reverted.

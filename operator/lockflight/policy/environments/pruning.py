@@ -15,7 +15,7 @@ from lockflight.api.address import cluster_of, namespace_in
 from lockflight.api.common import Manifest
 from lockflight.api.deployer import DeployerType
 from lockflight.api.schema import at
-from lockflight.policy.environments.running import TargetHistory
+from lockflight.policy.history.helm import HelmHistory
 from lockflight.policy.live.facts import APPLIED_BY_ANNOTATION, CONTAINERS, pod_specs, ref_of
 from lockflight.policy.live.ownership import SPARED
 from lockflight.policy.plans.data_objects import claim_templates
@@ -68,7 +68,7 @@ def lasting_hooks(objects: Iterable[Manifest], target: str) -> set[Identity]:
     return {identity(obj, target) for obj in objects if is_lasting_hook(obj)}
 
 
-def recent_revisions(history: TargetHistory, helm_release: str) -> list[Revision]:
+def recent_revisions(history: HelmHistory, helm_release: str) -> list[Revision]:
     """The revisions whose objects may still be spared, oldest first."""
     own = sorted((each for each in history.revisions if each.helm_release == helm_release), key=lambda r: r.revision)
     # A rollback copies the labels of the revision that it returns to.

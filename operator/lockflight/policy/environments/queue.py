@@ -12,9 +12,9 @@ from lockflight.api.release import Release, ReleaseType
 from lockflight.api.routes import RouteKind
 from lockflight.policy.analysis.rules import verification_time
 from lockflight.policy.environments.precedence import is_abandoned, is_approved, rank_of
-from lockflight.policy.environments.running import redeploys_current_release
 from lockflight.policy.environments.urgency import waives_metrics
 from lockflight.policy.environments.waves import is_between_clusters
+from lockflight.policy.history.helm import redeploys_current_release
 from lockflight.policy.live.manifest_comparison import Drift
 from lockflight.policy.snapshot import GateInput, PartialInput, TargetPromotions
 from lockflight.policy.terms.internal_errors import internal_error_of

@@ -8,8 +8,8 @@ from lockflight.api.common import Tier
 from lockflight.api.promotion import Action
 from lockflight.api.release import Release
 from lockflight.api.removals import RemovalOptions
-from lockflight.policy.environments.running import TargetHistory
 from lockflight.policy.environments.way_back import deployments_under_change, way_back
+from lockflight.policy.history.helm import target_history
 from lockflight.policy.snapshot import ApplicationReleases, PartialInput
 from lockflight.policy.terms.digests import canonical_digest
 from lockflight.policy.terms.helm_history import settled_revision
@@ -22,7 +22,7 @@ def rollback_revisions(s: PartialInput) -> Mapping[str, int]:
 
     Lockflight never rolls back to a revision that it did not verify here.
     """
-    return {name: each.revision if each else 0 for name, each in way_back(TargetHistory.of(s)).revisions.items()}
+    return {name: each.revision if each else 0 for name, each in way_back(target_history(s)).revisions.items()}
 
 
 def rollback_targets(s: PartialInput) -> Mapping[str, Revision | None]:
@@ -36,12 +36,12 @@ def earlier_revisions(s: PartialInput) -> Mapping[str, Revision | None]:
     """For a rollback: by Helm release, the newest revision of the wanted release that was verified here."""
     if s.request.action is not Action.ROLLBACK or s.release is None:
         return {}
-    return way_back(TargetHistory.of(s), s.release, undoing=deployments_under_change(s)).revisions
+    return way_back(target_history(s), s.release, undoing=deployments_under_change(s)).revisions
 
 
 def revision_is_verified(s: PartialInput, revision: Revision) -> bool:
     """Whether a revision was verified here, according to its promotion or, if that was deleted, its release."""
-    return TargetHistory.of(s).is_verified(revision)
+    return target_history(s).is_verified(revision)
 
 
 def helm_lock_message(revision: Revision, namespace: str) -> str:

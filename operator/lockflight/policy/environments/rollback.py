@@ -13,9 +13,9 @@ from lockflight.api.deployer import Tool
 from lockflight.api.promotion import Action, Phase, Promotion, WaveStatus
 from lockflight.api.release import Release
 from lockflight.api.rollbacks import SecretsFate
-from lockflight.policy.environments.running import TargetHistory
 from lockflight.policy.environments.waves import current_cluster
 from lockflight.policy.environments.way_back import deployments_under_change, way_back
+from lockflight.policy.history.helm import HelmHistory, target_history
 from lockflight.policy.plans.definitions import goes_back
 from lockflight.policy.plans.difference import running_version
 from lockflight.policy.snapshot import PartialInput
@@ -28,7 +28,7 @@ from lockflight.policy.terms.request import Request
 class RollbackOrder:
     """A rollback of one target, in one cluster, as people have asked for it."""
 
-    history: TargetHistory
+    history: HelmHistory
     cluster: str
     promotion: Promotion | None
     """None if there is only a change so far."""
@@ -73,7 +73,7 @@ def order_of_promotion(s: PartialInput) -> RollbackOrder | None:
         return None
     undoing = deployments_under_change(s)
     return RollbackOrder(
-        TargetHistory.of(s), s.environment.cluster, s.request.promotion, None if undoing else s.change, undoing
+        target_history(s), s.environment.cluster, s.request.promotion, None if undoing else s.change, undoing
     )
 
 

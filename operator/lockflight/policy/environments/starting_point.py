@@ -5,8 +5,8 @@ from collections.abc import Mapping, Sequence
 from lockflight.api import reasons
 from lockflight.api.promotion import Action, Promotion
 from lockflight.api.release import Release
-from lockflight.policy.environments.running import TargetHistory
 from lockflight.policy.environments.way_back import way_back
+from lockflight.policy.history.helm import HelmHistory, target_history
 from lockflight.policy.plans.adoption import withholds_secrets
 from lockflight.policy.snapshot import PartialInput
 from lockflight.policy.terms.helm_history import running_revisions
@@ -15,7 +15,7 @@ from lockflight.policy.terms.progress import has_left_changes, is_in_all_cluster
 from lockflight.policy.terms.request import Request
 
 
-def refuse_adoption(history: TargetHistory, release: Release, request: Request) -> PlanProblem | None:
+def refuse_adoption(history: HelmHistory, release: Release, request: Request) -> PlanProblem | None:
     """Why the target cannot get a starting point. Otherwise, a change by hand could be adopted past all tests."""
     if release.awaits_adoption and not _was_managed(history, request):
         return None
@@ -27,7 +27,7 @@ def refuse_adoption(history: TargetHistory, release: Release, request: Request) 
     return PlanProblem(reasons.ALREADY_MANAGED, message, final=True)
 
 
-def _was_managed(history: TargetHistory, request: Request) -> bool:
+def _was_managed(history: HelmHistory, request: Request) -> bool:
     """Whether any source knows of another promotion there. An adoption that was stopped halfway can be repeated."""
     unfinished = {
         *request.own_uids,
@@ -62,7 +62,7 @@ def lost_starting_point(s: PartialInput) -> PlanProblem | None:
     release = s.release
     if release is None or release.spec.adopts is None or s.request.action is not Action.ROLLBACK:
         return None
-    if not way_back(TargetHistory.of(s), release, installed={each.helm_release for each in s.observed.revisions}).lost:
+    if not way_back(target_history(s), release, installed={each.helm_release for each in s.observed.revisions}).lost:
         return None
     return PlanProblem(reasons.STARTING_POINT_LOST, describe_loss(release), final=True)
 

@@ -11,7 +11,7 @@ from lockflight.api.environment import HelmRevision, TargetStatus
 from lockflight.api.promotion import Action, ComponentStatus, Phase, Promotion
 from lockflight.api.release import Passage, Release
 from lockflight.api.running import RunningComponent
-from lockflight.policy.environments.running import is_mixed
+from lockflight.policy.history.helm import is_mixed
 from lockflight.policy.snapshot import ApplicationReleases
 from lockflight.policy.terms.helm_history import is_complete, settled_revision
 from lockflight.policy.terms.plan import DIGEST_VERSION, HelmStatus, Revision, short_digest

@@ -16,7 +16,7 @@ from lockflight.api.address import namespace_in
 from lockflight.api.promotion import Action, Promotion
 from lockflight.api.release import Release, ReleaseType
 from lockflight.policy.analysis.subjects import previous_promotion, previous_release
-from lockflight.policy.environments.running import TargetHistory
+from lockflight.policy.history.helm import HelmHistory
 from lockflight.policy.snapshot import PartialInput, TargetPromotions
 from lockflight.policy.terms.plan import Revision, short_digest
 from lockflight.policy.terms.progress import execution_start
@@ -66,7 +66,7 @@ class WayBack:
 
 
 def way_back(
-    history: TargetHistory,
+    history: HelmHistory,
     to: Release | None = None,
     *,
     undoing: Collection[str] | None = None,
@@ -121,7 +121,7 @@ def way_back(
     )
 
 
-def _first_arrival(history: TargetHistory, versions: Mapping[str, str]) -> tuple[datetime | None, str]:
+def _first_arrival(history: HelmHistory, versions: Mapping[str, str]) -> tuple[datetime | None, str]:
     """The time and the version of the release that has been here longest. ``versions`` are by short digest."""
     arrivals = [(at, version) for digest, version in versions.items() if (at := history.last_arrival(digest))]
     first = min((at for at, _ in arrivals), default=None)
@@ -137,7 +137,7 @@ def _lost(to: Release, revisions: Mapping[str, Revision | None], installed: Coll
 
 
 def _other_irreversible_releases(
-    history: TargetHistory, digests: Collection[str], since: datetime, arrived: str
+    history: HelmHistory, digests: Collection[str], since: datetime, arrived: str
 ) -> list[str]:
     """The releases, other than those with ``digests``, whose promotions have done something irreversible since."""
     return [
@@ -153,7 +153,7 @@ def _newest(revisions: Iterable[Revision], helm_release: str) -> Revision | None
 
 
 def _crossed(
-    history: TargetHistory,
+    history: HelmHistory,
     targets: Collection[Revision],
     digests: Collection[str],
     since: datetime | None,
@@ -167,7 +167,7 @@ def _crossed(
     return [*history.applied_after(targets, digests), *others]
 
 
-def _ran_before(history: TargetHistory, to: Release, undoing: Collection[str] | None) -> bool:
+def _ran_before(history: HelmHistory, to: Release, undoing: Collection[str] | None) -> bool:
     """Whether ``to`` ran before the promotions that are undone, in each Helm release that those still determine."""
     if not history.revisions:
         return release_before(history, history.last_change()) == to.metadata.name
@@ -184,7 +184,7 @@ def _ran_before(history: TargetHistory, to: Release, undoing: Collection[str] | 
     return {_replaced_release(history, each) for each in deployments} == {to.metadata.name}
 
 
-def release_before(history: TargetHistory, deployment: Promotion | None) -> str | None:
+def release_before(history: HelmHistory, deployment: Promotion | None) -> str | None:
     """The name of the verified release that ran before a deployment, according to promotions and releases."""
     if deployment is None or deployment.spec.action is not Action.DEPLOY:
         return None
@@ -192,7 +192,7 @@ def release_before(history: TargetHistory, deployment: Promotion | None) -> str 
     return previous_release(deployment, others, history.releases)
 
 
-def _replaced_release(history: TargetHistory, deployment: Promotion) -> str | None:
+def _replaced_release(history: HelmHistory, deployment: Promotion) -> str | None:
     """The name of the other verified release that stopped running when the deployment began."""
     began, own = execution_start(deployment), deployment.spec.release_ref.name
     others = (each for each in history.verified_releases() if each.metadata.name != own)
@@ -203,7 +203,7 @@ def _replaced_release(history: TargetHistory, deployment: Promotion) -> str | No
     return last.metadata.name if has_ended_then or release_before(history, deployment) == last.metadata.name else None
 
 
-def _verified_before(history: TargetHistory, top: Revision, undoing: Collection[str], wanted: str) -> Revision | None:
+def _verified_before(history: HelmHistory, top: Revision, undoing: Collection[str], wanted: str) -> Revision | None:
     """The last verified revision before the promotion of ``top`` came. A rollback to it has copied its labels."""
     revisions = [each for each in history.revisions if each.helm_release == top.helm_release]
     first = min(each.revision for each in revisions if each.promotion_uid == top.promotion_uid)
@@ -218,7 +218,7 @@ def _verified_before(history: TargetHistory, top: Revision, undoing: Collection[
     return _newest(earlier, top.helm_release)
 
 
-def _digest_before(history: TargetHistory, top: Revision, verified: Revision) -> str:
+def _digest_before(history: HelmHistory, top: Revision, verified: Revision) -> str:
     """The short digest of the release that ran before ``top``, given the last revision known to be ``verified``.
 
     A revision of unknown origin between the two may be a rollback whose promotion was deleted. Its release then still
@@ -237,7 +237,7 @@ def _digest_before(history: TargetHistory, top: Revision, verified: Revision) ->
     return other if arrived > since else ""
 
 
-def _missed_clusters(history: TargetHistory, revision: Revision) -> bool:
+def _missed_clusters(history: HelmHistory, revision: Revision) -> bool:
     """Whether its release never reached all clusters of the environment, so that no rollback can go to it."""
     promotion = history.promotions.by_uid.get(revision.promotion_uid)
     if promotion is None or all(wave.state in ("Deployed", "Unchanged") for wave in promotion.status.waves):
@@ -245,7 +245,7 @@ def _missed_clusters(history: TargetHistory, revision: Revision) -> bool:
     return not history.releases.verified(history.environment, promotion_uid="", release_digest=revision.release_digest)
 
 
-def _lower_version(history: TargetHistory, to: Release, *, is_direct: bool) -> str | None:
+def _lower_version(history: HelmHistory, to: Release, *, is_direct: bool) -> str | None:
     """The version that runs, if that of ``to`` is higher. What a hotfix has replaced for its test may come back."""
     try:
         highest = max(history.last_versions(), key=version_order, default=None)

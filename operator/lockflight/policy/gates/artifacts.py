@@ -14,11 +14,11 @@ from lockflight.api.next_steps import NextStep
 from lockflight.api.promotion import Outcome
 from lockflight.api.reasons import Reason
 from lockflight.api.release import ReleaseType
-from lockflight.policy.environments.running import TargetHistory
 from lockflight.policy.environments.settings import image_registries
 from lockflight.policy.environments.urgency import serves_emergency
 from lockflight.policy.gates.gate import UNLESS_REMOVE, Foreseen, Gate
 from lockflight.policy.gates.unknown import plan_missing
+from lockflight.policy.history.helm import target_history
 from lockflight.policy.plans.adoption import verified_or_adopted
 from lockflight.policy.plans.images import (
     BY_DIGEST,
@@ -190,7 +190,7 @@ def _new_version(inputs: GateInput, first: str = "") -> NextStep:
 
 def _is_in_helm_history(inputs: GateInput) -> bool:
     """Return whether Helm's history still has a verified revision of every component of the release."""
-    history = TargetHistory.of(inputs)
+    history = target_history(inputs)
     restorable = {
         r.helm_release
         for r in history.revisions
@@ -201,7 +201,7 @@ def _is_in_helm_history(inputs: GateInput) -> bool:
 
 def _same_images_as_before(inputs: GateInput, plan: Plan, rule: ImagePolicy) -> Verdict:
     """Check that a release that is applied again has the images that were verified here."""
-    passages = TargetHistory.of(inputs).verified_passages(inputs.release)
+    passages = target_history(inputs).verified_passages(inputs.release)
     verified_images = _image_identities(next((each.images for each in passages if each.images), ()))
     verified_images |= _copies(inputs, plan, verified_images)
     different = _images_where(plan, lambda image: not _is_among(image, verified_images, rule))

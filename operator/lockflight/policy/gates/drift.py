@@ -13,11 +13,11 @@ from lockflight.policy.changes.edit_steps import unless_too_late
 from lockflight.policy.environments.absence import is_from_before, service_in
 from lockflight.policy.environments.handovers import is_unwatched
 from lockflight.policy.environments.replaced import replacements_by_hand
-from lockflight.policy.environments.running import redeploys_current_release
 from lockflight.policy.environments.settings import drift_mode
 from lockflight.policy.environments.waves import is_between_clusters
 from lockflight.policy.gates.gate import UNLESS_REMOVE, Gate
 from lockflight.policy.gates.unknown import unreadable
+from lockflight.policy.history.helm import redeploys_current_release
 from lockflight.policy.live.manifest_comparison import Drift, describe_differences
 from lockflight.policy.snapshot import GateInput
 from lockflight.policy.terms.gate_steps import edit_change, raise_change, team_repairs

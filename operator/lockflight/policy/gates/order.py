@@ -11,7 +11,6 @@ from lockflight.api.common import Tier
 from lockflight.api.promotion import Outcome
 from lockflight.api.release import Passage, ReleaseType
 from lockflight.policy.changes.route import route_of
-from lockflight.policy.environments.running import TargetHistory
 from lockflight.policy.environments.starting_point import refuse_adoption
 from lockflight.policy.environments.urgency import is_emergency
 from lockflight.policy.environments.way_back import way_back
@@ -20,6 +19,7 @@ from lockflight.policy.gates.plan_problems import step_to_resolve
 from lockflight.policy.gates.rejections import with_rejections
 from lockflight.policy.gates.values_order import environments_behind
 from lockflight.policy.gates.way_ahead import with_step_upstream
+from lockflight.policy.history.helm import target_history
 from lockflight.policy.plans.adoption import adopted_elsewhere, verified_or_adopted
 from lockflight.policy.snapshot import GateInput, PartialInput
 from lockflight.policy.terms.build_steps import (
@@ -43,7 +43,7 @@ def evaluate(inputs: GateInput, now: datetime) -> Verdict:
         resolving = step_to_resolve(inputs.request, inputs.release)
         return waiting(reasons.RELEASE_NOT_READY, message, resolving).consequence_of(reasons.BINDING)
     if inputs.rollback:
-        if any(TargetHistory.of(inputs).verified_passages(inputs.release)):
+        if any(target_history(inputs).verified_passages(inputs.release)):
             return passed(f"{name} was {verified_or_adopted(inputs.release)} in {environment} before")
         return _never_verified(inputs)
     if inputs.release.spec.adopts:
@@ -53,7 +53,7 @@ def evaluate(inputs: GateInput, now: datetime) -> Verdict:
 
 def _check_adoption(inputs: GateInput) -> Verdict:
     release, environment = inputs.release, inputs.effective.name
-    history = TargetHistory.of(inputs)
+    history = target_history(inputs)
     refusal = adopted_elsewhere(release, environment) or refuse_adoption(history, release, inputs.request)
     if refusal is not None:
         return denied(refusal.reason, refusal.message, new_version(inputs.request, release.spec.application))
@@ -104,7 +104,7 @@ def _not_passed(verdicts: Collection[Verdict], note: str, *, one_is_enough: bool
 def _never_verified(inputs: GateInput) -> Verdict:
     """Why there is no rollback to this release, and where one can go."""
     name, environment = inputs.release.metadata.name, inputs.effective.name
-    history = TargetHistory.of(inputs)
+    history = target_history(inputs)
     problem = f"{name} was never verified in {environment}"
     if (origin := inputs.environment.restored) is not None:
         problem = f"{name} was not verified in {environment} before backup {origin.backup} or after the restore"

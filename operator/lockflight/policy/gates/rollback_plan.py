@@ -13,7 +13,6 @@ from lockflight.policy.audit.facts import UPGRADE_ADVICE
 from lockflight.policy.changes.back_out import back_out, is_covered
 from lockflight.policy.changes.edit_steps import field_step, until_edited
 from lockflight.policy.changes.strategies import advised_strategy, refuse_strategy, reversal_of
-from lockflight.policy.environments.running import TargetHistory
 from lockflight.policy.environments.urgency import serves_emergency
 from lockflight.policy.environments.way_back import way_back
 from lockflight.policy.gates.assumed_change import assume_complete
@@ -21,6 +20,7 @@ from lockflight.policy.gates.fixes import unaccepted_losses
 from lockflight.policy.gates.gate import Cause, Gate
 from lockflight.policy.gates.unknown import plan_missing
 from lockflight.policy.gates.without_change import no_change_yet, unless_for_another_release
+from lockflight.policy.history.helm import target_history
 from lockflight.policy.observed import if_read
 from lockflight.policy.plans.canary_problems import irreversible_canaries
 from lockflight.policy.snapshot import GateInput
@@ -102,7 +102,7 @@ def _irreversible_canaries(inputs: GateInput) -> list[str]:
 
 def _blocked_rollback(inputs: GateInput, now: datetime) -> Verdict | None:
     """Return a verdict if the target may not return to the release."""
-    way, name = way_back(TargetHistory.of(inputs), inputs.release), inputs.release.metadata.name
+    way, name = way_back(target_history(inputs), inputs.release), inputs.release.metadata.name
     request, application = inputs.request, inputs.release.spec.application
     if way.irreversible is not None:
         forward = new_version(request, application, "undo the fault")

@@ -22,9 +22,9 @@ from lockflight.policy.changes.route_steps import for_lack_of_route, raise_for_r
 from lockflight.policy.changes.two_lines import later_migrations, right_to_displace
 from lockflight.policy.environments.absence import service_in
 from lockflight.policy.environments.migrations import base_older_than
-from lockflight.policy.environments.running import TargetHistory
 from lockflight.policy.gates.fixes import with_fixes
 from lockflight.policy.gates.gate import ONLY_DEPLOY, Bearing, Cause, Gate
+from lockflight.policy.history.helm import target_history
 from lockflight.policy.observed import if_read
 from lockflight.policy.snapshot import GateInput
 from lockflight.policy.terms.commands import promote_command
@@ -49,7 +49,7 @@ _NEW = "Lockflight has not deployed this application here yet"
 def evaluate(inputs: GateInput, now: datetime) -> Verdict:
     """See docs/gates/version.md."""
     running = {r.version.replace("_", "+") for r in running_revisions(inputs.replaced_revisions) if r.version}
-    irreversible = dict(TargetHistory.of(inputs).irreversible_versions())
+    irreversible = dict(target_history(inputs).irreversible_versions())
     if (failed := inputs.failed_migration) is not None:
         # It may have failed in another cluster.
         irreversible[failed.version] = True
@@ -93,7 +93,7 @@ def _passed(inputs: GateInput, message: str, until: datetime | None = None) -> V
 
 def _downgrade(inputs: GateInput, highest: str, now: datetime) -> Verdict:
     release, environment = inputs.release, inputs.effective.name
-    history, own = TargetHistory.of(inputs), version_order(release.spec.version)
+    history, own = target_history(inputs), version_order(release.spec.version)
     is_on_its_way = inputs.effective.spec.tier is not Tier.PRODUCTION and not is_behind_production(inputs, release)
     ran_here = any(each.verified_at is not None for each in history.passages(release))
     can_return = ran_here and not any(version_order(each) > own for each in history.irreversible_versions())

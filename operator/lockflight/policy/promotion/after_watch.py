@@ -11,8 +11,8 @@ from lockflight.api.release import Passage, Release
 from lockflight.policy.analysis.subjects import previous_release
 from lockflight.policy.analysis.watch import time_for_answers
 from lockflight.policy.changes.back_out import back_out_until, uses_with_setbacks
-from lockflight.policy.environments.running import TargetHistory
 from lockflight.policy.environments.way_back import way_back
+from lockflight.policy.history.helm import target_history
 from lockflight.policy.snapshot import PartialInput, with_objects
 from lockflight.policy.terms.progress import failed_watch, start_order
 from lockflight.policy.terms.verdicts import format_utc
@@ -60,7 +60,7 @@ def _obstacle_in_release(s: PartialInput, target: str | None) -> str | None:
 def _obstacle_on_the_way(s: PartialInput, target: str | None) -> str | None:
     """What would close gate RollbackPlan for the rollback."""
     release = s.objects.releases_by_name.get(target or "")
-    history = TargetHistory.of(
+    history = target_history(
         with_objects(s, other_promotions=(*s.objects.other_promotions, s.request.actual_promotion))
     )
     installed = {each.helm_release for each in s.request.status.components}

@@ -11,9 +11,9 @@ from lockflight.api.common import shown
 from lockflight.api.environment import Environment, TargetStatus
 from lockflight.api.environment_rules import DriftMode, DriftState, DriftStatus
 from lockflight.policy.audit.chain import AuditEntry
-from lockflight.policy.environments.running import TargetHistory
 from lockflight.policy.environments.settings import hold_in_force
 from lockflight.policy.gates import evaluate, gates_where
+from lockflight.policy.history.helm import target_history
 from lockflight.policy.live.manifest_comparison import Drift
 from lockflight.policy.records import audit_subject
 from lockflight.policy.snapshot import PartialInput, with_objects
@@ -77,7 +77,7 @@ def why_not_restorable(s: PartialInput, target: TargetStatus, drift: Drift) -> s
     A back-out leaves a component alone that somebody has changed by hand, so its last revision is the failed one. The
     target may even show that release, if the person has replaced it during its verification.
     """
-    history = TargetHistory.of(s)
+    history = target_history(s)
     shown = {each.helm_release: each for each in revisions_from_status(target)}
     for revision in (each for each in s.observed.revisions if (each.helm_release, each.revision) in drift.to_roll_back):
         own, digest = shown.get(revision.helm_release), revision.release_digest

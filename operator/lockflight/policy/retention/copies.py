@@ -42,9 +42,9 @@ def passages_of(change: ChangeRequest, release: Release | None) -> list[Passage]
 
 
 def state_of_copy(change: ChangeRequest, release: Release | None) -> str:
-    """A digest of all that calls for another copy: a new state of the change, or a new fate of its release."""
-    fates = [(each.name, bool(each.replaced_at), bool(each.rolled_back_at)) for each in passages_of(change, release)]
-    return sha256(f"{change.metadata.uid} {state_of(change)} {fates}".encode()).hexdigest()[:16]
+    """A digest of all that calls for another copy: a new state of the change, or a new outcome of its release."""
+    outcomes = [(each.name, bool(each.replaced_at), bool(each.rolled_back_at)) for each in passages_of(change, release)]
+    return sha256(f"{change.metadata.uid} {state_of(change)} {outcomes}".encode()).hexdigest()[:16]
 
 
 def copies_folder(stack: str, change: str) -> str:

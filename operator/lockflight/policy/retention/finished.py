@@ -11,7 +11,8 @@ from lockflight.api.common import Meta
 from lockflight.api.promotion import Action, Phase, Promotion
 from lockflight.api.release import Release
 from lockflight.policy.changes.automatic import is_active_or_succeeded
-from lockflight.policy.environments.fates import Fate, Fates
+from lockflight.policy.history.outcome import Outcome
+from lockflight.policy.history.outcomes import Outcomes
 from lockflight.policy.snapshot import DEPLOYED_PHASES
 from lockflight.policy.terms.open_changes import is_open_or_owes
 from lockflight.policy.terms.progress import start_order
@@ -75,9 +76,9 @@ class FinishedObjects:
                     yield p
 
     def _setbacks(self, into_target: Sequence[Promotion]) -> Iterator[Promotion]:
-        """Those that show that a release which still exists was rolled back. Its fate and its risk rest on them."""
-        for fate in rolled_back(into_target, self.releases):
-            yield from filter(None, (fate.promotion, fate.ended_by))
+        """Those that show that a release which still exists was rolled back. Its outcome and its risk rest on them."""
+        for outcome in rolled_back(into_target, self.releases):
+            yield from filter(None, (outcome.promotion, outcome.ended_by))
         backed_out = sorted((p for p in into_target if p.status.phase is Phase.ROLLED_BACK), key=start_order)
         last = {p.spec.release_ref.name: p for p in backed_out}
         yield from (p for name, p in last.items() if name in self.releases)
@@ -124,13 +125,15 @@ def latest_promotions(into_target: Iterable[Promotion], at_least: int = 0) -> li
     return [*to_others[-1:], *rollbacks[-1:], *started[-max(KEPT_PROMOTIONS, at_least) :]]
 
 
-def rolled_back(into_target: Sequence[Promotion], releases: Mapping[str, Release]) -> list[Fate]:
+def rolled_back(into_target: Sequence[Promotion], releases: Mapping[str, Release]) -> list[Outcome]:
     """The deployments of ``releases`` that a rollback among these promotions has undone."""
     rollbacks = [each for each in into_target if each.rolls_back]
     if not rollbacks:
         return []
-    fates = Fates((*into_target, *filter(None, (releases.get(each.spec.release_ref.name) for each in into_target))))
-    return [fate for each in rollbacks for fate in fates.undone_by(each) if fate.release in releases]
+    outcomes = Outcomes(
+        (*into_target, *filter(None, (releases.get(each.spec.release_ref.name) for each in into_target)))
+    )
+    return [outcome for each in rollbacks for outcome in outcomes.undone_by(each) if outcome.release in releases]
 
 
 def removal_is_needed(p: Promotion, in_environment: Iterable[Promotion]) -> bool:

@@ -110,8 +110,8 @@ def reasons_to_stay(stack: Stack, young: Iterable[str], now: datetime, builds: t
     changes = {each.metadata.name: each for each in stack.changes}
     late_fixes = [each for each in stack.releases.values() if each.status.route and each.status.route.replaces]
     returned_to = defaultdict[str, list[str]](list)
-    for fate in (each for target in stack.promotions_by_target for each in rolled_back(target, stack.releases)):
-        returned_to[fate.release] += (fate.ended_by.spec.release_ref.name,) if fate.ended_by else ()
+    for outcome in (each for target in stack.promotions_by_target for each in rolled_back(target, stack.releases)):
+        returned_to[outcome.release] += (outcome.ended_by.spec.release_ref.name,) if outcome.ended_by else ()
 
     def dependencies(name: str) -> Iterator[str]:
         if (release := stack.releases.get(name)) is not None:

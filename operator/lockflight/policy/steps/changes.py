@@ -28,7 +28,7 @@ from lockflight.policy.changes.pause_steps import answer_steps, inherited_hold_s
 from lockflight.policy.changes.pauses import is_planned_work
 from lockflight.policy.changes.readiness import why_not_ready
 from lockflight.policy.changes.unfit import steps_to_complete
-from lockflight.policy.environments.running import TargetHistory
+from lockflight.policy.history.helm import target_history
 from lockflight.policy.steps.deadlines import train_missed_by
 from lockflight.policy.steps.destinations import unused_in
 from lockflight.policy.steps.objects import Objects
@@ -165,7 +165,7 @@ def rollbacks_to_repeat(change: ChangeRequest, release: Release, objects: Object
     deployed_to = {use.environment for use in change.status.used_by if not use.rollback}
     for use in (each for each in change.status.used_by if each.rollback and not each.finished):
         inputs = objects.planned(release, use.environment) if use.environment in deployed_to else None
-        last = TargetHistory.of(inputs).last_change() if inputs else None
+        last = target_history(inputs).last_change() if inputs else None
         if last is None or last.metadata.uid != use.promotion_uid:
             continue
         # One that has only failed its verification has left nothing to roll back.

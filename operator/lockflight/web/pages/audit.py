@@ -165,7 +165,7 @@ async def change(visit: Visit) -> web.Response:
     """``/audit/changes/{stack}/{name}``: who approved a change, on which evidence, and how it ended."""
     await _enter(visit)
     stack, name, root = visit.request.match_info["stack"], visit.request.match_info["name"], visit.site.root
-    all_chains = await _chains(visit, stack, about_change(stack, name, with_fates=True))
+    all_chains = await _chains(visit, stack, about_change(stack, name, with_outcomes=True))
     # A bulk change is in the operator's namespace, but its promotions are in the stacks.
     related = [r for each in (all_chains if stack == root else (stack, root)) for r in all_chains.get(each, [])]
 
@@ -206,7 +206,7 @@ def _story(visit: Visit, related: Sequence[AuditRecord], stack: str, name: str) 
         "ratifications": [*filter(None, map(ratifications.of, uids))],
         "rejecters": [] if done else [describe_approval({**r.facts, "by": r.by}) for r in rejections],
         "done": done,
-        "taken_back": describe_taken_back((each.fate for each in done), visit.zone, visit.now),
+        "taken_back": describe_taken_back((each.afterward for each in done), visit.zone, visit.now),
         "recorded": _recorded(visit, described) if described else None,
         "events": [event(record, ratifications) for record in records],
         "starts": [(each, grounds(each), list(view.basis(each.record, ratifications))) for each in starts],

@@ -191,7 +191,7 @@ def _entries(
     for_tiers = {c.metadata.uid: c for e in objects.all(Environment, stacks) for c in objects.tier_calendars(e)}
     freezes = objects.all(FreezeWindow, namespaces)
     schedule = build_schedule(calendars, freezes, changes, since, until, for_tiers=for_tiers.values())
-    return view.with_setbacks(schedule, changes, objects.fates(stacks), zone)
+    return view.with_setbacks(schedule, changes, objects.outcomes(stacks), zone)
 
 
 def _trial(visit: Visit, objects: ReadableObjects, stacks: Sequence[str], zone: ZoneInfo) -> list[str] | None:

@@ -73,7 +73,7 @@ async def show(visit: Visit, refused: str = "", status: int = 200, unsent: Unsen
     is_in_review = change.status.phase is ChangePhase.REVIEW
     matter = await decisions.matter_of(visit, change, APPROVALS)
     own_index = matter.last_index(visit.person.name)
-    fates = objects.fates(stacks).of_change(change) if change.status.used_by else ()
+    outcomes = objects.outcomes(stacks).of_change(change) if change.status.used_by else ()
     withdrawal = await decisions.withdrawal(visit, matter) if _can_start(change) else None
     asked = await decisions.panel(visit, stack, asked_to_approve(change, material.release), matter)
     objecting = await decisions.panel(visit, stack, () if asked.roles else _may_object(change, matter), matter)
@@ -98,7 +98,7 @@ async def show(visit: Visit, refused: str = "", status: int = 200, unsent: Unsen
         what=subject(change),
         risk=risk(change),
         found=material,
-        account=replace(material, fates=fates).account(visit.zone),
+        account=replace(material, outcomes=outcomes).account(visit.zone),
         Part=Part,
         by_label=by_label,
         history_label=HISTORY,
@@ -125,7 +125,7 @@ async def show(visit: Visit, refused: str = "", status: int = 200, unsent: Unsen
         review_warning=review_warning(change, visit.person.name),
         review=await _review_panel(visit, objects, replace(matter, field=REVIEW)) if is_in_review else None,
         setback=SETBACKS.get(actual_outcome(change)),
-        offered_outcomes=offered_outcomes(change, fates),
+        offered_outcomes=offered_outcomes(change, outcomes),
         outcomes=OUTCOMES,
         debts=open_debts(change),
         owes_security_impact=owes_security_impact(change),

@@ -78,7 +78,7 @@ async def application(visit: Visit) -> web.Response:
     if name not in pipeline.stack.applications:
         raise web.HTTPNotFound(text=f"There is no application {name} in {namespace}.")
     # Unlike the board, it shows reasons, which may be those of changes.
-    pipeline = replace(pipeline, stack=replace(pipeline.stack, fates=objects.fates((namespace,))))
+    pipeline = replace(pipeline, stack=replace(pipeline.stack, outcomes=objects.outcomes((namespace,))))
     places = {e.metadata.name: pipeline.place(name, e) for e in pipeline.stack.environments}
     own = {each.metadata.name: each for each in pipeline.stack.releases if each.spec.application == name}
     promotions = [each for each in objects.all(Promotion, (namespace,)) if each.spec.release_ref.name in own]

@@ -31,8 +31,8 @@ from lockflight.operations.matters import SIGN_OFFS, WITHDRAWN, why_closed
 from lockflight.operations.rejections import roles_to_take_back
 from lockflight.policy.changes.answers import last_rejected
 from lockflight.policy.changes.route_status import route_lines
-from lockflight.policy.environments.fates import Fate
 from lockflight.policy.environments.health_text import health_of_promotion
+from lockflight.policy.history.outcome import Outcome
 from lockflight.policy.terms.companions import has_ended
 from lockflight.policy.terms.debts import debt_title, open_debts
 from lockflight.policy.terms.status_text import describe_canary, describe_versions
@@ -63,8 +63,8 @@ async def show(visit: Visit) -> web.Response:
     changes = objects.all(ChangeRequest, (stack, visit.site.root))
     change = change_waited_for(promotion, changes)
     owing = owing_changes(changes).get(promotion.metadata.uid) if has_ended(promotion) else None
-    fates = objects.fates((stack,))
-    fate = fates.of_promotion(promotion)
+    outcomes = objects.outcomes((stack,))
+    outcome = outcomes.of_promotion(promotion)
     shows_everything = "all" in visit.request.query
     gates = view.gates(promotion, visit.zone, everything=shows_everything)
     order = {gate.name: position for position, gate in enumerate(closed_gates(promotion))}
@@ -82,18 +82,18 @@ async def show(visit: Visit) -> web.Response:
         title=name,
         promotion=promotion,
         found=overview(promotion, release),
-        headline=headline(promotion, visit.now, visit.zone, [change] if change else (), fate=fate),
+        headline=headline(promotion, visit.now, visit.zone, [change] if change else (), outcome=outcome),
         sentence=standing.describe_phase(promotion),
         message=view.current_result(promotion),
         notes=[*route_lines(release, promotion), *health_of_promotion(promotion, environment), *view.notes(promotion)],
-        fate=fate,
-        since_then=list(since_then(promotion, fates, visit.zone, visit.now)),
-        undone=fates.undone_by(promotion),
+        outcome=outcome,
+        since_then=list(since_then(promotion, outcomes, visit.zone, visit.now)),
+        undone=outcomes.undone_by(promotion),
         next_steps=await waiting.steps_for_page(visit, objects, owing or promotion),
         debts=list(dict.fromkeys(map(debt_title, open_debts(owing)))) if owing else (),
         may_take_back=await _may_take_back(visit, promotion),
         actions=with_main(_with_one_red(offered), main.button if main else None),
-        steps=_steps(visit, objects, promotion, change, fate),
+        steps=_steps(visit, objects, promotion, change, outcome),
         change=_change(promotion, change or _rejected_change(objects, promotion)),
         brings=describe_versions(covers) if (covers := promotion.status.covers) and covers.versions[1:] else "",
         closed=[await _closed_gate(visit, objects, promotion, each, change) for each in closed],
@@ -126,19 +126,19 @@ def _with_one_red(offered: Sequence[Offer]) -> list[Offer]:
 
 
 def _steps(
-    visit: Visit, objects: ReadableObjects, promotion: Promotion, change: ChangeRequest | None, fate: Fate | None
+    visit: Visit, objects: ReadableObjects, promotion: Promotion, change: ChangeRequest | None, outcome: Outcome | None
 ) -> list[standing.Step]:
     rules = objects.rules_for(promotion)
     needs_sign_off = bool(rules and rules.spec.exit and rules.spec.exit.sign_offs)
     own_headline = headline(promotion, visit.now, visit.zone, [change] if change else ())
     steps = standing.steps(promotion, own_headline, needs_sign_off=needs_sign_off)
-    if fate is None or not fate.is_taken_back or fate.ended_by is None:
+    if outcome is None or not outcome.is_taken_back or outcome.ended_by is None:
         return steps
-    if fate.ended_by.metadata.name == promotion.metadata.name:
+    if outcome.ended_by.metadata.name == promotion.metadata.name:
         return steps
-    removed = "Handed over" if fate.ended_by.spec.hands_over else "Removed"
-    taken_back = Headline("Rolled back" if fate.is_rolled_back else removed, Tone.ROLLBACK)
-    return [*steps, standing.Step("Afterward", taken_back, fate.at)]
+    removed = "Handed over" if outcome.ended_by.spec.hands_over else "Removed"
+    taken_back = Headline("Rolled back" if outcome.is_rolled_back else removed, Tone.ROLLBACK)
+    return [*steps, standing.Step("Afterward", taken_back, outcome.at)]
 
 
 async def _closed_gate(

@@ -8,7 +8,8 @@ from lockflight.api.promotion import Promotion
 from lockflight.api.release import Release
 from lockflight.api.release_record import AdverseEvent
 from lockflight.policy.changes.adverse import events_in_objects
-from lockflight.policy.environments.fates import Fate, Fates
+from lockflight.policy.history.outcome import Outcome
+from lockflight.policy.history.outcomes import Outcomes
 from lockflight.workflow.runtime.context import ReadContext
 from lockflight.workflow.runtime.keys import Index
 from lockflight.workflow.runtime.store import Store
@@ -32,10 +33,10 @@ def shown_events(context: ReadContext, release: Release, besides: ChangeRequest 
     return list(events_in_objects(release, changes, promotions, _setbacks(store, release), tiers))
 
 
-def _setbacks(store: Store, release: Release) -> Iterator[Fate]:
+def _setbacks(store: Store, release: Release) -> Iterator[Outcome]:
     stack, application = release.metadata.namespace, release.spec.application
     for environment in sorted({each.spec.environment_ref.name for each in later_rollbacks(store, release)}):
-        yield from fates_of(store, stack, application).setbacks(stack, release.metadata.name, environment)
+        yield from outcomes_of(store, stack, application).setbacks(stack, release.metadata.name, environment)
 
 
 def later_rollbacks(store: Store, release: Release) -> list[Promotion]:
@@ -52,14 +53,16 @@ def later_rollbacks(store: Store, release: Release) -> list[Promotion]:
     return [each for each in rollbacks if each.status.execution and each.status.execution.started_at >= since]
 
 
-def fates_of(store: Store, stack: str, application: str) -> Fates:
+def outcomes_of(store: Store, stack: str, application: str) -> Outcomes:
     """What became of the application's deployments. These reads only explain its rollbacks, which are tracked."""
 
-    def replay() -> Fates:
+    def replay() -> Outcomes:
         rollbacks = store.by_index(Promotion, Index.ROLLBACKS_OF_APPLICATION, stack, application)
         changes = (store.get(ChangeRequest, stack, each.status.change) for each in rollbacks if each.status.change)
-        return Fates((*store.promotions_of(stack, application), *store.siblings(stack, application).values(), *changes))
+        return Outcomes(
+            (*store.promotions_of(stack, application), *store.siblings(stack, application).values(), *changes)
+        )
 
     places = [(index, stack, application) for index in (Index.PROMOTIONS_OF_APPLICATION, Index.RELEASES_OF_APPLICATION)]
     with store.without_tracking():
-        return store.cached(("fates", stack, application), places, replay)
+        return store.cached(("outcomes", stack, application), places, replay)

@@ -19,7 +19,7 @@ from lockflight.policy.changes.pauses import forerunners, passed_on_by
 from lockflight.policy.terms.services import names_in_stack, service_of
 from lockflight.ports.audit import read_pruned
 from lockflight.ports.errors import PortError, TamperedError
-from lockflight.workflow.audit.adverse_events import fates_of, shown_events
+from lockflight.workflow.audit.adverse_events import outcomes_of, shown_events
 from lockflight.workflow.runtime.deps import Deps
 
 log = structlog.get_logger()
@@ -83,8 +83,8 @@ async def seal_events_of_promotion(deps: Deps, promotion: Promotion) -> None:
     if promotion.spec.action is Action.DEPLOY:
         await seal_adverse_events(deps, stack, [promotion.spec.release_ref.name])
     elif application is not None:
-        undone = fates_of(deps.store, stack, application).undone_by(promotion)
-        await seal_adverse_events(deps, stack, [fate.release for fate in undone])
+        undone = outcomes_of(deps.store, stack, application).undone_by(promotion)
+        await seal_adverse_events(deps, stack, [outcome.release for outcome in undone])
 
 
 async def recorded_promotions(deps: Deps, environment: Environment, application: str) -> tuple[RecordedPromotion, ...]:

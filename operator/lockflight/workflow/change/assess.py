@@ -32,7 +32,6 @@ from lockflight.policy.changes.standard import PatternTarget
 from lockflight.policy.changes.strategies import Reversal
 from lockflight.policy.environments.handovers import describe_takeovers
 from lockflight.policy.environments.rollback import RollbackOrder, deciding_promotion, for_next_attempt, is_for_rollback
-from lockflight.policy.environments.running import TargetHistory, only_on_record
 from lockflight.policy.environments.starting_point import has_withheld_secrets
 from lockflight.policy.environments.targets import obsolete_helm_releases
 from lockflight.policy.environments.waves import (
@@ -43,6 +42,7 @@ from lockflight.policy.environments.waves import (
     without_nothing_to_remove,
 )
 from lockflight.policy.environments.way_back import WayBack
+from lockflight.policy.history.helm import HelmHistory, only_on_record
 from lockflight.policy.plans.adoption import nothing_changes
 from lockflight.policy.plans.comparison import compare_objects, fields_of, parts_to_apply
 from lockflight.policy.plans.definitions import goes_back
@@ -303,7 +303,7 @@ async def _rollback_order(
     here = TargetPromotions.of(promotions_in(environment, promotions))
     recorded = only_on_record(await recorded_in_target(deps, environment, release), here, environment)
     siblings = deps.store.siblings(meta.namespace, application)
-    history = TargetHistory(meta.name, meta.uid, here, siblings, revisions, recorded=recorded)
+    history = HelmHistory(meta.name, meta.uid, here, siblings, revisions, recorded=recorded)
     order = RollbackOrder(history, environment.cluster, for_next_attempt(promotion), change)
     return gatherer.with_recorded_contents(deps, order, environment, environment.target_namespace(application))
 
@@ -401,7 +401,7 @@ async def _assess_target(  # noqa: PLR0913
     if effective.spec.change_control is not None and not isinstance(revisions, PlanProblem):
         own = TargetPromotions.of(promotions_in(environment, promotions))
         meta, deleted = environment.metadata, only_on_record(recorded, own, environment)
-        history = TargetHistory(meta.name, meta.uid, own, siblings, revisions, recorded=deleted)
+        history = HelmHistory(meta.name, meta.uid, own, siblings, revisions, recorded=deleted)
         reversal = Reversal.of(
             history,
             ignored_promotions,

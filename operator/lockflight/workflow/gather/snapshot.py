@@ -28,9 +28,9 @@ from lockflight.policy.changes.risk import rollback_rehearsals
 from lockflight.policy.changes.standard import is_unfit
 from lockflight.policy.environments.effective import allowed_attempts, merge_baseline
 from lockflight.policy.environments.migrations import failed_migration
-from lockflight.policy.environments.running import TargetHistory
 from lockflight.policy.environments.urgency import is_emergency
 from lockflight.policy.environments.waves import promotions_in
+from lockflight.policy.history.helm import HelmHistory
 from lockflight.policy.observed import Observed
 from lockflight.policy.snapshot import (
     ApplicationReleases,
@@ -327,7 +327,7 @@ def _chosen_for_rollback(
     if release is None or environment is None:
         return changes
     meta, releases = environment.metadata, store.siblings(stack, release.spec.application)
-    history = TargetHistory(meta.name, meta.uid, store.others_into_target(request), releases)
+    history = HelmHistory(meta.name, meta.uid, store.others_into_target(request), releases)
     own_parts = [part for each in changes if (part := bulk.part_for_stack(each, stack)) is not None]
     chosen = {each.metadata.uid for each in changes_for_rollback(own_parts, release, history, context.now())}
     return tuple(each for each in changes if each.metadata.uid in chosen)

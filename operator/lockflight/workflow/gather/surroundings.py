@@ -8,9 +8,9 @@ from lockflight.api.environment import Environment, TargetStatus
 from lockflight.api.promotion import Promotion
 from lockflight.api.release import Release
 from lockflight.policy.changes.bulk import part_for_stack
-from lockflight.policy.environments.fates import Fates
+from lockflight.policy.history.outcomes import Outcomes
 from lockflight.policy.snapshot import EffectiveEnvironment
-from lockflight.workflow.audit.adverse_events import fates_of
+from lockflight.workflow.audit.adverse_events import outcomes_of
 from lockflight.workflow.gather.related_applications import running_targets
 from lockflight.workflow.gather.snapshot import effective_environment
 from lockflight.workflow.runtime.context import ReadContext
@@ -57,10 +57,10 @@ class StoredSurroundings:
         requiring = self.context.store.by_index(Release, Index.RELEASES_REQUIRING, self.stack, application)
         return sorted({each.spec.application for each in requiring} - {application})
 
-    def fates(self, application: str) -> Fates:
+    def outcomes(self, application: str) -> Outcomes:
         """What became of its deployments."""
         self.context.store.by_index(Promotion, Index.ROLLBACKS_OF_APPLICATION, self.stack, application)
-        return fates_of(self.context.store, self.stack, application)
+        return outcomes_of(self.context.store, self.stack, application)
 
     def open_changes(self) -> Iterator[ChangeRequest]:
         """Those that deploy a release of the stack. Of a bulk change, the part for the stack."""

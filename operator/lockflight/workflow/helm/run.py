@@ -17,8 +17,8 @@ from lockflight.api.promotion import ComponentStatus, Phase, Promotion, Promotio
 from lockflight.api.release import Release
 from lockflight.memory.places import current_work
 from lockflight.policy.environments.outage import outage_of
-from lockflight.policy.environments.running import TargetHistory
 from lockflight.policy.environments.starting_point import has_withheld_secrets
+from lockflight.policy.history.helm import HelmHistory, target_history
 from lockflight.policy.live.facts import PodProblem
 from lockflight.policy.live.start_problems import STARTING, describe_causes, last_word
 from lockflight.policy.records import applied_entry, prepared_entry
@@ -87,7 +87,7 @@ class Run:
     """Of a Job or a hook that failed or hung during the last action. Its pods may be gone when the action ends."""
 
     @property
-    def target_history(self) -> TargetHistory:
+    def target_history(self) -> HelmHistory:
         """The history of the target, with the revisions that were read last. Only those of this application."""
         planned = {each.helm_release for each in self.status.components}
         if self.release is None:
@@ -95,7 +95,7 @@ class Run:
         else:
             environment = self.promotion.spec.environment_ref.name
             revisions = own_revisions(self.deps, self.release, environment, self.namespace, self.revisions)
-        return TargetHistory.of(
+        return target_history(
             with_observed(self.snapshot or GateInput(Request.of(self.promotion), None, None, None), revisions=revisions)
         )
 

@@ -30,9 +30,9 @@ from lockflight.policy.environments.configuration import (
     pending_condition,
     returning_values,
 )
-from lockflight.policy.environments.running import TargetHistory
 from lockflight.policy.environments.waves import promotion_in, promotions_at
 from lockflight.policy.environments.way_back import way_back
+from lockflight.policy.history.helm import HelmHistory
 from lockflight.policy.plans.difference import compare_with_plan
 from lockflight.policy.plans.values import ValuesSourceError
 from lockflight.policy.snapshot import EffectiveEnvironment, TargetPromotions
@@ -317,9 +317,7 @@ async def _earlier_values(
         place = target_value(application, meta.name)
         promotions = deps.store.by_index(Promotion, Index.PROMOTIONS_INTO_TARGET, meta.namespace, place)
         releases = deps.store.siblings(meta.namespace, application)
-    history = TargetHistory(
-        meta.name, meta.uid, TargetPromotions(promotions_at(target.namespace, promotions)), releases
-    )
+    history = HelmHistory(meta.name, meta.uid, TargetPromotions(promotions_at(target.namespace, promotions)), releases)
     for release in history.recent_releases(target):
         if isinstance(todays := sources.of(release.spec.application), Outcome):
             yield release, None

@@ -9,7 +9,7 @@ from lockflight.operations.errors import NotFoundError, UnreachableError
 from lockflight.operations.train.listing import Listing, Outcome, carry_out
 from tests.unit.policy.builders import NOW, PLAN_DIGEST, approval, digest, environment, hours, passage, reviewed, use
 
-from .trains import API, LEDGER, WEB, Scene, aboard, build, cases, changed, edited, fate, promoted, raising
+from .trains import API, LEDGER, WEB, Scene, aboard, build, cases, changed, edited, promoted, raising, setback
 
 OLD = "api-1.0.0"
 RAISED = {"assessment": "Small", "security-impact": "None"}
@@ -413,8 +413,8 @@ DEBT = {"gate": "Soak", "since": NOW, "dueBy": NOW}
         "it was unhealthy": ([used(use("p", finished=True).with_fields(unhealthy=True))], "to discuss"),
         "it was rejected": ([used(phase=ChangePhase.REJECTED)], "not possible"),
         "it has not finished": ([used(use("p"))], "to discuss"),
-        "it was rolled back": ([aboard(fate=fate()), used()], "to discuss"),
-        "it was rolled back before": ([aboard(earlier=(fate(),)), used()], "to discuss"),
+        "it was rolled back": ([aboard(outcome=setback()), used()], "to discuss"),
+        "it was rolled back before": ([aboard(earlier=(setback(),)), used()], "to discuss"),
         "it was a late fix": ([aboard(replaces=OLD), used()], "to discuss"),
         "it owes something": ([edited(used(), debts=[DEBT])], "to discuss"),
     },
@@ -424,7 +424,7 @@ def test_whether_a_change_is_reviewed(given, state):
 
 
 @pytest.mark.parametrize(
-    ("passenger", "outcome"), [({}, "Successful"), ({"fate": fate(), "why": "jo did"}, "BackedOut")]
+    ("passenger", "outcome"), [({}, "Successful"), ({"outcome": setback(), "why": "jo did"}, "BackedOut")]
 )
 def test_a_review_has_the_outcome_that_was_recorded(passenger, outcome):
     scene = Scene(aboard(**passenger), used())

@@ -10,10 +10,10 @@ from lockflight.operations.errors import CliError, ForbiddenError, InputError, N
 from lockflight.operations.train.listing import Item, Listing, Outcome, carry_out, read_listing
 from lockflight.operations.train.steps import STEPS
 from lockflight.operations.train.topics import health_topics, topics_of
-from lockflight.policy.environments.fates import State
+from lockflight.policy.history.outcome import State
 from tests.unit.policy.builders import NOW, PLAN_DIGEST, digest, environment, hours
 
-from .trains import API, CALENDAR, TRAIN, WEB, Scene, aboard, build, cases, changed, edited, fate, raising, stop
+from .trains import API, CALENDAR, TRAIN, WEB, Scene, aboard, build, cases, changed, edited, raising, setback, stop
 
 ITEM = Item(stack="payments", name="api", text="do it", act=lambda *_: "did it")
 EARLIER = {"name": "earlier", "seen": NOW - hours(99)}
@@ -33,9 +33,9 @@ EARLIER = {"name": "earlier", "seen": NOW - hours(99)}
         "a rejection before its last change is none": ([changed(), changed(phase=ChangePhase.REJECTED, **EARLIER)], ""),
         "an expired change is none": ([changed(phase=ChangePhase.EXPIRED)], ""),
         "a canceled change": ([changed(cancel={"reason": "Too risky"})], "was canceled: Too risky"),
-        "it was rolled back": ([aboard(fate=fate())], "olled back"),
-        "it was rolled back before": ([aboard(earlier=(fate(),))], "olled back"),
-        "that it was replaced is none": ([aboard(fate=fate(State.REPLACED))], ""),
+        "it was rolled back": ([aboard(outcome=setback())], "olled back"),
+        "it was rolled back before": ([aboard(earlier=(setback(),))], "olled back"),
+        "that it was replaced is none": ([aboard(outcome=setback(State.REPLACED))], ""),
     },
 )
 def test_what_needs_discussing(given, phrase):

@@ -11,7 +11,7 @@ from lockflight.insight.stack_objects import StackObjects
 from lockflight.insight.views.train import Passenger, Standing, TrainView, find_train
 from lockflight.operations.train.listing import Listing, Member, Train, carry_out
 from lockflight.operations.train.steps import STEPS
-from lockflight.policy.environments.fates import Fate, State
+from lockflight.policy.history.outcome import Outcome, State
 from tests.unit.cli.fakes import FakeApi
 from tests.unit.policy import builders
 from tests.unit.policy.builders import NOW, ROOT, STACK
@@ -51,8 +51,8 @@ def stop(*applications, name="no-go", reason="Not ready", stack=STACK, **train):
     return builders.freeze(name, stack, reason=reason, **spec)
 
 
-def fate(state=State.ROLLED_BACK):
-    return Fate(environment="production", release=API, version="2.0.0", state=state, at=NOW)
+def setback(state=State.ROLLED_BACK):
+    return Outcome(environment="production", release=API, version="2.0.0", state=state, at=NOW)
 
 
 def aboard(release=API, standing=Standing.ON_TRACK, **fields):

@@ -20,7 +20,7 @@ from lockflight.policy.approvals import lasting
 from lockflight.policy.audit.chain import AuditEntry
 from lockflight.policy.changes import adverse
 from lockflight.policy.changes.story import story_of
-from lockflight.policy.environments.fates import Fate, State
+from lockflight.policy.history.outcome import Outcome, State
 from tests.unit.policy.builders import (
     FIVE,
     IMAGE,
@@ -308,13 +308,13 @@ def test_an_abort_is_an_adverse_event_only_in_production(to, phase, is_adverse):
     ],
 )
 def test_a_rollback_of_this_content_is_an_adverse_event(given, is_adverse):
-    fate = Fate("uat", "payments-2.4.0", "2.4.0", State.ROLLED_BACK, NOW, ended_by=promotion(action="Rollback"))
-    assert bool(list(adverse.events_in_objects(release(), [], [], [replace(fate, **given)], TIERS))) is is_adverse
+    outcome = Outcome("uat", "payments-2.4.0", "2.4.0", State.ROLLED_BACK, NOW, ended_by=promotion(action="Rollback"))
+    assert bool(list(adverse.events_in_objects(release(), [], [], [replace(outcome, **given)], TIERS))) is is_adverse
 
 
 def test_the_account_of_a_change_tells_of_a_rollback_whose_promotion_was_deleted():
-    fate = Fate("production", "payments-2.4.0", "2.4.0", State.ROLLED_BACK, NOW)
-    assert untold_setbacks([fate], story_of(change())) == [fate]
+    outcome = Outcome("production", "payments-2.4.0", "2.4.0", State.ROLLED_BACK, NOW)
+    assert untold_setbacks([outcome], story_of(change())) == [outcome]
 
 
 def test_the_adverse_events_of_a_change_keep_their_id_when_the_release_gets_other_content():

@@ -50,7 +50,7 @@ async def transfer_of(bench, *app, db=()):
     return (await pruning.plan_transfer(bench.planned_run(*app, db=db), APP, bench.job(*app), ())).transfer
 
 
-def fate(transfer):
+def outcome(transfer):
     return "spared" if transfer.spared else "delayed" if transfer.delayed else "left to the deployer"
 
 
@@ -78,14 +78,14 @@ async def test_what_becomes_of_a_dropped_object(before, given, expected):
     bench.ran(APP, before, generated=given.get("generated"))
     if "live" in given:
         bench.put(given["live"], given.get("owner", APP))
-    assert fate(await transfer_of(bench, *given.get("app", ()), db=given.get("db", ()))) == expected
+    assert outcome(await transfer_of(bench, *given.get("app", ()), db=given.get("db", ()))) == expected
 
 
 async def test_a_key_that_a_failed_revision_has_added_is_no_data():
     bench = Bench()
     bench.ran(APP, SETTINGS)
     bench.ran(APP, edited(SETTINGS, data={"size": "1"}), status=FAILED)
-    assert fate(await transfer_of(bench)) == "delayed"
+    assert outcome(await transfer_of(bench)) == "delayed"
 
 
 @pytest.mark.parametrize(("installed", "expected"), [(True, "spared"), (False, "left to the deployer")])
@@ -95,7 +95,7 @@ async def test_a_chart_may_have_an_object_only_in_upgrades(installed, expected):
     if installed:
         bench.ran(DB)
     run = bench.planned_run(approved={"db": packed([], upgrade=[ROUTE])})
-    assert fate((await pruning.plan_transfer(run, APP, bench.job(), ())).transfer) == expected
+    assert outcome((await pruning.plan_transfer(run, APP, bench.job(), ())).transfer) == expected
 
 
 @pytest.mark.parametrize(("returns", "expected"), [(True, "spared"), (False, "left to the deployer")])
@@ -108,7 +108,7 @@ async def test_in_a_back_out_the_earlier_revisions_count_instead_of_the_plan(has
     if has_plan:
         run.status = run.status.with_fields(execution=run.status.execution.with_fields(remediation="Rollback"))
     component = await pruning.plan_transfer(run, APP, Rollback(first, TIMEOUT), (first, db))
-    assert fate(component.transfer) == expected
+    assert outcome(component.transfer) == expected
 
 
 KEYS = {

@@ -10,7 +10,7 @@ from lockflight.insight.population import RecordedChange, recorded_changes
 from lockflight.insight.ratifications import Ratifications
 from lockflight.insight.views.audit import Scope
 from lockflight.insight.views.exceptions import find_exceptions
-from lockflight.policy.environments.fates import Fates
+from lockflight.policy.history.outcomes import Outcomes
 from tests.workflow.test_metrics import MeasuredWorld
 from tests.workflow.world import PRODUCTION, FakeWorld
 
@@ -56,10 +56,10 @@ async def failed(world: MeasuredWorld) -> None:
 async def test_records_and_objects_agree(story) -> None:
     await story(world := MeasuredWorld())
     objects = world.cluster.everything()
-    fates = Fates(objects)
-    from_objects = {each.metadata.name: fates.of_promotion(each) for each in objects if isinstance(each, Promotion)}
-    from_records = {change.record.spec.subject.name: change.fate.describe() for change in changes(world)}
-    assert from_records == {name: fate.describe() for name, fate in from_objects.items()}
+    outcomes = Outcomes(objects)
+    from_objects = {each.metadata.name: outcomes.of_promotion(each) for each in objects if isinstance(each, Promotion)}
+    from_records = {change.record.spec.subject.name: change.afterward.describe() for change in changes(world)}
+    assert from_records == {name: outcome.describe() for name, outcome in from_objects.items()}
     assert any(words.startswith("Rolled back") for words in from_records.values())
 
 

@@ -8,8 +8,7 @@ from collections import defaultdict
 from collections.abc import Iterable, Iterator, Mapping, Sequence
 from copy import copy
 from dataclasses import dataclass, field
-from datetime import UTC, datetime, tzinfo
-from enum import StrEnum
+from datetime import UTC, datetime
 from typing import Final, Self
 
 from lockflight.api.address import cluster_of
@@ -18,6 +17,7 @@ from lockflight.api.common import ChangeType, Tier
 from lockflight.api.environment import Environment, TargetStatus
 from lockflight.api.promotion import Action, Phase, Promotion, WaveStatus
 from lockflight.api.release import Passage, Release, ReleaseType
+from lockflight.policy.history.outcome import Outcome, State
 from lockflight.policy.terms.progress import PARTLY_REMOVED, execution_start, has_left_changes
 from lockflight.policy.terms.same_second import in_start_order
 from lockflight.policy.terms.versions import version_order
@@ -27,140 +27,8 @@ _EVERYWHERE: Final = ""
 _NEVER: Final = datetime.max.replace(tzinfo=UTC)
 
 
-class State(StrEnum):
-    """What became of a deployment. If its clusters differ, the first of these counts."""
-
-    ROLLED_BACK = "RolledBack"
-    """By a rollback, which returned to a release before it, or by a removal that counts as one."""
-    REMOVED = "Removed"
-    HANDED_OVER = "HandedOver"
-    """By a removal that kept it running."""
-    BACKED_OUT = "BackedOut"
-    """By a deployment that failed or was aborted, and returned to what was last verified."""
-    RUNS = "Runs"
-    REPLACED = "Replaced"
-    UNKNOWN = "Unknown"
-    """After a restore, or in a cluster that the environment no longer has."""
-
-    @property
-    def is_removed(self) -> bool:
-        """Whether it was uninstalled or handed over."""
-        return self in (State.REMOVED, State.HANDED_OVER)
-
-
-@dataclass(frozen=True, slots=True)
-class Fate:
-    """What became of one deployment of a release to an environment."""
-
-    environment: str
-    release: str
-    version: str
-    state: State
-    at: datetime
-    """Since when it is in that state."""
-    promotion: Promotion | None = field(default=None, repr=False)
-    """The deployment or rollback that brought it. None if that was deleted, or if a back-out returned to it."""
-    ended_by: Promotion | None = field(default=None, repr=False)
-    """The promotion that rolled it back, removed it, or replaced it."""
-    successor: str | None = None
-    """The version that came after it. None if the promotion that has replaced it is gone."""
-    by: str | None = None
-    """Who asked for the rollback or the removal."""
-    is_automatic: bool = False
-    """Whether the operator rolled it back, because it failed its watch period."""
-    is_emergency: bool = False
-    """Whether the rollback or the removal had an emergency change of its own."""
-    reason: str | None = None
-    """Why it was rolled back or removed. This may be somebody's text."""
-    clusters: tuple[str, ...] = ()
-    """Where it is in that state, if that is not so in all clusters."""
-    still_runs_in: tuple[str, ...] = ()
-    """The clusters in which it runs, although it was taken back in others."""
-    is_partial: bool = False
-    """Whether a failure, or a removal that did not finish, has left only some of its components."""
-    came_automatically: bool = False
-    """Whether ``promotion`` is a rollback by the operator."""
-
-    @property
-    def runs(self) -> bool:
-        """Whether it runs, at least in part."""
-        return self.state is State.RUNS or bool(self.still_runs_in)
-
-    @property
-    def is_rolled_back(self) -> bool:
-        """Whether it was rolled back, by anybody, or backed out."""
-        return self.state in (State.ROLLED_BACK, State.BACKED_OUT)
-
-    @property
-    def is_taken_back(self) -> bool:
-        """Whether it was rolled back, backed out, or removed."""
-        return self.is_rolled_back or self.state.is_removed
-
-    def describe(self, zone: tzinfo | None = UTC, now: datetime | None = None) -> str:
-        """Such as "Rolled back by jo at 22:38". Without ``now``, for what is read later: with day and time zone."""
-        if self.state is State.UNKNOWN:
-            return "Not known to run"
-        where, when = ", ".join(self.clusters), _when(self.at, zone, now)
-        if self.state is State.RUNS:
-            return "Runs" + " in part" * self.is_partial + (f" only in {where}" if where else "")
-        text = f"{self._event()} {when}" + " in an emergency" * self.is_emergency
-        if where:
-            text += f" (in {where})"
-        return f"{text}; still runs in {', '.join(self.still_runs_in)}" if self.still_runs_in else text
-
-    def explain(self, zone: tzinfo | None = UTC, now: datetime | None = None) -> str:
-        """The same with the reason, if there is one."""
-        return f"{self.describe(zone, now)}: {self.reason}" if self.reason else self.describe(zone, now)
-
-    def _event(self) -> str:
-        if self.state is State.REPLACED:
-            by = f" by {self.successor}" if self.successor else ""
-            return "Deployed again" if self.successor == self.version else f"Replaced{by}"
-        if self.state is State.BACKED_OUT:
-            was_aborted = self.ended_by is not None and self.ended_by.status.phase is Phase.ABORTED
-            return "Rolled back after an abort" if was_aborted else "Rolled back after a failure"
-        verb = {State.REMOVED: "Removed", State.HANDED_OVER: "Kept running and handed over"}.get(
-            self.state, "Rolled back"
-        )
-        if self.is_automatic:
-            return f"{verb} automatically"
-        return f"{verb} by {self.by}" if self.by else verb
-
-    def dump(self) -> dict[str, object]:
-        """The fate as data for programs."""
-        data = {
-            "environment": self.environment,
-            "release": self.release,
-            "version": self.version,
-            "state": self.state.value,
-            "at": f"{self.at.astimezone(UTC):%Y-%m-%dT%H:%M:%SZ}",
-            "promotion": self.promotion and self.promotion.metadata.name,
-            "endedBy": self.ended_by and self.ended_by.metadata.name,
-            "successor": self.successor,
-            "by": self.by,
-            "automatic": self.is_automatic,
-            "emergency": self.is_emergency,
-            "reason": self.reason,
-            "clusters": list(self.clusters),
-            "stillRunsIn": list(self.still_runs_in),
-            "partial": self.is_partial,
-        }
-        return {key: value for key, value in data.items() if value}
-
-
-def _when(instant: datetime, zone: tzinfo | None, now: datetime | None) -> str:
-    local = instant.astimezone(zone)
-    if now is None:
-        return f"on {local:%Y-%m-%d at %H:%M %Z}"
-    today = now.astimezone(zone)
-    if local.date() == today.date():
-        return f"at {local:%H:%M}"
-    year = f", {local.year}," if local.year != today.year else ""
-    return f"on {local:%b} {local.day}{year} at {local:%H:%M}"
-
-
-class Fates:
-    """The fates of all deployments among some objects, which may be of several stacks. Other kinds are ignored.
+class Outcomes:
+    """The outcomes of all deployments among some objects, which may be of several stacks. Other kinds are ignored.
 
     Promotions are enough. Releases add the versions, releases and environments what deleted promotions have left, and
     changes the reasons for rollbacks that had a change of their own.
@@ -208,47 +76,47 @@ class Fates:
         passages = self._without_promotion(release)
         if not passages or self._releases.get((stack, name)) is release:
             return self
-        fates = copy(self)
-        fates._orphans, fates._known = copy(self._orphans), {}  # noqa: SLF001
+        outcomes = copy(self)
+        outcomes._orphans, outcomes._known = copy(self._orphans), {}  # noqa: SLF001
         for passage in passages:
             target = stack, passage.name, release.spec.application
-            fates._orphans[target] = self._orphans.get(target, {}) | {name: passage}  # noqa: SLF001
-        return fates
+            outcomes._orphans[target] = self._orphans.get(target, {}) | {name: passage}  # noqa: SLF001
+        return outcomes
 
     def _of(self, target: tuple[str, str, str]) -> _Known:
         if target not in self._known:
             self._known[target] = _Known(self._replay(*target))
         return self._known[target]
 
-    def of_application(self, stack: str, application: str, environment: str) -> tuple[Fate, ...]:
-        """The fate of each deployment of the application to the environment, the earliest first."""
-        return self._of((stack, environment, application)).fates
+    def of_application(self, stack: str, application: str, environment: str) -> tuple[Outcome, ...]:
+        """The outcome of each deployment of the application to the environment, the earliest first."""
+        return self._of((stack, environment, application)).outcomes
 
-    def history(self, stack: str, release: str, environment: str) -> tuple[Fate, ...]:
-        """The fate of each deployment of the release to the environment, the earliest first."""
+    def history(self, stack: str, release: str, environment: str) -> tuple[Outcome, ...]:
+        """The outcome of each deployment of the release to the environment, the earliest first."""
         known = self._of((stack, environment, self._applications.get((stack, release), "")))
         return tuple(known.by_release.get(release, ()))
 
-    def of_release(self, stack: str, release: str, environment: str) -> Fate | None:
+    def of_release(self, stack: str, release: str, environment: str) -> Outcome | None:
         """How the release stands in the environment now; None if no deployment there is known."""
         latest_first = reversed(self.history(stack, release, environment))
-        return max(latest_first, key=lambda fate: (fate.runs, fate.at), default=None)
+        return max(latest_first, key=lambda outcome: (outcome.runs, outcome.at), default=None)
 
-    def setbacks(self, stack: str, release: str, environment: str) -> tuple[Fate, ...]:
+    def setbacks(self, stack: str, release: str, environment: str) -> tuple[Outcome, ...]:
         """Each time that the release was rolled back or removed there, even if it runs again. The earliest first."""
-        taken_back = (fate for fate in self.history(stack, release, environment) if fate.is_taken_back)
-        once = {fate.ended_by and fate.ended_by.metadata.name: fate for fate in taken_back}
-        return tuple(sorted(once.values(), key=lambda fate: fate.at))
+        taken_back = (outcome for outcome in self.history(stack, release, environment) if outcome.is_taken_back)
+        once = {outcome.ended_by and outcome.ended_by.metadata.name: outcome for outcome in taken_back}
+        return tuple(sorted(once.values(), key=lambda outcome: outcome.at))
 
-    def setbacks_in(self, stack: str, environment: str) -> list[Fate]:
+    def setbacks_in(self, stack: str, environment: str) -> list[Outcome]:
         """The same for all releases."""
         promoted = (
             each for target, own in self._promotions.items() if target[:2] == (stack, environment) for each in own
         )
         orphaned = (name for target, own in self._orphans.items() if target[:2] == (stack, environment) for name in own)
         releases = sorted({*orphaned, *(each.spec.release_ref.name for each in promoted)})
-        setbacks = (fate for release in releases for fate in self.setbacks(stack, release, environment))
-        return sorted(setbacks, key=lambda fate: fate.at)
+        setbacks = (outcome for release in releases for outcome in self.setbacks(stack, release, environment))
+        return sorted(setbacks, key=lambda outcome: outcome.at)
 
     def places_with_setbacks(self, stack: str) -> list[tuple[str, str]]:
         """Application and environment of each rollback or removal that was started in a stack."""
@@ -258,29 +126,29 @@ class Fates:
             if namespace == stack and any(each.spec.action is not Action.DEPLOY for each in promotions)
         )
 
-    def last_setback(self, stack: str, application: str, environment: str) -> Fate | None:
+    def last_setback(self, stack: str, application: str, environment: str) -> Outcome | None:
         """The release that was last rolled back or removed on request, unless another deployment has come since."""
-        for fate in reversed(self.of_application(stack, application, environment)):
-            if fate.state in (State.ROLLED_BACK, State.REMOVED, State.HANDED_OVER):
-                return fate
-            was_deployed = fate.promotion is not None and fate.promotion.spec.action is Action.DEPLOY
-            has_stayed = fate.state is not State.BACKED_OUT or fate.runs
-            if has_stayed and (was_deployed or fate.state is State.REPLACED):
+        for outcome in reversed(self.of_application(stack, application, environment)):
+            if outcome.state in (State.ROLLED_BACK, State.REMOVED, State.HANDED_OVER):
+                return outcome
+            was_deployed = outcome.promotion is not None and outcome.promotion.spec.action is Action.DEPLOY
+            has_stayed = outcome.state is not State.BACKED_OUT or outcome.runs
+            if has_stayed and (was_deployed or outcome.state is State.REPLACED):
                 return None
         return None
 
-    def of_promotion(self, promotion: Promotion) -> Fate | None:
+    def of_promotion(self, promotion: Promotion) -> Outcome | None:
         """What became of what a promotion brought; None if it has brought nothing."""
         return self._of(self._target(promotion)).by_promotion.get(promotion.metadata.name)
 
-    def undone_by(self, promotion: Promotion) -> tuple[Fate, ...]:
+    def undone_by(self, promotion: Promotion) -> tuple[Outcome, ...]:
         """What a rollback or a removal has taken back, each release once. The last one ran until then."""
-        fates = self._of(self._target(promotion)).fates
-        undone = (fate for fate in fates if fate.is_taken_back and _is_same(fate.ended_by, promotion))
-        return tuple({fate.release: fate for fate in undone}.values())
+        outcomes = self._of(self._target(promotion)).outcomes
+        undone = (outcome for outcome in outcomes if outcome.is_taken_back and _is_same(outcome.ended_by, promotion))
+        return tuple({outcome.release: outcome for outcome in undone}.values())
 
-    def of_change(self, change: ChangeRequest) -> tuple[Fate, ...]:
-        """The fates of what was brought under a change, without rollbacks to what ran before it. The earliest first."""
+    def of_change(self, change: ChangeRequest) -> tuple[Outcome, ...]:
+        """Of what was brought under a change, without rollbacks to what ran before it. The earliest first."""
         uids = {use.promotion_uid for use in change.status.used_by}
         used = (self._by_uid[uid] for uid in uids if uid in self._by_uid)
         own = (each for each in used if not self._reverts_own_change(each))
@@ -292,7 +160,7 @@ class Fates:
         application = release.spec.application if release else promotion.application
         return stack, promotion.spec.environment_ref.name, application
 
-    def _replay(self, stack: str, name: str, application: str) -> tuple[Fate, ...]:
+    def _replay(self, stack: str, name: str, application: str) -> tuple[Outcome, ...]:
         promotions, environment = (
             self._promotions.get((stack, name, application), []),
             self._environments.get((stack, name)),
@@ -308,7 +176,7 @@ class Fates:
             replay.compare_with(environment, application)
         replay.note_deleted_rollbacks(name)
         replay.add_remaining(orphans)
-        return tuple(self._fate(stay, stack, name, environment) for stay in replay.stays)
+        return tuple(self._outcome(stay, stack, name, environment) for stay in replay.stays)
 
     def _replaced_by_deleted(self, stack: str, name: str, promotions: Sequence[Promotion]) -> dict[str, datetime]:
         """By release: when its passage says that it was replaced, if none of the promotions began then."""
@@ -322,7 +190,7 @@ class Fates:
             if passage.name == name and passage.replaced_at is not None and passage.replaced_at not in explained
         }
 
-    def _fate(self, stay: _Stay, stack: str, name: str, environment: Environment | None) -> Fate:
+    def _outcome(self, stay: _Stay, stack: str, name: str, environment: Environment | None) -> Outcome:
         order = list(State)
         end = min(stay.places.values(), key=lambda each: (order.index(each.state), -each.at.timestamp()))
         listed = environment.clusters if environment is not None and end.state is State.RUNS else ()
@@ -332,7 +200,7 @@ class Fates:
         is_gone = end.state is not State.RUNS and not stay.clusters_in(State.RUNS)
         cause = end.promotion if end.state in (State.ROLLED_BACK, State.REMOVED, State.HANDED_OVER) else None
         is_automatic = cause is not None and self._is_automatic(cause)
-        return Fate(
+        return Outcome(
             name,
             stay.release,
             _version(self._releases.get((stack, stay.release)), stay.release),
@@ -387,14 +255,16 @@ class Fates:
 
 
 class _Known:
-    """The fates of one application in one environment, the earliest first, and indexes of them."""
+    """The outcomes of one application in one environment, the earliest first, and indexes of them."""
 
-    def __init__(self, fates: tuple[Fate, ...]) -> None:
-        self.fates = fates
-        self.by_promotion = {fate.promotion.metadata.name: fate for fate in fates if fate.promotion is not None}
-        self.by_release = defaultdict[str, list[Fate]](list)
-        for fate in fates:
-            self.by_release[fate.release].append(fate)
+    def __init__(self, outcomes: tuple[Outcome, ...]) -> None:
+        self.outcomes = outcomes
+        self.by_promotion = {
+            outcome.promotion.metadata.name: outcome for outcome in outcomes if outcome.promotion is not None
+        }
+        self.by_release = defaultdict[str, list[Outcome]](list)
+        for outcome in outcomes:
+            self.by_release[outcome.release].append(outcome)
 
 
 def _version(release: Release | None, name: str) -> str:

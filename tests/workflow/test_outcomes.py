@@ -13,20 +13,21 @@ from lockflight.api.release import Release, ReleaseType
 from lockflight.insight.views.pipeline import Pipeline
 from lockflight.insight.views.timeline import progress
 from lockflight.policy.changes.story import story_of
-from lockflight.policy.environments.fates import Fates, State
+from lockflight.policy.history.outcome import State
+from lockflight.policy.history.outcomes import Outcomes
 from lockflight.web.objects import Objects
 from tests.workflow.test_metrics import EMERGENCIES, WATCH, MeasuredWorld
 from tests.workflow.test_waves import approved, failed_in_us
 from tests.workflow.world import PRODUCTION, FakeWorld
 
 
-def fate(world, version):
-    return Fates(world.cluster.everything()).of_release("payments", f"payments-{version}", "production")
+def outcome(world, version):
+    return Outcomes(world.cluster.everything()).of_release("payments", f"payments-{version}", "production")
 
 
 def words(world, version):
     """What is said of a version, with TIME for when it happened."""
-    found = fate(world, version)
+    found = outcome(world, version)
     return found and found.describe(UTC, found.at).replace(f"{found.at:%H:%M}", "TIME")
 
 
@@ -57,18 +58,18 @@ async def test_a_release_that_is_rolled_back_and_deployed_again_runs_and_keeps_i
 
     await act(world, "Rollback", "1.0.0", "chg-1.1.0")
     assert (words(world, "1.0.0"), words(world, "1.1.0")) == ("Runs", "Rolled back by jo at TIME")
-    rolled_back = fate(world, "1.1.0")
+    rolled_back = outcome(world, "1.1.0")
     assert rolled_back.reason is None, "the reason of its change is why it was deployed"
-    assert Fates(world.cluster.everything()).undone_by(rolled_back.ended_by) == (rolled_back,)
+    assert Outcomes(world.cluster.everything()).undone_by(rolled_back.ended_by) == (rolled_back,)
 
     await world.change("again", "payments-1.1.0", "HelmRollback")
     await act(world, "Deploy", "1.1.0", "again", role="cab")
-    fates = Fates(world.cluster.everything())
+    outcomes = Outcomes(world.cluster.everything())
     assert words(world, "1.1.0") == "Runs"
-    assert fates.setbacks("payments", "payments-1.1.0", "production") == (rolled_back,)
+    assert outcomes.setbacks("payments", "payments-1.1.0", "production") == (rolled_back,)
     changes = {each.metadata.name: each for each in world.cluster.everything() if isinstance(each, ChangeRequest)}
-    assert fates.of_change(changes["chg-1.1.0"]) == (rolled_back,)
-    assert [each.state for each in fates.of_change(changes["again"])] == [State.RUNS]
+    assert outcomes.of_change(changes["chg-1.1.0"]) == (rolled_back,)
+    assert [each.state for each in outcomes.of_change(changes["again"])] == [State.RUNS]
 
 
 async def test_an_emergency_rollback_undoes_every_release_that_it_goes_back_beyond():
@@ -76,7 +77,7 @@ async def test_an_emergency_rollback_undoes_every_release_that_it_goes_back_beyo
     await world.emergency("inc", "payments-1.0.0", "Manual", reason="Refunds are paid twice")
     await act(world, "Rollback", "1.0.0", "inc", role="cab")
     assert {words(world, "1.1.0"), words(world, "1.2.0")} == {"Rolled back by jo at TIME in an emergency"}
-    assert fate(world, "1.2.0").explain().endswith(" UTC in an emergency: Refunds are paid twice")
+    assert outcome(world, "1.2.0").explain().endswith(" UTC in an emergency: Refunds are paid twice")
 
 
 async def test_a_failed_deployment_is_backed_out_and_the_release_before_still_runs():
@@ -122,7 +123,7 @@ async def test_a_rollback_stays_one_when_its_promotion_is_deleted():
 
 
 async def test_the_day_is_named_unless_it_is_today():
-    replaced, zone = fate(await deployed("1.0.0", "1.1.0"), "1.0.0"), ZoneInfo("Asia/Tokyo")
+    replaced, zone = outcome(await deployed("1.0.0", "1.1.0"), "1.0.0"), ZoneInfo("Asia/Tokyo")
     local = replaced.at.astimezone(zone)
     assert replaced.describe(zone, replaced.at + timedelta(days=1)).endswith(f"on Dec {local.day} at {local:%H:%M}")
     assert f"Dec {local.day}, 2026, at" in replaced.describe(zone, replaced.at + timedelta(days=60))
@@ -166,5 +167,5 @@ async def test_only_below_production_is_a_lower_hotfix_no_rollback_when_its_prom
     fixed = environment.with_fields(
         spec=environment.spec.with_fields(tier=tier), status=environment.status.with_fields(targets=(later,))
     )
-    fates = Fates((*world.cluster.everything(), hotfix, fixed))
-    assert fates.of_release("payments", "payments-1.1.0", "production").state is state
+    outcomes = Outcomes((*world.cluster.everything(), hotfix, fixed))
+    assert outcomes.of_release("payments", "payments-1.1.0", "production").state is state

@@ -23,7 +23,7 @@ _RECENT_RELEASES = 3
 
 
 @dataclass(frozen=True, slots=True)
-class TargetHistory:
+class HelmHistory:
     """All that is known about one application in one environment, or in one of its clusters.
 
     Each source has gaps: Helm keeps few revisions, promotions and releases are pruned, and only the operator reads
@@ -41,22 +41,6 @@ class TargetHistory:
     recorded: tuple[RecordedPromotion, ...] = ()
     """What the audit trail says of the promotions that are not among ``promotions``: see ``only_on_record``."""
 
-    @classmethod
-    def of(cls, s: PartialInput) -> TargetHistory:
-        """The history of the target of a promotion, without that promotion."""
-        promotions = TargetPromotions.of(s.objects.other_promotions)
-        others = (
-            each for each in if_read(s.observed.recorded_promotions, ()) if each.promotion_uid not in s.request.own_uids
-        )
-        return cls(
-            s.effective.name if s.effective else "",
-            s.environment.metadata.uid if s.environment else "",
-            promotions,
-            ApplicationReleases.of(s.objects.releases_by_name),
-            s.observed.revisions,
-            recorded=only_on_record(others, promotions, s.environment) if s.environment else (),
-        )
-
     def is_verified(self, revision: Revision) -> bool:
         """Whether a revision was verified here, according to its promotion or, if that was deleted, what remains."""
         if not is_complete(revision):
@@ -69,7 +53,7 @@ class TargetHistory:
             self.environment, promotion_uid=revision.promotion_uid, release_digest=revision.release_digest
         )
 
-    def apart_from_other_images(self, digest: str, *versions: str) -> TargetHistory:
+    def apart_from_other_images(self, digest: str, *versions: str) -> HelmHistory:
         """The history in which only what has the images of one of these versions has this short digest.
 
         A release digest does not cover what tags resolve to. Each build with other images gets a digest of its own
@@ -304,6 +288,22 @@ class TargetHistory:
     def _digests_after(self, revisions: Iterable[Revision]) -> set[str]:
         numbers = {each.helm_release: each.revision for each in revisions}
         return {each.release_digest for each in self.revisions if each.revision > numbers.get(each.helm_release, 0)}
+
+
+def target_history(s: PartialInput) -> HelmHistory:
+    """The history of the target of a promotion, without that promotion."""
+    promotions = TargetPromotions.of(s.objects.other_promotions)
+    others = (
+        each for each in if_read(s.observed.recorded_promotions, ()) if each.promotion_uid not in s.request.own_uids
+    )
+    return HelmHistory(
+        s.effective.name if s.effective else "",
+        s.environment.metadata.uid if s.environment else "",
+        promotions,
+        ApplicationReleases.of(s.objects.releases_by_name),
+        s.observed.revisions,
+        recorded=only_on_record(others, promotions, s.environment) if s.environment else (),
+    )
 
 
 def _with_digest(release: Release, digest: str) -> Release:
