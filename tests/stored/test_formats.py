@@ -13,9 +13,9 @@ from lockflight.api.auditrecord import AuditAction, AuditRecord
 from lockflight.api.kinds import BY_NAME
 from lockflight.cli.audit import pack
 from lockflight.formats import spellings
-from lockflight.policy.audit import facts
 from lockflight.policy.audit.archive import read_record, record_line
 from lockflight.policy.audit.chain import hash_of
+from lockflight.policy.audit.events import Unreadable, read
 from lockflight.policy.audit.release_records import ReleaseRecords
 from lockflight.policy.terms import plan
 from lockflight.policy.terms.persons import BUILT_IN
@@ -532,21 +532,12 @@ async def test_a_train_takes_only_what_nobody_has_stopped(format_: str, name: st
 
 
 @pytest.mark.parametrize("version", FORMATS)
-def test_gates_can_read_every_record(version: str) -> None:
-    on_demand = {
-        AuditAction.APPLIED: facts.PlanFacts,
-        AuditAction.EVIDENCE_FAILED: facts.FailureFacts,
-        AuditAction.PUT_ON_HOLD: facts.HoldFacts,
-        AuditAction.RELEASE_REJECTED: facts.RejectionFacts,
-        AuditAction.SCANNED: facts.ScanFacts,
-        AuditAction.WAIVED: facts.WaiverFacts,
-    }
+def test_every_record_can_be_read_whole(version: str) -> None:
     promotions = 0
     for stored in (each for each in EVERYTHING if each.format == version):
         specs = [AuditRecord.model_validate(raw).spec for raw in stored["objects"] if raw["kind"] == "AuditRecord"]
         records = ReleaseRecords(sorted(specs, key=lambda spec: spec.sequence))
         assert not records.problems, stored
         promotions += len(records.promotions("payments", "production"))
-        for spec in (each for each in specs if each.action in on_demand):
-            facts.read_facts(on_demand[spec.action], spec)
+        assert [each.problem for each in map(read, specs) if isinstance(each, Unreadable)] == []
     assert promotions

@@ -17,9 +17,10 @@ from lockflight.api.promotion import Action, Phase, Promotion
 from lockflight.api.reasons import STANDARD_PATTERN
 from lockflight.api.removals import recorded_options
 from lockflight.formats import records as older
-from lockflight.insight.recorded_fates import LOCKFLIGHT, RecordedFates, name_in
+from lockflight.insight.recorded_fates import RecordedFates
 from lockflight.policy.analysis.watch import is_inconclusive
 from lockflight.policy.audit.deliveries import is_uninstall_rollback
+from lockflight.policy.audit.events import LOCKFLIGHT, name_in
 from lockflight.policy.changes.counted import approvals_in_status, standing_approvals
 from lockflight.policy.changes.removal_words import removal_noun
 from lockflight.policy.history.outcome import Outcome

@@ -11,7 +11,7 @@ from lockflight.api.common import ChangeType, RoleCount
 from lockflight.api.environment_rules import RATIFICATION
 from lockflight.insight.population import approvals_of_start, describe_approval
 from lockflight.policy.approvals.required import has_quorum, merge_role_counts
-from lockflight.policy.audit.facts import RecordedDebt, ratification_debt
+from lockflight.policy.audit.events import RecordedDebt, ratification_debt
 from lockflight.policy.changes.counted import decider
 from lockflight.policy.changes.ratifications import RATIFIED, REFUSED, UsedEmergency, decision_words
 

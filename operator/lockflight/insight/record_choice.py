@@ -7,7 +7,7 @@ packs are checked offline from whole records.
 from collections.abc import Callable, Iterable
 
 from lockflight.api.auditrecord import AuditAction, AuditRecord, AuditRecordSpec
-from lockflight.policy.audit.facts import ratification_debt
+from lockflight.policy.audit.events import ratification_debt
 
 Choice = Callable[[AuditRecordSpec], bool]
 """Whether a record is needed. It is asked in the order of the chain. One record of a promotion stands for all."""

@@ -3,7 +3,7 @@
 from collections.abc import Iterable, Mapping
 from dataclasses import replace
 from datetime import datetime
-from typing import Any, Final
+from typing import Any
 
 from lockflight.api.address import cluster_of
 from lockflight.api.auditrecord import AuditAction, AuditRecord, AuditRecordSpec
@@ -11,16 +11,8 @@ from lockflight.api.common import ChangeType
 from lockflight.api.promotion import Action, Phase
 from lockflight.api.removals import recorded_options
 from lockflight.policy.audit.deliveries import is_back_out, is_uninstall_rollback
+from lockflight.policy.audit.events import LOCKFLIGHT, name_in
 from lockflight.policy.history.outcome import Outcome, State
-
-LOCKFLIGHT: Final = "Lockflight"
-"""In place of a person: the operator acted according to its rules."""
-
-
-def name_in(record: AuditRecord, user: str | None) -> str:
-    """What people call a user that a record names. No user, or the operator's service account, is Lockflight."""
-    operator = f"system:serviceaccount:{record.metadata.namespace}:lockflight"
-    return user if user and user != operator else LOCKFLIGHT
 
 
 class RecordedFates:

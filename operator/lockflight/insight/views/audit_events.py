@@ -12,12 +12,12 @@ from lockflight.api.removals import recorded_options
 from lockflight.api.reviews import ReviewedRange
 from lockflight.insight.population import RecordedChange, describe_approval
 from lockflight.insight.ratifications import Ratifications
-from lockflight.insight.recorded_fates import name_in
 from lockflight.insight.views.audit import describe_outcome, record_row
 from lockflight.insight.views.headline import Tone
 from lockflight.insight.views.wording import Fact, short
 from lockflight.policy.approvals.replaced import describe_replacement
 from lockflight.policy.audit.deliveries import is_back_out, is_uninstall_rollback
+from lockflight.policy.audit.events import name_in
 from lockflight.policy.changes.ratifications import RATIFIED, REFUSED, VOID_WITHDRAWAL, describe_decision
 from lockflight.policy.changes.removal_words import removal_noun
 from lockflight.policy.source.messages import describe_range

@@ -13,7 +13,8 @@ from lockflight.policy.account.outcome import began_at, describe_use, use_result
 from lockflight.policy.account.statements import Account
 from lockflight.policy.account.way import describe_checks, describe_stage
 from lockflight.policy.approvals.conditions import author_of, condition_of, remark_of
-from lockflight.policy.audit.facts import HoldFacts, UnreadableRecordError, read_facts
+from lockflight.policy.audit.events import Event
+from lockflight.policy.audit.facts import UnreadableRecordError
 from lockflight.policy.changes.answers import answers_to
 from lockflight.policy.changes.ratifications import RATIFIED, decision_words
 from lockflight.policy.changes.stages import MISSING, PENDING, SIGN_OFF_MISSING, SIGN_OFF_VOID, SIGNED_OFF
@@ -107,7 +108,7 @@ def holds_of(change: ChangeRequest, records: Iterable[AuditRecordSpec]) -> list[
 
 def _hold_act(record: AuditRecordSpec) -> Act:
     try:
-        comment = read_facts(HoldFacts, record).comment or ""
+        comment = Event.of(record).comment or ""
     except UnreadableRecordError as error:
         comment = str(error)
     return Act(_HOLDS[record.action], record.by or "?", record.instant, comment=comment)

@@ -4,8 +4,8 @@ Refusing to delete the Release instead would block GitOps tools, and would not h
 the status, because the operator may not change a spec. What is reported and deleted while no operator runs is lost.
 """
 
-from collections.abc import Iterable, Mapping
-from typing import Any, Final
+from collections.abc import Iterable
+from typing import Final
 
 from lockflight.api.auditrecord import AuditAction, AuditRecordSpec, AuditSubject, record_name
 from lockflight.api.changerequest import ChangeRequest
@@ -16,14 +16,8 @@ from lockflight.api.release import EarlierPassage, Release
 from lockflight.api.release_record import RecordedPromotion
 from lockflight.policy.approvals.failures import evidence_failures
 from lockflight.policy.audit.chain import AuditEntry
-from lockflight.policy.audit.facts import (
-    FailureFacts,
-    HoldFacts,
-    PlanFacts,
-    RejectionFacts,
-    UnreadableRecordError,
-    read_facts,
-)
+from lockflight.policy.audit.events import Applied, Event, EvidenceFailed, ReleaseRejected, TicketUpdated
+from lockflight.policy.audit.facts import UnreadableRecordError
 from lockflight.policy.terms.builds import build_of, is_other_build
 from lockflight.policy.terms.digests import canonical_digest
 from lockflight.policy.terms.plan import short_digest
@@ -48,27 +42,28 @@ def _subject(release: Release, application: str, *scope: str) -> AuditSubject:
 
 def is_rejection(entry: AuditEntry) -> bool:
     """Whether an audit entry of a change says that a person or its ticket has rejected it."""
-    is_by_ticket = entry.action is AuditAction.TICKET_UPDATED and entry.facts.get("event") == "Rejected"
+    is_by_ticket = entry.action is AuditAction.TICKET_UPDATED and entry.says(TicketUpdated).event == "Rejected"
     return is_by_ticket or entry.action is AuditAction.REFUSED
 
 
 def rejection_entry(release: Release, environment: str, change: ChangeRequest) -> AuditEntry:
     """The audit entry that keeps standard changes from deploying what was rejected, even if ``change`` is deleted."""
-    facts = {
-        "release": release.metadata.name,
-        "application": release.spec.application,
-        "releaseDigest": release.status.digest,
-        "environment": environment,
-        "changeName": change.metadata.name,
-        **({"build": build.dump()} if (build := build_of(release)) else {}),
-    }
-    return AuditEntry(AuditAction.RELEASE_REJECTED, rejection_subject(release, environment), facts=facts)
+    event = ReleaseRejected(
+        release=release.metadata.name,
+        application=release.spec.application,
+        release_digest=release.status.digest,
+        environment=environment,
+        change_name=change.metadata.name,
+        build=build_of(release),
+    )
+    subject = rejection_subject(release, environment)
+    return AuditEntry(AuditAction.RELEASE_REJECTED, subject, facts=event.without_empty().dump())
 
 
 def rejected_change(record: AuditRecordSpec) -> str:
     """The change that a record ReleaseRejected names. The rejection stands even if that cannot be read."""
     try:
-        return read_facts(RejectionFacts, record).change_name
+        return str(ReleaseRejected.of(record).change_name)
     except UnreadableRecordError:
         return f"of audit record {record_name(record.stack, record.sequence)}"
 
@@ -76,14 +71,16 @@ def rejected_change(record: AuditRecordSpec) -> str:
 def rejects_other_build(record: AuditRecordSpec, release: Release) -> bool:
     """Whether a record ReleaseRejected is known to be about another build. Later rejections are adverse events."""
     try:
-        return is_other_build(read_facts(RejectionFacts, record).build, release)
+        rejection = ReleaseRejected.of(record)
+        rejection.check("change_name")
+        return is_other_build(rejection.build, release)
     except UnreadableRecordError:
         return False
 
 
 def recorded_failures(last: AuditRecordSpec | None) -> tuple[EvidenceFailure, ...]:
     """The failures in the last record of a release digest. Raises UnreadableRecordError."""
-    return read_facts(FailureFacts, last).failures if last is not None else ()
+    return EvidenceFailed.of(last).failures if last is not None else ()
 
 
 def failures_entry(release: Release, last: AuditRecordSpec | None) -> AuditEntry | None:
@@ -96,14 +93,14 @@ def failures_entry(release: Release, last: AuditRecordSpec | None) -> AuditEntry
             failures[each.id] = each.with_fields(build=known.build or each.build)
     if tuple(failures.values()) == recorded:
         return None
-    facts: Mapping[str, Any] = {
-        "release": release.metadata.name,
-        "application": release.spec.application,
-        "releaseDigest": release.status.digest,
-        "failures": [each.dump() for each in failures.values()],
-    }
+    event = EvidenceFailed(
+        release=release.metadata.name,
+        application=release.spec.application,
+        release_digest=release.status.digest,
+        failures=tuple(failures.values()),
+    )
     key = f"after/{last.sequence if last is not None else 0}"
-    return AuditEntry(AuditAction.EVIDENCE_FAILED, digest_subject(release), key=key, facts=facts)
+    return AuditEntry(AuditAction.EVIDENCE_FAILED, digest_subject(release), key=key, facts=event.dump())
 
 
 def with_earlier_failures(release: Release, failures: Iterable[EvidenceFailure]) -> Release:
@@ -153,7 +150,7 @@ def passages_of_pruned(pruned: Release) -> tuple[EarlierPassage, ...]:
 def _images(start: AuditRecordSpec) -> set[str]:
     """Images that cannot be read count as unknown, like those of an archived record."""
     try:
-        return {image for each in read_facts(PlanFacts, start).plan.components for image in each.images}
+        return set(Applied.of(start).images)
     except UnreadableRecordError:
         return set()
 
@@ -172,6 +169,6 @@ def recorded_hold(last: AuditRecordSpec | None) -> Reason | None:
     if last is None or last.action is not AuditAction.PUT_ON_HOLD:
         return None
     try:
-        return Reason(reason=read_facts(HoldFacts, last).comment or "on hold according to the audit trail")
+        return Reason(reason=Event.of(last).comment or "on hold according to the audit trail")
     except UnreadableRecordError as error:
         return Reason(reason=str(error))

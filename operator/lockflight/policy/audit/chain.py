@@ -15,6 +15,7 @@ from lockflight.api.auditrecord import AuditAction, AuditRecord, AuditRecordSpec
 from lockflight.api.freezewindow import FreezeWindow, versions_in_force
 from lockflight.api.in_force import as_approved, as_written, has_edit
 from lockflight.api.models import Living
+from lockflight.policy.audit.events import Event
 from lockflight.policy.audit.losses import Gap, Loss, is_accepted, is_lost
 from lockflight.policy.terms.digests import canonical_digest, canonical_json
 from lockflight.policy.terms.edits import editor_since
@@ -43,6 +44,10 @@ class AuditEntry:
     def id(self) -> bytes:
         """Identifies the entry, so that it is sealed only once."""
         return identity(self.subject.uid, self.action, self.key)
+
+    def says[E: Event](self, model: type[E]) -> E:
+        """Its facts, which are known to be of this type."""
+        return model.like(self.facts)
 
     def is_among(self, identities: Container[bytes]) -> bool:
         """Whether one of the identities is that of this entry."""

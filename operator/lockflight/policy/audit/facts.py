@@ -1,226 +1,205 @@
-"""The facts of the audit records on which gates rely, and their one reader.
+"""How the facts of an audit record become typed attributes, and back. ``events.py`` has the types.
 
-A model names only what is read, so a record may have further facts. An event, a failure, or a scan has to fit whole. An
-unreadable record counts as the worst that it may have said. It cannot be corrected, so closing the stack would close it
-for good. A model may only gain optional fields.
+Each fact is checked when it is first used. A record cannot be corrected, so damage to one fact must not close a gate
+that relies only on others. Whoever uses a damaged fact gets an UnreadableRecordError, and never its default.
+
+The types are plain classes, because a pydantic model takes time to define, and most commands read no record.
 """
 
-from collections.abc import Mapping
-from typing import Any, Final
+from collections.abc import Callable, Iterable, Mapping
+from dataclasses import asdict, is_dataclass
+from datetime import UTC, datetime
+from enum import Enum
+from functools import cache, partial
+from typing import (
+    TYPE_CHECKING,
+    Any,
+    ClassVar,
+    Final,
+    Self,
+    cast,
+    dataclass_transform,
+    get_args,
+    get_origin,
+    get_type_hints,
+)
 
-from pydantic import BaseModel, ConfigDict, TypeAdapter, ValidationError
+from pydantic import BaseModel, TypeAdapter, ValidationError
+from pydantic.alias_generators import to_camel
 
-from lockflight.api.auditrecord import AuditAction, AuditRecordSpec, record_name
-from lockflight.api.common import ChangeType, Digest, ObjectName, RoleCount, Schema, Tier, Time
-from lockflight.api.environment_rules import RATIFICATION
-from lockflight.api.evidence import EvidenceWord
-from lockflight.api.failures import Build, EvidenceFailure
-from lockflight.api.promotion import Action, Phase
-from lockflight.api.release import ReleaseType
-from lockflight.api.release_record import AdverseEvent, PrunedEntry
-from lockflight.api.scans import Scan
+from lockflight.api.auditrecord import AuditRecordSpec, record_name
+from lockflight.api.common import Manifest, Schema
 
 _MAX_PATH: Final = 48
 UPGRADE_ADVICE: Final = "if a newer version of Lockflight wrote it, upgrade the operator"
 LOST_KEY: Final = "lost"
 """The key of what stands in for a record that the archive lacks."""
 
+_stored_name = cache(to_camel)
+
 
 class UnreadableRecordError(ValueError):
-    """The facts of a record are not what this version expects."""
+    """The facts of a record are not what this version expects. No caller may go on as if there were no record."""
+
+
+@dataclass_transform(kw_only_default=True, eq_default=False, frozen_default=True)
+class Facts:
+    """JSON whose keys are the annotated attributes in camelCase. It may have further keys, and may only gain some."""
+
+    required: ClassVar[tuple[str, ...]] = ()
+    """Inherited facts that have no default in this type."""
+    must_fit_whole: ClassVar[bool] = False
+    """Whether an unknown field, which might restrict more, makes it unreadable: in its models, or if it is nested."""
+    _defaults: ClassVar[dict[str, Any]] = {}
+    _readers: ClassVar[dict[str, tuple[str, Callable[[Any], Any] | None]]]
+
+    def __init_subclass__(cls) -> None:
+        """Take the defaults out of the class, so that ``__getattr__`` is asked for each fact."""
+        own = {name: value for name, value in vars(cls).items() if name[0] != "_" and not hasattr(value, "__get__")}
+        own = {name: value for name, value in own.items() if name not in vars(Facts)}
+        for name in own:
+            delattr(cls, name)
+        inherited = {name: value for base in cls.__bases__ for name, value in vars(base)["_defaults"].items()}
+        cls._defaults = {name: value for name, value in (inherited | own).items() if name not in cls.required}
+        cls._readers = {}
+
+    def __init__(self, **facts: Any) -> None:
+        self._json: Manifest = {_stored_name(name): _as_json(value) for name, value in facts.items()}
+        self._record: AuditRecordSpec | None = None
+        self._path = ""
+
+    @classmethod
+    def like(cls, value: Schema | Manifest, record: AuditRecordSpec | None = None, path: str = "") -> Self:
+        """With all fields of a model, or of some JSON. An error names the ``record``, and the ``path`` in it."""
+        facts = object.__new__(cls)
+        facts._json = value if type(value) is dict else _as_json(value)
+        facts._record, facts._path = record, path
+        return facts
+
+    @classmethod
+    def like_each(cls, values: Iterable[Schema | Manifest]) -> tuple[Self, ...]:
+        """The same for a list."""
+        return tuple(map(cls.like, values))
+
+    def dump(self) -> dict[str, Any]:
+        """The facts that were given, as a record stores them."""
+        return dict(self._json)
+
+    def stored(self, name: str) -> object:
+        """A fact without any check, to compare it, or to salvage from it."""
+        return self._json.get(_stored_name(name))
+
+    def without_empty(self) -> Self:
+        """A copy without the facts that say nothing."""
+        return self.like({name: value for name, value in self._json.items() if value not in (None, [], {}, "")})
+
+    def as_model[M: Schema](self, model: type[M]) -> M:
+        """The model whose fields are among these facts."""
+        given = {name: value for name, value in self._json.items() if value is not None}
+        return read_part(partial(model.model_validate, extra="ignore"), given, self._record)
+
+    def check(self, *names: str) -> None:
+        """Raise UnreadableRecordError if one of these facts is missing. Without names: if any fact cannot be read."""
+        known = _annotations(cast("Any", type(self)))
+        if self.must_fit_whole and self._path and (unknown := self._json.keys() - map(_stored_name, known)):
+            raise _unreadable(self._record, self._path + min(unknown), "unknown")
+        for name in names or known:
+            value = getattr(self, name)
+            if names and self.stored(name) is None:
+                raise _unreadable(self._record, self._path + _stored_name(name), "missing")
+            for each in value if type(value) is tuple else (value,):
+                if isinstance(each, Facts):
+                    each.check()
+
+    def _read(self, name: str) -> Any:
+        cls: Any = type(self)
+        key, validate = cls._readers.get(name) or cls._readers.setdefault(name, _reader(cls, name))
+        value = self._json.get(key)
+        if value is None:
+            if name not in cls._defaults:
+                raise _unreadable(self._record, self._path + key, "missing")
+            value = cls._defaults[name]
+        elif validate is None:
+            value = self._nested(_annotations(cls)[name], value, self._path + key)
+        else:
+            value = read_part(validate, value, self._record, self._path + key)
+        self.__dict__[name] = value
+        return value
+
+    if not TYPE_CHECKING:
+        __getattr__ = _read
+
+    def _nested(self, annotation: Any, value: Any, path: str) -> Any:
+        model, is_list = _facts_in(annotation)
+        rows = value if is_list else (value,)
+        if model is None or type(rows) not in (list, tuple) or any(type(each) is not dict for each in rows):
+            raise _unreadable(self._record, path, "invalid")
+        found = tuple([model.like(each, self._record, f"{path}.") for each in rows])
+        return found if is_list else found[0]
+
+
+@cache
+def _annotations(cls: Any) -> dict[str, Any]:
+    return {name: each for name, each in get_type_hints(cls, include_extras=True).items() if name not in _NO_FACTS}
 
 
-class _Facts(Schema):
-    model_config = ConfigDict(extra="ignore")
+_NO_FACTS: Final = ("required", "must_fit_whole", "_defaults", "_readers")
 
 
-class ActionFacts(_Facts):
-    """Of a record Applied, whatever its promotion does."""
+@cache
+def _facts_in(annotation: Any) -> tuple[type[Facts] | None, bool]:
+    """The type in ``T``, ``T | None``, or ``tuple[T, ...]`` if it is one of these, and whether it is a list."""
+    inner = next(iter(get_args(annotation)), annotation)
+    return inner if isinstance(inner, type) and issubclass(inner, Facts) else None, get_origin(annotation) is tuple
 
-    action: Action
 
+def _reader(cls: Any, name: str) -> tuple[str, Callable[[Any], Any] | None]:
+    """The stored name of a fact, and what validates it; None for nested facts."""
+    if name[0] == "_" or (annotation := _annotations(cls).get(name)) is None:
+        raise AttributeError(f"{cls.__name__} has no fact {name}")
+    if _facts_in(annotation)[0] is not None:
+        return _stored_name(name), None
+    return _stored_name(name), partial(_validator(annotation), extra=None if cls.must_fit_whole else "ignore")
 
-class _Change(_Facts):
-    type: ChangeType | None = None
 
+@cache
+def _validator(annotation: Any) -> Callable[..., Any]:
+    adapter = TypeAdapter[Any](annotation)
+    adapter.rebuild()
+    return adapter.validator.validate_python
 
-class _Origin(_Facts):
-    type: ReleaseType | None = None
-    created_at: Time | None = None
 
+def _as_json(value: Any) -> Any:
+    if value is None or type(value) in (str, int, bool):
+        return value
+    if isinstance(value, tuple | list):
+        return [_as_json(each) for each in value]
+    if hasattr(value, "dump"):
+        return value.dump()
+    if isinstance(value, Mapping) or is_dataclass(value):
+        fields = value if isinstance(value, Mapping) else asdict(value)  # type: ignore[arg-type]
+        return {name: _as_json(each) for name, each in fields.items()}
+    if isinstance(value, datetime):
+        return f"{value.astimezone(UTC):%Y-%m-%dT%H:%M:%SZ}"
+    return value.value if isinstance(value, Enum) else value
 
-class StartFacts(ActionFacts):
-    """Of the record Applied of a deployment or a rollback."""
 
-    application: str
-    environment: ObjectName
-    namespace: str
-    release: ObjectName
-    version: str
-    release_digest: Digest
-    tier: Tier | None = None
-    adoption: bool | None = None
-    reversible: bool | None = None
-    change: _Change | None = None
-    origin: _Origin | None = None
-
-
-class _Component(_Facts):
-    helm_release: ObjectName = ""
-    images: tuple[str, ...] = ()
-
-
-class _Plan(_Facts):
-    components: tuple[_Component, ...] = ()
-
-
-class PlanFacts(_Facts):
-    """Of a record Applied: what it has deployed."""
-
-    plan: _Plan = _Plan()
-
-
-class _Removal(_Facts):
-    keep_running: bool = False
-    left_in: str | None = None
-
-
-class _Authorization(_Facts):
-    undoes_installation: bool = False
-
-
-class RemovalFacts(_Facts):
-    """Of the record Applied of a removal. It has no application if its release was deleted."""
-
-    application: ObjectName | None = None
-    environment: ObjectName
-    namespace: ObjectName
-    components: tuple[_Component, ...] = ()
-    removal: _Removal = _Removal()
-    authorization: _Authorization = _Authorization()
-
-
-class ResultFacts(_Facts):
-    """Of a promotion's records Verified, Measured, and Finished."""
-
-    phase: Phase | None = None
-    period: str | None = None
-    state: str | None = None
-    left_changes: bool | None = None
-
-
-class EventFacts(_Facts):
-    """Of a record AdverseEvent."""
-
-    adverse_event: AdverseEvent
-
-
-class _Summary(Schema):
-    """Its entries are read one by one, so that a bad one affects no other."""
-
-    promotions: tuple[Any, ...] = ()
-    events: tuple[Any, ...] = ()
-    versions: tuple[Any, ...] = ()
-    failures: tuple[Any, ...] = ()
-
-
-class LinkFacts(_Facts):
-    """Of a record Archived or Imported."""
-
-    releases: _Summary = _Summary()
-
-
-class PrunedFacts(_Facts):
-    """Of a record Pruned."""
-
-    entries: tuple[PrunedEntry, ...]
-
-
-class RestoreFacts(_Facts):
-    """Of a record Restored."""
-
-    signed_up_to: int
-    unknown_record: str | None = None
-    """A lost record that may have spoken against any release."""
-
-
-class RejectionFacts(_Facts):
-    """Of a record ReleaseRejected."""
-
-    change_name: str
-    build: Build | None = None
-
-
-class FailureFacts(_Facts):
-    """Of a record EvidenceFailed."""
-
-    failures: tuple[EvidenceFailure, ...]
-
-
-class HoldFacts(_Facts):
-    """Of a record PutOnHold."""
-
-    comment: str | None = None
-
-
-class ScanFacts(_Facts):
-    """Of a record Scanned."""
-
-    scans: tuple[Scan, ...]
-
-
-class WaiverFacts(_Facts):
-    """Of a record Waived. Who has waived is in the record itself."""
-
-    entry: EvidenceWord
-
-
-class RecordedDebt(_Facts):
-    """A debt of a change."""
-
-    gate: str
-    settled_by: str | None = None
-    approvals: tuple[RoleCount, ...] | None = None
-
-
-class _Debts(_Facts):
-    debts: tuple[RecordedDebt, ...] = ()
-
-
-class _DescribedChange(_Facts):
-    status: _Debts = _Debts()
-
-
-class _DebtFacts(_Debts):
-    change_request: _DescribedChange = _DescribedChange()
-
-
-def ratification_debt(spec: AuditRecordSpec) -> RecordedDebt | None:
-    """The debt of a ratification in a change's record Described or Finished; None if it has none that can be read."""
-    if spec.subject.kind != "ChangeRequest" or spec.action not in (AuditAction.DESCRIBED, AuditAction.FINISHED):
-        return None
+def read_part[T](validate: Callable[[Any], T], part: object, record: AuditRecordSpec | None, path: str = "") -> T:
+    """A part of the facts of a record, at this path. Raises UnreadableRecordError."""
     try:
-        facts = read_facts(_DebtFacts, spec)
-    except UnreadableRecordError:
-        return None
-    return next((each for each in facts.debts or facts.change_request.status.debts if each.gate == RATIFICATION), None)
-
-
-def read_facts[M: BaseModel](model: type[M], spec: AuditRecordSpec) -> M:
-    """The facts of a record. Raises UnreadableRecordError, which no caller may treat as if there were no record."""
-    return read_part(model, spec.facts, spec)
-
-
-def read_part[M: BaseModel](model: type[M], part: object, spec: AuditRecordSpec) -> M:
-    """The same for one entry of its facts."""
-    try:
-        return model.model_validate(part)
+        return validate(part)
     except ValidationError as error:
         first = error.errors()[0]
-        path = ".".join(map(str, first["loc"]))[:_MAX_PATH] or "an entry"
         fault = {"missing": "missing", "extra_forbidden": "unknown"}.get(first["type"], "invalid")
-        cause = "the archive lacks it" if spec.key == LOST_KEY else f"{path} is {fault}"
-        raise UnreadableRecordError(describe_unreadable(spec.stack, spec.sequence, cause)) from error
+        raise _unreadable(record, ".".join(filter(None, (path, *map(str, first["loc"])))), fault) from error
+
+
+def _unreadable(record: AuditRecordSpec | None, path: str, fault: str) -> UnreadableRecordError:
+    cause = f"{path[:_MAX_PATH] or 'an entry'} is {fault}"
+    if record is None:
+        return UnreadableRecordError(cause)
+    cause = "the archive lacks it" if record.key == LOST_KEY else cause
+    return UnreadableRecordError(describe_unreadable(record.stack, record.sequence, cause))
 
 
 def describe_unreadable(stack: str, sequence: int, cause: str) -> str:
@@ -236,8 +215,3 @@ def salvage(part: object, name: str, model: type[BaseModel]) -> Any:
         return TypeAdapter(field.rebuild_annotation()).validate_python(value)
     except ValidationError:
         return None
-
-
-def raw_event(spec: AuditRecordSpec) -> object:
-    """The event of an unreadable record AdverseEvent, to salvage from."""
-    return spec.facts.get("adverseEvent")

@@ -13,9 +13,6 @@ from datetime import datetime
 from itertools import product
 from typing import Any, Final
 
-from pydantic import BaseModel
-
-from lockflight.api.address import cluster_of
 from lockflight.api.auditrecord import AuditAction, AuditRecordSpec
 from lockflight.api.common import Schema, Tier
 from lockflight.api.environment import HelmRevision, RemovedTarget
@@ -29,20 +26,16 @@ from lockflight.api.release_record import (
     RecordedPromotion,
     UsedVersion,
 )
-from lockflight.policy.audit.facts import (
-    ActionFacts,
-    EventFacts,
-    LinkFacts,
-    PrunedFacts,
-    RemovalFacts,
-    RestoreFacts,
-    ResultFacts,
-    StartFacts,
-    UnreadableRecordError,
-    raw_event,
-    read_part,
-    salvage,
+from lockflight.policy.audit.events import (
+    AdverseEventRecorded,
+    Applied,
+    Finished,
+    Linked,
+    Measured,
+    Pruned,
+    Restored,
 )
+from lockflight.policy.audit.facts import UnreadableRecordError, read_part, salvage
 
 MAX_PROMOTIONS: Final = 32
 """How many are kept for each application and environment. Helm keeps ten revisions."""
@@ -148,24 +141,51 @@ class ReleaseRecords:
 
     def add(self, spec: AuditRecordSpec) -> None:
         """Take in a record. One that cannot be read must not stop the chain."""
+        try:
+            self._add(spec)
+        except UnreadableRecordError as error:
+            self._assume_worst(spec, self._unreadable(spec, error))
+
+    def _add(self, spec: AuditRecordSpec) -> None:
+        """Each branch reads its facts before it changes anything that the worst case would not undo."""
         match spec.action:
             case AuditAction.ADVERSE_EVENT:
-                self._add_adverse_event(spec)
+                self._add_event(AdverseEventRecorded.of(spec).adverse_event, spec.sequence)
+            case AuditAction.APPLIED if Applied.of(spec).action is Action.REMOVE:
+                self._add_removal(Applied.of(spec))
             case AuditAction.APPLIED:
-                self._add_start(spec)
+                self._add_start(Applied.of(spec))
             case AuditAction.VERIFIED | AuditAction.FINISHED | AuditAction.MEASURED:
                 self._add_result(spec)
             case AuditAction.ARCHIVED | AuditAction.IMPORTED:
-                self._add_linked(spec)
+                self._add_linked(Linked.of(spec))
             case AuditAction.EVIDENCE_FAILED:
                 self._add_failure(FailedContent(subject=spec.subject.name, sequence=spec.sequence), spec.sequence)
             case AuditAction.PRUNED:
-                self._add_pruned(spec)
+                self._add_pruned(Pruned.of(spec))
             case AuditAction.RESTORED:
-                facts = self._read(RestoreFacts, spec.facts, spec)
-                self._distrust_after(0 if isinstance(facts, _Unreadable) else facts.signed_up_to)
-                if not isinstance(facts, _Unreadable) and facts.unknown_record:
-                    self.add_unreadable(spec.sequence, spec.instant, f"audit record {facts.unknown_record} is lost")
+                restore = Restored.of(spec)
+                self._distrust_after(restore.signed_up_to)
+                if restore.unknown_record:
+                    self.add_unreadable(spec.sequence, spec.instant, f"audit record {restore.unknown_record} is lost")
+
+    def _assume_worst(self, spec: AuditRecordSpec, unreadable: _Unreadable) -> None:
+        uid = spec.subject.uid
+        match spec.action:
+            case AuditAction.ADVERSE_EVENT:
+                remains = AdverseEventRecorded.of(spec).stored("adverse_event")
+                self._add_event(replace(unreadable, part=remains).as_event(uid), spec.sequence)
+            case AuditAction.APPLIED if uid not in self._targets and Applied.of(spec).stored("action") != Action.REMOVE:
+                self._add_promotion(replace(unreadable, part=Applied.of(spec).dump()).as_promotion(uid))
+            case AuditAction.VERIFIED | AuditAction.FINISHED | AuditAction.MEASURED:
+                if spec.action is AuditAction.FINISHED:
+                    self._end_removal(uid, has_succeeded=True)
+                if uid in self._targets:
+                    self._update(uid, failed=True)
+            case AuditAction.ARCHIVED | AuditAction.IMPORTED:
+                self.add_unreadable(spec.sequence, spec.instant, unreadable.problem)
+            case AuditAction.RESTORED:
+                self._distrust_after(0)
 
     def add_unreadable(self, sequence: int, at: datetime, problem: str) -> None:
         """Take in a record of which not even the action is known. It was written ``at`` that time, or before."""
@@ -173,14 +193,15 @@ class ReleaseRecords:
         self._add_event(unreadable.as_event(), sequence)
         self._add_promotion(unreadable.as_promotion())
 
-    def _read[M: BaseModel](
-        self, model: type[M], part: object, spec: AuditRecordSpec, index: int = 0
-    ) -> M | _Unreadable:
+    def _read[M: Schema](self, model: type[M], entry: object, spec: AuditRecordSpec, index: int) -> M | _Unreadable:
         try:
-            return read_part(model, part, spec)
+            return read_part(model.model_validate, entry, spec)
         except UnreadableRecordError as error:
-            self.problems.setdefault(spec.sequence, str(error))
-            return _Unreadable(f"unreadable-{spec.sequence}-{index}", spec.sequence, spec.instant, str(error), part)
+            return replace(self._unreadable(spec, error, index), part=entry)
+
+    def _unreadable(self, spec: AuditRecordSpec, error: UnreadableRecordError, index: int = 0) -> _Unreadable:
+        self.problems.setdefault(spec.sequence, str(error))
+        return _Unreadable(f"unreadable-{spec.sequence}-{index}", spec.sequence, spec.instant, str(error), None)
 
     def _distrust_after(self, sequence: int) -> None:
         """Keep only what restricts of the records after this one. No backup has signed them, so they prove nothing."""
@@ -247,9 +268,8 @@ class ReleaseRecords:
         if known is None or known.sequence <= failed.sequence:
             self._failures[failed.subject] = failed, sequence
 
-    def _add_pruned(self, spec: AuditRecordSpec) -> None:
-        facts = self._read(PrunedFacts, spec.facts, spec)
-        for entry in () if isinstance(facts, _Unreadable) else facts.entries:
+    def _add_pruned(self, event: Pruned) -> None:
+        for entry in event.entries:
             pruned = entry.release
             if pruned is None or pruned.digest is None:
                 continue
@@ -261,7 +281,7 @@ class ReleaseRecords:
                     release=entry.name,
                     file=entry.file,
                 )
-                self._add_version(used, spec.sequence)
+                self._add_version(used, event.record.sequence)
             elif pruned.is_last_build:
                 self._forget_failed_tests(pruned.application, pruned.digest)
 
@@ -278,118 +298,102 @@ class ReleaseRecords:
         self._events[event.application][event.id] = event
         self._recorded_in[event.application, event.id] = sequence
 
-    def _add_adverse_event(self, spec: AuditRecordSpec) -> None:
-        facts = self._read(EventFacts, spec.facts, spec)
-        if isinstance(facts, _Unreadable):
-            event = replace(facts, part=raw_event(spec)).as_event(spec.subject.uid)
-        else:
-            event = facts.adverse_event
-        self._add_event(event, spec.sequence)
-
-    def _add_start(self, spec: AuditRecordSpec) -> None:
-        uid, kind = spec.subject.uid, self._read(ActionFacts, spec.facts, spec)
-        if not isinstance(kind, _Unreadable) and kind.action is Action.REMOVE:
-            self._add_removal(spec)
+    def _add_start(self, start: Applied) -> None:
+        spec, uid = start.record, start.record.subject.uid
+        start.check("application", "environment", "namespace", "release", "version", "release_digest")
+        promotion = RecordedPromotion(
+            promotion_uid=uid,
+            application=start.application,
+            environment=start.environment,
+            release=start.release,
+            version=start.version,
+            release_digest=start.release_digest or UNKNOWN_DIGEST,
+            started_at=spec.instant,
+            sequence=spec.sequence,
+            clusters=(start.cluster,),
+            is_rollback=start.action is Action.ROLLBACK,
+            is_adoption=start.adoption,
+            reversible=start.reversible,
+            change_type=start.change.type if start.change else None,
+            release_type=start.origin.type if start.origin else None,
+            release_created_at=start.origin.created_at if start.origin else None,
+        )
+        uses_version = start.tier in _FROM_UAT and start.action is Action.DEPLOY and not start.adoption
+        if uid in self._targets:
+            self._update(uid, clusters=(*self._promotion(uid).clusters, start.cluster))
             return
-        facts = kind if isinstance(kind, _Unreadable) else self._read(StartFacts, spec.facts, spec)
-        if isinstance(facts, _Unreadable):
-            if uid not in self._targets:
-                self._add_promotion(facts.as_promotion(uid))
-        elif uid in self._targets:
-            self._update(uid, clusters=(*self._promotion(uid).clusters, cluster_of(facts.namespace)))
-        else:
-            promotion = RecordedPromotion(
-                promotion_uid=uid,
-                application=facts.application,
-                environment=facts.environment,
-                release=facts.release,
-                version=facts.version,
-                release_digest=facts.release_digest,
-                started_at=spec.instant,
-                sequence=spec.sequence,
-                clusters=(cluster_of(facts.namespace),),
-                is_rollback=facts.action is Action.ROLLBACK,
-                is_adoption=facts.adoption,
-                reversible=facts.reversible,
-                change_type=facts.change.type if facts.change else None,
-                release_type=facts.origin.type if facts.origin else None,
-                release_created_at=facts.origin.created_at if facts.origin else None,
+        self._add_promotion(promotion)
+        if uses_version:
+            used = UsedVersion(
+                application=start.application,
+                version=start.version,
+                digest=promotion.release_digest,
+                release=start.release,
             )
-            self._add_promotion(promotion)
-            if facts.tier in _FROM_UAT and facts.action is Action.DEPLOY and not facts.adoption:
-                used = UsedVersion(
-                    application=facts.application,
-                    version=facts.version,
-                    digest=facts.release_digest,
-                    release=facts.release,
-                )
-                self._add_version(used, spec.sequence)
+            self._add_version(used, spec.sequence)
 
-    def _add_removal(self, spec: AuditRecordSpec) -> None:
-        facts = self._read(RemovalFacts, spec.facts, spec)
-        if isinstance(facts, _Unreadable) or facts.application is None:
-            return
-        if not (facts.removal.left_in or facts.authorization.undoes_installation):
-            kept = tuple(HelmRevision(helm_release=each.helm_release, revision=0) for each in facts.components)
+    def _add_removal(self, start: Applied) -> None:
+        start.check("environment", "namespace")
+        if start.application and not (start.left_in or start.is_uninstall_rollback):
+            kept = tuple(HelmRevision(helm_release=each.helm_release, revision=0) for each in start.components)
             removal = RemovedTarget(
-                application=facts.application,
-                namespace=facts.namespace,
-                removed_at=spec.instant,
-                promotion_uid=spec.subject.uid,
-                kept_running=kept if facts.removal.keep_running else None,
+                application=start.application,
+                namespace=start.namespace,
+                removed_at=start.record.instant,
+                promotion_uid=start.record.subject.uid,
+                kept_running=kept if start.hands_over else None,
             )
-            self._removing[spec.subject.uid].append((facts.environment, removal))
+            self._removing[removal.promotion_uid].append((start.environment, removal))
 
-    def _end_removal(self, spec: AuditRecordSpec) -> None:
-        facts, begun = self._read(ResultFacts, spec.facts, spec), self._removing.pop(spec.subject.uid)
-        if isinstance(facts, _Unreadable) or facts.phase is Phase.SUCCEEDED:
-            for environment, removal in begun:
+    def _end_removal(self, uid: str, *, has_succeeded: bool) -> None:
+        for environment, removal in self._removing.pop(uid, ()):
+            if has_succeeded:
                 self._removals[environment][removal.application, removal.namespace] = removal
 
     def _add_result(self, spec: AuditRecordSpec) -> None:
         uid = spec.subject.uid
-        if uid in self._removing and spec.action is AuditAction.FINISHED:
-            self._end_removal(spec)
+        if uid not in self._targets and uid not in self._removing:
+            return
+        end, measured = Finished.at(spec), Measured.at(spec)
+        phase = end.phase if end else None
+        if end is not None:
+            self._end_removal(uid, has_succeeded=phase is Phase.SUCCEEDED)
         if uid not in self._targets:
             return
-        facts, promotion = self._read(ResultFacts, spec.facts, spec), self._promotion(uid)
-        if isinstance(facts, _Unreadable):
-            self._update(uid, failed=True)
-            return
+        promotion, left_nothing = self._promotion(uid), end is not None and end.left_changes is False
         is_verified_everywhere = spec.action is AuditAction.VERIFIED and not spec.key
-        has_failed_watch = (facts.period, facts.state) == ("Watch", "Failed")
-        if (is_verified_everywhere or facts.phase is Phase.SUCCEEDED) and promotion.unreadable is None:
+        if (is_verified_everywhere or phase is Phase.SUCCEEDED) and promotion.unreadable is None:
             self._update(uid, verified_at=spec.instant, verified_in=spec.sequence)
         # Version 0.2.0 did not count deleted failures for the risk, and a higher risk would void approvals.
         is_from_0_2_0 = promotion.reversible is None and promotion.unreadable is None
-        if (has_failed_watch or facts.phase in _FAILED) and not is_from_0_2_0:
+        if ((measured and measured.has_failed_watch) or phase in _FAILED) and not is_from_0_2_0:
             self._update(uid, failed=True)
-        if facts.left_changes is False:
+        if left_nothing:
             self._update(uid, left_changes=False)
-        if facts.phase is Phase.ROLLED_BACK:
+        if phase is Phase.ROLLED_BACK:
             self._update(uid, backed_out_at=spec.instant)
 
-    def _add_linked(self, spec: AuditRecordSpec) -> None:
+    def _add_linked(self, link: Linked) -> None:
         """From now on, this record stands for those that have left."""
-        sequence, facts = spec.sequence, self._read(LinkFacts, spec.facts, spec)
-        if isinstance(facts, _Unreadable):
-            self.add_unreadable(sequence, facts.at, facts.problem)
+        spec, sequence, releases = link.record, link.record.sequence, link.releases
+        if releases is None:
             return
-        for index, entry in enumerate(facts.releases.promotions):
+        releases.check()
+        for index, entry in enumerate(releases.promotions):
             read = self._read(RecordedPromotion, entry, spec, index)
             promotion = read.as_promotion() if isinstance(read, _Unreadable) else read
             self._add_promotion(promotion.with_fields(sequence=sequence, verified_in=sequence))
-        for index, entry in enumerate(facts.releases.events):
+        for index, entry in enumerate(releases.events):
             event = self._read(AdverseEvent, entry, spec, index)
             event = event.as_event() if isinstance(event, _Unreadable) else event
             known = self._events[event.application].get(event.id)
             # It may have been lifted, or have returned, while the link was worked out.
             if known is None or known.revision <= event.revision:
                 self._add_event(event, sequence)
-        for index, entry in enumerate(facts.releases.versions):
+        for index, entry in enumerate(releases.versions):
             if not isinstance(used := self._read(UsedVersion, entry, spec, index), _Unreadable):
                 self._add_version(used, sequence)
-        for index, entry in enumerate(facts.releases.failures):
+        for index, entry in enumerate(releases.failures):
             if isinstance(failed := self._read(FailedContent, entry, spec, index), _Unreadable):
                 self._add_event(failed.as_event(), sequence)
             else:

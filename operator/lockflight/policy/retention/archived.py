@@ -19,7 +19,7 @@ from lockflight.api.promotion import Promotion
 from lockflight.api.release import Release, ReleaseSpec
 from lockflight.api.release_record import PrunedEntry
 from lockflight.policy.audit.chain import AuditEntry
-from lockflight.policy.audit.facts import PrunedFacts, read_facts
+from lockflight.policy.audit.events import Pruned
 from lockflight.policy.terms.digests import has_its_digest
 from lockflight.policy.terms.secrecy import has_stored_mask, map_values, mask_secrets, secrets_by_path
 
@@ -49,12 +49,12 @@ def pruned_record(stack: str, entries: Sequence[PrunedEntry]) -> AuditEntry:
     """The audit entry to seal before these objects are deleted. The same files give the same entry."""
     identity = sha256(" ".join(each.file for each in entries).encode()).hexdigest()[:36]
     subject = AuditSubject(kind="Namespace", namespace="", name=stack, uid=identity)
-    return AuditEntry(AuditAction.PRUNED, subject, facts={"entries": [each.dump() for each in entries]})
+    return AuditEntry(AuditAction.PRUNED, subject, facts=Pruned(entries=tuple(entries)).dump())
 
 
 def pruned_entries(spec: AuditRecordSpec) -> tuple[PrunedEntry, ...]:
     """What a record Pruned names; nothing for any other record. Raises UnreadableRecordError."""
-    return read_facts(PrunedFacts, spec).entries if spec.action is AuditAction.PRUNED else ()
+    return Pruned.of(spec).entries if spec.action is AuditAction.PRUNED else ()
 
 
 def release_folder(stack: str, name: str) -> str:

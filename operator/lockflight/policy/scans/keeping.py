@@ -13,7 +13,7 @@ from lockflight.api.evidence import MOST_WORDS
 from lockflight.api.release import Release
 from lockflight.api.scans import MAX_LISTED_FINDINGS, MAX_SCANS, Scan, ScanReport, Severity
 from lockflight.policy.audit.chain import IMAGE_DIGEST_KIND, AuditEntry
-from lockflight.policy.audit.facts import ScanFacts, WaiverFacts, read_facts
+from lockflight.policy.audit.events import Scanned, Waived
 from lockflight.policy.scans.findings import Tally, with_findings
 from lockflight.policy.terms.digests import canonical_digest
 from lockflight.policy.terms.plan import short_digest
@@ -63,7 +63,7 @@ def image_subject(stack: str, image: str) -> AuditSubject:
 
 def recorded_scans(last: AuditRecordSpec | None) -> tuple[Scan, ...]:
     """The scans in the last record of an image. Raises UnreadableRecordError."""
-    return read_facts(ScanFacts, last).scans if last is not None else ()
+    return Scanned.of(last).scans if last is not None else ()
 
 
 def scan_entry(release: Release, scan: Scan, last: AuditRecordSpec | None, lowest: Severity) -> AuditEntry | None:
@@ -79,7 +79,7 @@ def scan_entry(release: Release, scan: Scan, last: AuditRecordSpec | None, lowes
         key=f"after/{last.sequence if last is not None else 0}",
         by=scan.by,
         groups=scan.groups,
-        facts={"release": release.metadata.name, "scans": [each.dump() for each in scans]},
+        facts=Scanned(release=release.metadata.name, scans=scans).dump(),
     )
 
 
@@ -102,7 +102,7 @@ def waiver_entries(release: Release) -> Iterator[AuditEntry]:
     subject = AuditSubject(kind=release.kind, namespace=meta.namespace, name=meta.name, uid=meta.uid)
     for index, entry in enumerate(release.status.evidence):
         if entry.findings:
-            facts = {"entry": entry.with_fields(by=None, groups=()).dump()}
+            facts = Waived(entry=entry.with_fields(by=None, groups=())).dump()
             # After a restore, an entry can take the place of one that was lost.
             key = f"{index}/{short_digest(canonical_digest(entry.dump()))}"
             yield AuditEntry(AuditAction.WAIVED, subject, key, entry.by, entry.groups, facts)
@@ -115,7 +115,7 @@ def after_restore(release: Release, later: Iterable[AuditRecordSpec]) -> Release
         if spec.action is AuditAction.SCANNED:
             recorded += recorded_scans(spec)
         elif spec.action is AuditAction.WAIVED and spec.subject.name == meta.name:
-            entry = read_facts(WaiverFacts, spec).entry.with_fields(by=spec.by, groups=spec.groups)
+            entry = Waived.of(spec).entry.with_fields(by=spec.by, groups=spec.groups)
             if entry.result == "Withdrawn":
                 evidence.append(entry)
     scans = with_recorded(release.status.scans or (), recorded) or None

@@ -27,7 +27,6 @@ from lockflight.insight.population import (
 from lockflight.insight.pruned import archived_before
 from lockflight.insight.ratifications import Ratifications
 from lockflight.insight.record_choice import Choice, about_change, about_rules
-from lockflight.insight.recorded_fates import name_in
 from lockflight.insight.views import audit as view
 from lockflight.insight.views.audit_events import event, grounds
 from lockflight.insight.views.exceptions import figures
@@ -37,6 +36,7 @@ from lockflight.operations.reports import AuditReport, quarter_period
 from lockflight.operations.trail import read_trail
 from lockflight.policy.account import account_of
 from lockflight.policy.account.statements import by_label
+from lockflight.policy.audit.events import name_in
 from lockflight.policy.retention.descriptions import Description
 from lockflight.web import trail
 from lockflight.web.visit import Visit
