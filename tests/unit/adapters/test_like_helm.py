@@ -99,15 +99,29 @@ def render(folder: Path) -> Iterator[Render]:
     loop.close()
 
 
+class _Dumper(yaml.SafeDumper):
+    """With quotes, each number has a tag. For Helm, one that does not fit into 64 bits is no integer."""
+
+    def represent_number(self, number: int) -> yaml.ScalarNode:
+        tag = "int" if -(2**63) <= number < 2**64 else "float"
+        return self.represent_scalar(f"tag:yaml.org,2002:{tag}", str(number))
+
+
+_Dumper.add_representer(int, _Dumper.represent_number)
+
+
 def as_yaml(value: Any) -> str:
     """Written by another library than Lockflight uses to pass values to Helm."""
-    return yaml.safe_dump(value, default_style='"', width=10_000)
+    return yaml.dump(value, Dumper=_Dumper, default_style='"', width=10_000)
 
 
 @examples(25)
 @given(st.lists(VALUES, max_size=3), BARE_WORDS, METADATA, DIALECTS, SAVED_AS)
 @example(
-    [{"a": {"b": None}, "b": SPECIAL, SPECIAL: 2**63 - 1}, {"k" * 1100: 1e-7, "c": "a \x85 b \u2028 c"}],
+    [
+        {"a": {"b": None}, "b": SPECIAL, SPECIAL: 2**63 - 1, "d": [2**63, 2**64 - 1, 2**64, -(2**63) - 1]},
+        {"k" * 1100: 1e-7, "c": "a \x85 b \u2028 c"},
+    ],
     [".0_0", "0o17", "y"],
     {
         "apiVersion": "v2",

@@ -338,7 +338,7 @@ def _scalar(event: yaml.ScalarEvent, line: int, *, any_tag: bool) -> Any:
     if allowed is str:
         return text
     value = _plain(text, line)
-    if allowed is float and type(value) is int:
+    if (allowed is float and type(value) is int) or (allowed is int and _is_large_unsigned(text.replace("_", ""))):
         return value
     if type(value) is not allowed:
         msg = f"a value is not what its tag !!{tag.rpartition(':')[2]} says"
@@ -386,9 +386,14 @@ def _number(text: str) -> int | float | None:
     number = _integer(digits)
     if number is not None and -(2**63) <= number < 2**63:
         return number
-    if number is not None and number < 2**64 and "+" not in digits and "-" not in digits:
+    if number is not None and _is_large_unsigned(digits):
         return float(number)
     return _finite(digits) if _FLOAT.fullmatch(digits) else None
+
+
+def _is_large_unsigned(digits: str) -> bool:
+    """Whether go-yaml reads it as an integer without a sign, which the conversion to JSON and back makes a float."""
+    return not digits.startswith(("+", "-")) and 2**63 <= (_integer(digits) or 0) < 2**64
 
 
 def _no_infinity(text: str, line: int) -> str:
