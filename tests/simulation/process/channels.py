@@ -4,6 +4,9 @@ import re
 from collections.abc import AsyncIterator, Awaitable, Callable
 from datetime import datetime
 
+from lockflight.api.kinds import RELEASE
+from lockflight.api.next_steps import MAX_STEPS
+from lockflight.workflow.notifications import requests as notified
 from tests.simulation.browser import main_buttons
 from tests.simulation.judge.model import PRODUCTION
 from tests.simulation.judge.pages import form_for
@@ -16,6 +19,13 @@ from tests.simulation.stage import Manifest
 _FIRST_LINES = 3
 _ENOUGH_WORDS = 3
 """A table may cut a step short."""
+_DECISIONS = ("Approve", "Ratify", "Confirm", "AcceptLoss", "SignOff", "Review")
+_REQUESTS = (notified.decisions, notified.reviews)
+_ON_AGENDA = re.compile(r"^ *(?:[A-Z]\w+ )?[\w-]+/([\w.-]+): .*(\n  \w+ change\n  Not ready)?", re.MULTILINE)
+"""A change or a rule, and whether it is not ready."""
+
+Request = tuple[str, str, str]
+"""The name of an object, a role, and the command."""
 
 
 async def _why(user: User) -> str:
@@ -49,11 +59,19 @@ async def _train(user: User) -> str | None:
     return None
 
 
+async def _columns(user: User) -> str | None:
+    """What ``kubectl get`` shows of the release, by the paths in its CRD. ``check_statuses`` covers the other kinds."""
+    steps = steps_of(user.stage.find("Release", user.release.name))
+    paths = (re.fullmatch(r"\.status\.nextSteps\[(\d+)\]\.(\w+)", each.path) for each in RELEASE.columns)
+    return " ".join(steps[int(each[1])].get(each[2], "") for each in paths if each) if steps else None
+
+
 TEXTS: dict[str, Callable[[User], Awaitable[str | None]]] = {
     "why": _why,
     "the board": _board,
     "plan": _plan,
     "the train": _train,
+    "kubectl's columns": _columns,
 }
 """What each channel shows about the release, or None if it has no place for it now. Add further channels here."""
 
@@ -112,6 +130,54 @@ async def check_main_button(user: User) -> None:
             message = f"the first step is {described(step)}, but the main buttons lead to {links}"
             is_right = len(links) == 1 and re.fullmatch(form, links[0])
             user.model.expect(12, f"{kind_of(step)} as the main button", is_right, message)
+
+
+def _due_decisions(user: User) -> dict[Request, NextStep]:
+    return {
+        (each["object"]["name"], each["who"], each.get("command", "")): each
+        for each in user.due()
+        if each["action"] in _DECISIONS
+    }
+
+
+def _has_all_steps(user: User) -> bool:
+    return len(user.steps()) < MAX_STEPS
+
+
+def check_notifications(user: User) -> None:
+    """People are asked for each decision that is due, with its command, and for none that is no step."""
+    deps, due = user.stage.world.process.deps, _due_decisions(user)
+    items = [each for stack in notified.stacks(deps) for find in _REQUESTS for each in find(deps, stack)]
+    asked = [(each.name, each.role) for each in items if not each.is_later]
+    commands = {(each.name, each.role, each.command) for each in items if not each.is_later}
+    for request, step in due.items():
+        # Until a change is approved otherwise, the request for its approval names the loss.
+        is_asked = request in commands or (step["action"] == "AcceptLoss" and request[:2] in asked)
+        message = f"{described(step)} is due, but notifications ask for {sorted(commands)}"
+        user.model.expect(12, f"{kind_of(step)} in notifications", is_asked, message)
+    own = {each["metadata"]["name"] for each in _open_changes(user)} if _has_all_steps(user) else set()
+    steps = {(each["object"]["name"], each.get("who")) for each in user.steps()}
+    for name, role in (each for each in asked if each[0] in own):
+        owes = user.stage.status("ChangeRequest", name).get("debts")
+        message = f"notifications ask {role} about {name}, but the steps are {[*map(described, user.steps())]}"
+        user.model.expect(12, "only steps in notifications", (name, role) in steps or owes, message)
+
+
+async def check_agenda(user: User) -> None:
+    """The agenda has each change and rule that is due for a decision, and calls no other change ready."""
+    if not _open_changes(user) and not _due_decisions(user):
+        return
+    text = (await run_as(user.stage, "jo", "cab agenda -A")).output
+    is_ready = {found[1]: not found[2] for found in _ON_AGENDA.finditer(text)}
+    due = [each for each in _due_decisions(user).values() if each["object"]["kind"] != "Promotion"]
+    for step in due:
+        message = f"{described(step)} is due, but the agenda says: {text}"
+        user.model.expect(12, f"{kind_of(step)} on the agenda", is_ready.get(step["object"]["name"]), message)
+    for change in _open_changes(user) if _has_all_steps(user) else ():
+        name = change["metadata"]["name"]
+        if is_ready.get(name) and not change["status"].get("usedBy"):
+            message = f"{name} is ready on the agenda, but the steps are {[*map(described, user.steps())]}"
+            user.model.expect(12, "only steps on the agenda", any(s["object"]["name"] == name for s in due), message)
 
 
 async def _texts(user: User) -> AsyncIterator[tuple[str, str]]:

@@ -158,6 +158,8 @@ class _Journey:
         channels.check_statuses(user)
         await channels.check_texts(user)
         await channels.check_main_button(user)
+        await channels.check_agenda(user)
+        channels.check_notifications(user)
         if not self._is_sound() or not user.steps():
             return False
         self._told += json.dumps([{**each, "command": "", "kubectl": ""} for each in user.steps()])
