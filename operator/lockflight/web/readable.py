@@ -137,7 +137,7 @@ class ReadableObjects:
             return obj.status.next_steps or ()
         if isinstance(obj, ChangeRequest):
             return stored_steps(obj) or self._with_own_steps(obj, now)
-        return stored_steps(obj) or next_steps_of(self._context(obj.metadata.namespace, now), obj)
+        return stored_steps(obj) or next_steps_of(self.context(obj.metadata.namespace, now), obj)
 
     def _with_own_steps(self, change: ChangeRequest, now: datetime) -> tuple[NextStep, ...]:
         """The stored steps, with those to authorize the change worked out anew.
@@ -155,7 +155,8 @@ class ReadableObjects:
         )
         return in_order((*kept, *own), now)
 
-    def _context(self, stack: str, now: datetime) -> StackObjects:
+    def context(self, stack: str, now: datetime) -> StackObjects:
+        """What the person may read of a stack, as the steps and the forecast need it."""
         if stack not in self._contexts:
             models: tuple[Any, ...] = WATCHED
             known = (each for model in models for each in self.all(model, {stack, self._root}))

@@ -79,6 +79,16 @@ async def test_a_tester_is_told_that_an_emergency_is_live(tmp_path) -> None:
     assert "Once it is accepted" not in page
 
 
+async def test_a_tester_is_told_what_the_steps_and_the_forecast_say_of_the_next_environment(tmp_path) -> None:
+    bank = await live(tmp_path)
+    path = f"/sign-off/payments/{await bank.build('payments', '1.1.0')}-system-test"
+    page = words(*await seen_by(bank, "quinn", path))
+    assert "Once it is accepted, and the team has raised its change, it moves on to uat." in page
+    assert "The earliest time for that is Tue 2027-02-16 09:00 CET." in page
+    await bank.run("jo", "hold payments-1.1.0 --reason Doubts")
+    assert "it waits for the delivery team to end the hold" in words(*await seen_by(bank, "quinn", path))
+
+
 async def test_an_emergency_that_lacks_only_its_approval_says_so(tmp_path) -> None:
     bank = await live(tmp_path)
     fix = await bank.build("payments", "1.0.1")

@@ -124,10 +124,10 @@ TWO_ROLES = {"exit": {"signOffs": [{"role": "business", "count": 2}, {"role": "q
 @pytest.mark.parametrize(
     ("uat", "production", "promise"),
     [
-        ({}, {"soak": "48h"}, "the team can move it on to production. It does not go by itself. Before that, it has to "
-                              "have run here for 2 days, and it needs an approved change"),
+        ({}, {"soak": "48h"}, "the team can move it on to production. It does not go by itself. Before that, it waits "
+                              "for CAB (2 people) to approve change chg-1042"),
         ({}, {"autoPromote": True}, "it moves on to production, unless"),
-        ({}, {"autoPromote": True, "hold": {"reason": "audit"}}, "It does not go by itself"),
+        ({}, {"autoPromote": True, "hold": {"reason": "audit"}}, "it waits for the platform team to end the hold"),
         (TWO_ROLES, {}, "not the only one that it needs: also 1 from business and 1 from qa."),
     ],
 )  # fmt: skip

@@ -5,41 +5,38 @@ It uses no word of Kubernetes, and none of ours that people would have to learn.
 
 from collections.abc import Iterator, Sequence
 from dataclasses import replace
-from datetime import timedelta
 from typing import Final
 
 from aiohttp import web
 
 from lockflight.api import reasons
 from lockflight.api.changerequest import ChangeRequest
-from lockflight.api.common import Tier, counted, find, parse_duration
-from lockflight.api.environment import Environment, Require
+from lockflight.api.common import Tier, find
+from lockflight.api.environment import Environment
 from lockflight.api.health import HealthState
 from lockflight.api.kinds import PROMOTION
+from lockflight.api.next_steps import StepAction
 from lockflight.api.promotion import Phase, Promotion
 from lockflight.api.release import Release
 from lockflight.insight.views.headline import not_yet
+from lockflight.insight.views.next_steps import describe_step
 from lockflight.operations.matters import SIGN_OFFS, WITHDRAWN, why_closed
 from lockflight.operations.rejections import roles_to_take_back
 from lockflight.policy.approvals.evidence import evidence_failed_by
 from lockflight.policy.approvals.failures import replaced_failures
-from lockflight.policy.changes.automatic import higher_version_promoted
 from lockflight.policy.changes.decision_request import DecisionRequest
-from lockflight.policy.changes.following import followed_destination
 from lockflight.policy.changes.lifecycle import asked_to_sign_off
-from lockflight.policy.changes.route_status import describe_route, takes_train
+from lockflight.policy.changes.route_status import describe_route
 from lockflight.policy.changes.route_warnings import route_warnings
-from lockflight.policy.environments.settings import hold_in_force
-from lockflight.policy.environments.upstream import upstream_environments
-from lockflight.policy.snapshot import EffectiveEnvironment
+from lockflight.policy.forecast.path import forecast_path
 from lockflight.policy.terms.debts import open_debts
 from lockflight.policy.terms.rejections import standing_rejections
 from lockflight.web import decisions
 from lockflight.web.decisions import Unsent, Version
 from lockflight.web.readable import ReadableObjects
 from lockflight.web.visit import Visit
+from lockflight.workflow.gather.steps import steps_beyond
 
-_UNITS: Final = {"day": 86_400, "hour": 3600, "minute": 60, "second": 1}
 _HEALTH_WARNINGS: Final = {
     HealthState.DEGRADED: "parts of this version are not running right now",
     HealthState.UNKNOWN: "it is not known whether this version is running right now",
@@ -68,7 +65,7 @@ async def show(visit: Visit, refused: str = "", status: int = 200, unsent: Unsen
     steps, here = objects.steps_of(promotion, visit.now), promotion.spec.environment_ref.name
     result = find(promotion.status.conditions, reasons.SUCCEEDED)
     title = f"{release.spec.application} {release.spec.version}"
-    live = _already_live(objects, promotion, release)
+    live, waits = _already_live(objects, promotion, release), promotion.status.phase is Phase.AWAITING_SIGN_OFF
     return visit.page(
         "sign_off.html",
         status=status,
@@ -89,13 +86,11 @@ async def show(visit: Visit, refused: str = "", status: int = 200, unsent: Unsen
         checks=_checks(promotion, release),
         replaced=replaced_failures(release, (promotion,)),
         still_needed=_still_needed(requests, panel.roles),
-        next_steps=[] if live else _following(objects, promotion, release),
-        waits=promotion.status.phase is Phase.AWAITING_SIGN_OFF,
+        next_steps=[*_following(visit, objects, promotion, release)] if waits and not live else [],
+        waits=waits,
         panel=panel,
         by=min((each.by for each in steps if each.by and each.who in panel.roles), default=None),
-        withdrawal=await decisions.withdrawal(visit, matter)
-        if promotion.status.phase is Phase.AWAITING_SIGN_OFF
-        else None,
+        withdrawal=await decisions.withdrawal(visit, matter) if waits else None,
         rejections=[each for each in standing_rejections(release) if each.environment == here],
         take_back=roles_to_take_back(matter, visit.person.name) if why_closed(matter, WITHDRAWN) is None else (),
         was_replaced=result is not None and result.reason == reasons.REPLACED_BY_HAND,
@@ -156,61 +151,36 @@ def _still_needed(requests: Sequence[DecisionRequest], own_roles: Sequence[str])
     return [f"Your yes is not the only one that it needs: also {' and '.join(parts)}."]
 
 
-def _following(objects: ReadableObjects, promotion: Promotion, release: Release) -> list[str]:
-    """What happens once the release is accepted, in a sentence or two for each environment that comes next."""
-    here, stack = promotion.spec.environment_ref.name, objects.all(Environment, (release.metadata.namespace,))
-    if any(each.name == here and each.needs_check for each in release.status.environments):
-        return ["Even if it is accepted, only an emergency takes it further before a check has run here."]
-    following = [objects.rules_of(each) for each in stack if here in upstream_environments(each, stack)]
-    sentences = []
-    for rules in (each for each in following if not each.spec.retired):
-        if _moves_by_itself(objects, rules, release):
-            sentences.append(f"Once it is accepted, it moves on to {rules.name}, unless something holds it back there.")
-        elif followed_destination(rules.name, _rules_of_stack(objects, release)) and not release.status.followed:
-            sentences.append(f"Once it is accepted, and the team has raised its change, it moves on to {rules.name}.")
-        else:
-            sentences.append(f"Once it is accepted, the team can move it on to {rules.name}. It does not go by itself.")
-        # Other routes may be exempt from some of them.
-        if takes_train(release) and (conditions := list(_conditions(rules, here))):
-            sentences.append(f"Before that, {', and '.join(conditions)}.")
-    return sentences
+def _following(visit: Visit, objects: ReadableObjects, promotion: Promotion, release: Release) -> Iterator[str]:
+    """What happens once the release is accepted, according to the steps and the forecast for its next environment.
 
-
-def _rules_of_stack(objects: ReadableObjects, release: Release) -> dict[str, EffectiveEnvironment]:
-    environments = objects.all(Environment, (release.metadata.namespace,))
-    return {each.metadata.name: objects.rules_of(each) for each in environments}
-
-
-def _moves_by_itself(objects: ReadableObjects, rules: EffectiveEnvironment, release: Release) -> bool:
-    """Whether it waits for that environment already, or the operator will promote it there."""
-    stack = (release.metadata.namespace,)
-    releases = [each for each in objects.all(Release, stack) if each.spec.application == release.spec.application]
-    there = [each for each in objects.all(Promotion, stack) if each.spec.environment_ref.name == rules.name]
-    own = [each.status.phase for each in there if each.spec.release_ref.name == release.metadata.name]
-    if release.hold or rules.problems or hold_in_force(rules, release):
-        return False
-    if own:
-        return any(phase is None or not phase.final for phase in own)
-    is_automatic = bool(rules.spec.auto_promote) and release.status.refusal_by(rules.name) is None
-    return is_automatic and not higher_version_promoted(release, there, releases)
-
-
-def _conditions(rules: EffectiveEnvironment, here: str) -> Iterator[str]:
-    spec, others = rules.spec, [name for name in rules.promotes_from if name != here]
-    if others and spec.require is not Require.ANY:
-        yield f"it has to pass {' and '.join(others)}, too"
-    if spec.soak and parse_duration(spec.soak):
-        yield f"it has to have run here for {_duration_in_words(parse_duration(spec.soak))}"
-    if spec.change_control is not None:
-        yield "it needs an approved change"
-    if spec.calendar_ref is not None:
-        yield "the release calendar has to allow it"
-
-
-def _duration_in_words(duration: timedelta) -> str:
-    seconds = int(duration.total_seconds())
-    unit, length = next((unit, length) for unit, length in _UNITS.items() if seconds % length == 0)
-    return counted(seconds // length, unit)
+    Nothing is promised to a person who may not read all that these depend on.
+    """
+    stack, here = release.metadata.namespace, promotion.spec.environment_ref.name
+    if not all(objects.has_all(model, stack) for model in (Environment, Release, Promotion, ChangeRequest)):
+        return
+    known = objects.context(stack, visit.now).including(release).including(promotion)
+    if (onward := steps_beyond(known, release, here)) is None:
+        return
+    name, steps = onward
+    path = forecast_path(known, release, name, visit.now)
+    is_unchecked = any(stage.environment == here and stage.blocked for stage in path.stages)
+    if is_unchecked or any(each.action is StepAction.END for each in steps):
+        yield f"Being accepted may not be enough for it to move on to {name}. The team sees what else it needs."
+        return
+    # Without a promotion there, the steps say who creates one.
+    own = {each.action for each in steps if path.stages[-1].promotion is None}
+    if StepAction.PROMOTE in own:
+        yield f"Once it is accepted, the team can move it on to {name}. It does not go by itself."
+    elif StepAction.RAISE_CHANGE in own:
+        yield f"Once it is accepted, and the team has raised its change, it moves on to {name}."
+    else:
+        yield f"Once it is accepted, it moves on to {name}, unless something holds it back there."
+    if tasks := [each for stage in path.stages if stage.environment != here for each in stage.steps]:
+        waits = dict.fromkeys(describe_step(each, visit.now, visit.zone) for each in tasks)
+        yield f"Before that, it waits for {'; and for '.join(waits)}."
+    if path.start is not None and path.start > visit.now:
+        yield f"The earliest time for that is {path.start.astimezone(visit.zone):%a %Y-%m-%d %H:%M %Z}."
 
 
 async def decide(visit: Visit) -> web.Response:

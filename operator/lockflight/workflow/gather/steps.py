@@ -14,10 +14,12 @@ from lockflight.api.next_steps import MAX_BARRED, MAX_STEPS, PLATFORM_TEAM, Next
 from lockflight.api.promotion import Action, Promotion
 from lockflight.api.release import Release
 from lockflight.api.releasecalendar import ReleaseCalendar
-from lockflight.policy.changes.following import Follower
+from lockflight.policy.changes.following import Follower, leading_to
+from lockflight.policy.gates.way_ahead import environments_ahead
 from lockflight.policy.snapshot import EffectiveEnvironment, GateInput, is_complete, with_observed
+from lockflight.policy.steps.destinations import destinations_of
 from lockflight.policy.steps.standstills import all_standstills, standstills
-from lockflight.policy.steps.walk import Subject, next_steps, step_to_make_up
+from lockflight.policy.steps.walk import Subject, next_steps, step_to_make_up, steps_to_pass
 from lockflight.policy.terms.helm_history import revisions_from_status
 from lockflight.policy.terms.internal_errors import describe_exception
 from lockflight.policy.terms.request import Request
@@ -56,6 +58,19 @@ def standstills_of(context: ReadContext, release: Release, destination: str | No
     find = partial(standstills, release, destination) if destination else partial(all_standstills, release)
     # That the steps cannot be worked out is no reason to stop waiting.
     return [each for each in _unless_it_fails(release, lambda: find(objects, now)) if each.environment]
+
+
+def steps_beyond(context: ReadContext, release: Release, passed: str) -> tuple[str, tuple[NextStep, ...]] | None:
+    """The environment on the release's way that follows ``passed``, with the steps there; None if none follows."""
+    objects, now = _StoredObjects(context, release), context.now()
+    follower = objects.follower(release)
+    for destination in destinations_of(follower):
+        inputs = objects.planned(release, destination)
+        for name in (*environments_ahead(inputs, now), destination) if inputs else ():
+            effective = follower.environments[name]
+            if name != passed and passed in (*effective.promotes_from, *leading_to(effective, follower.environments)):
+                return name, steps_to_pass(release, name, destination, objects, now)
+    return None
 
 
 def stored_steps(subject: Subject) -> tuple[NextStep, ...] | None:
