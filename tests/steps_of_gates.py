@@ -1,4 +1,6 @@
-"""Whatever test asks all gates: each closed one has to return a step, because there is no remedy to fall back on."""
+"""Whatever test asks all gates: each closed one has to return a step, because there is no remedy to fall back on.
+
+Its message must not have the step's command, which channels add."""
 
 import pytest
 
@@ -7,13 +9,16 @@ from lockflight.policy import gates
 
 @pytest.fixture(autouse=True)
 def _closed_gates_have_steps():
-    original, lacking = gates.without_consequences, set()
+    original, lacking, repeated = gates.without_consequences, set(), set()
 
     def checked(rows):
         lacking.update((row.gate, row.verdict.reason) for row in rows if not (row.verdict.open or row.verdict.steps))
+        verdicts = (row.verdict for row in rows)
+        repeated.update(v.message for v in verdicts for each in v.steps if each.command and each.command in v.message)
         return original(rows)
 
     gates.without_consequences = checked
     yield
     gates.without_consequences = original
     assert not lacking, "give these verdicts a step"
+    assert not repeated, "leave the command to the step"

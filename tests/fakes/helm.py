@@ -281,7 +281,9 @@ class FakeHelm:
         # A chart that uses ``lookup`` renders differently than it was planned.
         difference = job.approved.find_difference(self._applied(job), job.namespace, job.revision)
         if difference is not None:
-            return HelmResult(HelmOutcome.FAILED, difference, summary="it is not what was approved")
+            return HelmResult(
+                HelmOutcome.FAILED, str(difference), summary="it is not what was approved", difference=difference
+            )
         self.calls.append(("upgrade", job.helm_release))
         self.options.append(job.options)
         history = self._kept[job.namespace, job.helm_release]

@@ -156,7 +156,9 @@ class FakeTools:
     async def preview(self, job: HelmJob) -> Preview | HelmResult:
         objects = with_helm_hooks(self._helm._applied(job))
         difference = job.approved.find_difference(objects, job.namespace, job.revision)
-        return Preview(objects, self.looked_up) if difference is None else HelmResult(HelmOutcome.FAILED, difference)
+        return (
+            Preview(objects, self.looked_up) if difference is None else HelmResult(HelmOutcome.FAILED, str(difference))
+        )
 
     async def run_hooks(self, step: RevisionStep, event: str) -> HelmResult:
         hooks = [obj for obj in step.revision.objects if event in hook_events(obj) and not self.has_run(step, event)]

@@ -34,6 +34,7 @@ from lockflight.adapters.process import Finished, finish_despite_cancellation
 from lockflight.adapters.target import PodLogs
 from lockflight.adapters.tool_revisions import ToolRevisions
 from lockflight.policy.environments.revisions import changed_revision_message, helm_lock_message
+from lockflight.policy.plans.approved_objects import Difference
 from lockflight.policy.plans.argo_hooks import with_helm_hooks
 from lockflight.policy.plans.cluster_scoped import ClusterKinds
 from lockflight.policy.plans.definitions import is_definition
@@ -588,7 +589,7 @@ class _Approval:
     """Compares what the Helm engine is about to apply with what was approved."""
 
     job: HelmJob
-    difference: str | None = None
+    difference: Difference | None = None
     objects: Sequence[Mapping[str, Any]] = ()
 
     def refuse(self, objects: Sequence[Mapping[str, Any]]) -> str | None:
@@ -596,7 +597,7 @@ class _Approval:
         objects = without_kinds(objects, self.job.options.left_out)
         self.objects = with_helm_hooks(objects) if self.job.by_tool else objects
         self.difference = self.job.approved.find_difference(self.objects, self.job.namespace, self.job.revision)
-        return self.difference
+        return str(self.difference) if self.difference else None
 
 
 @dataclass(frozen=True, slots=True)

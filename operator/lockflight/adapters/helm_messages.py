@@ -8,6 +8,7 @@ from pathlib import Path
 from lockflight.adapters.process import Finished
 from lockflight.api.common import format_duration, shown
 from lockflight.policy.environments.pruning import describe_kept
+from lockflight.policy.plans.approved_objects import Difference
 from lockflight.ports.helm import HelmOutcome, HelmResult
 
 _MAX_ERROR_LENGTH = 2_048
@@ -80,14 +81,14 @@ def with_kept_definitions(result: HelmResult) -> HelmResult:
     return replace(result, message=result.message + note, summary=result.summary and result.summary + note)
 
 
-def unapproved_result(difference: str) -> HelmResult:
+def unapproved_result(difference: Difference) -> HelmResult:
     """Nothing was applied. The difference may contain secret values, but its explanation does not."""
     advice = (
         "nothing was applied, because the chart renders this depending on what it finds in the cluster (lookup) or on "
         "the number of the revision. Set the chart's value for it in the release or the environment, so that it is in "
         "the plan. If helm show values lists none for it, ask the chart's maintainers to add one"
     )
-    return HelmResult(HelmOutcome.FAILED, f"{difference}: {advice}", summary=advice)
+    return HelmResult(HelmOutcome.FAILED, f"{difference}: {advice}", summary=advice, difference=difference)
 
 
 def failure_summary(result: Finished, timeout: timedelta, warning: str = "") -> str:

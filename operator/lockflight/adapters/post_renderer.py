@@ -10,12 +10,13 @@ import json
 import re
 import sys
 from collections.abc import Iterator, Mapping
+from dataclasses import astuple
 from pathlib import Path
 from typing import Any, Final
 
 import yaml
 
-from lockflight.policy.plans.approved_objects import ApprovedObjects
+from lockflight.policy.plans.approved_objects import ApprovedObjects, Difference
 from lockflight.policy.plans.images import CUSTOM_RESOURCES, images_of
 from lockflight.policy.plans.manifests import ManifestError, expand_lists, read_manifest
 
@@ -67,13 +68,13 @@ def write_plan(
     file.write_text(json.dumps(plan))
 
 
-def refusal(file: Path) -> str | None:
+def refusal(file: Path) -> Difference | None:
     """Why the post-renderer refused to apply something else than the plan; None if it did not."""
     reason = file.with_suffix(_REFUSED)
-    return reason.read_text() if reason.exists() else None
+    return Difference(*json.loads(reason.read_text())) if reason.exists() else None
 
 
-def _find_difference(plan: Mapping[str, Any], manifests: str) -> str | None:
+def _find_difference(plan: Mapping[str, Any], manifests: str) -> Difference | None:
     if "approved" not in plan:
         return None
     planned, again, *others = (plan["approved"][key] for key in ("planned", "again", "allFields", "keptSecrets"))
@@ -162,8 +163,8 @@ def main() -> None:
         sys.exit(str(error))
     if difference is not None:
         # Helm does not show what a post-renderer says.
-        file.with_suffix(_REFUSED).write_text(difference)
-        sys.exit(difference)
+        file.with_suffix(_REFUSED).write_text(json.dumps(astuple(difference)))
+        sys.exit(str(difference))
     # Helm takes an empty output for an error.
     sys.stdout.buffer.write(manifests.encode() if manifests.strip() else b"# Nothing\n")
 

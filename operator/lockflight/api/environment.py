@@ -637,6 +637,8 @@ class Item(Schema):
     right: Annotated[str, Field(max_length=256)] | None = Field(
         None, description="If people provide it: the permission they need, such as sign-off on approvalroles/qa."
     )
+    verb: Annotated[str, Field(max_length=16)] | None = Field(None, description="The verb of that permission.")
+    role: ObjectName | None = Field(None, description="The role or the type of evidence of that permission.")
 
 
 class HelmRevision(Schema):

@@ -109,8 +109,8 @@ def _item_rows(
     rows = []
     for item in items:
         row: dict[str, Any] = item.dump()
-        if item.right:
-            row["holders"] = list(role_holders.may(item.right))
+        if item.verb and item.role:
+            row["holders"] = list(role_holders.may(item.verb, item.role))
         if stands is not None:
             key = item.gate or ("sign-offs" if item.name.endswith(("sign-off", "sign-offs")) else item.name)
             row["stands"], row["says"] = stands.get(key, (_UNKNOWN, ""))

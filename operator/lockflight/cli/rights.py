@@ -229,16 +229,12 @@ class RoleHolders:
 
     def holders(self, step: NextStep) -> tuple[str, ...]:
         """Subjects with the role that the step asks for, such as ``Group cab``. Empty if it is no role, or unknown."""
-        return self.may(f"{_VERBS.get(step.action, 'approve')} on {step.who}") if step.who else ()
+        return self.may(_VERBS.get(step.action, "approve"), step.who) if step.who else ()
 
-    def may(self, right: str) -> tuple[str, ...]:
-        """Subjects with a permission such as ``sign-off on approvalroles/qa``. Empty if RBAC cannot be read."""
-        verb, _, resource = right.partition(" on ")
+    def may(self, verb: str, role: str) -> tuple[str, ...]:
+        """Subjects with that verb on a role or a type of evidence. Empty if RBAC cannot be read."""
         bindings, roles = self._rbac()
-        return tuple(
-            f"{subject.kind} {subject.name}"
-            for subject in subjects_with_right(bindings, roles, [verb], resource.rpartition("/")[2])
-        )
+        return tuple(f"{subject.kind} {subject.name}" for subject in subjects_with_right(bindings, roles, [verb], role))
 
     def _rbac(self) -> tuple[list[Manifest], dict[tuple[str, str], Manifest]]:
         if self._read is None:

@@ -267,7 +267,10 @@ def _nearest(promotions: Sequence[Promotion], first: NextStep) -> list[Promotion
 
     def distance(promotion: Promotion) -> tuple[bool, bool]:
         status = promotion.status
-        waits_for_it = any(each.what == first.what for each in status.next_steps or ())
+        waits_for_it = any(
+            (each.action, each.object, each.who) == (first.action, first.object, first.who)
+            for each in status.next_steps or ()
+        )
         return not waits_for_it, any(gate.reason == UPSTREAM_NOT_PASSED for gate in status.gates)
 
     return sorted(promotions, key=distance)[:1]

@@ -6,7 +6,7 @@ from datetime import timedelta
 from enum import StrEnum
 from typing import Any, Final, Protocol, runtime_checkable
 
-from lockflight.policy.plans.approved_objects import NOTHING_APPROVED, ApprovedObjects
+from lockflight.policy.plans.approved_objects import NOTHING_APPROVED, ApprovedObjects, Difference
 from lockflight.policy.plans.cluster_scoped import ClusterKinds
 from lockflight.policy.plans.one_way import KeptValue
 from lockflight.policy.plans.repair import Repair
@@ -38,6 +38,8 @@ class HelmResult:
     """The hooks, as KIND/NAME, that an interrupted action had started, and that had to run again."""
     no_tests: bool = field(default=False, kw_only=True)
     """For a test: nothing ran, because the revision has no tests."""
+    difference: Difference | None = field(default=None, kw_only=True)
+    """Why nothing was applied, if the chart has rendered something else than the plan."""
 
 
 @dataclass(frozen=True, slots=True)

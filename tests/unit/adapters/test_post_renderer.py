@@ -225,4 +225,4 @@ async def test_the_program_applies_nothing_that_is_not_in_the_plan(tmp_path: Pat
     args += ["--post-renderer", PLUGIN, "--post-renderer-args", str(tmp_path / "plan.json")]
     done = await run([str(HELM), *args], env=environment.isolated(), cwd=tmp_path, seconds=60, max_out=1 << 24)
     assert (done.code, done.out) == (1, b"")
-    assert refusal(tmp_path / "plan.json") == "Prometheus p is not in the plan"
+    assert str(refusal(tmp_path / "plan.json")) == "Prometheus p is not in the plan"

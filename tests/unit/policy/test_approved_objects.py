@@ -45,7 +45,7 @@ def difference(
 ) -> str:
     """How ``applied`` differs from the plan; empty if it does not."""
     packed = pack_approval((first, second or first), (first, second or first))
-    return packed.of(revision).find_difference(applied, "shop", revision) or ""
+    return str(packed.of(revision).find_difference(applied, "shop", revision) or "")
 
 
 def _changed(number: int, change: Callable[[Object], object]) -> list[Object]:
@@ -274,20 +274,29 @@ def test_an_upgrade_may_differ_from_the_installation() -> None:
     packed = pack_approval((PLANNED, PLANNED), (PLANNED[:1], PLANNED[:1]))
     assert packed.of(1).find_difference(PLANNED, "shop", 1) is None
     assert packed.of(2).find_difference(PLANNED[:1], "shop", 2) is None
-    assert packed.of(2).find_difference(PLANNED, "shop", 2) == "Service app is not in the plan"
+    assert str(packed.of(2).find_difference(PLANNED, "shop", 2)) == "Service app is not in the plan"
 
 
 def test_without_an_approval_nothing_is_applied() -> None:
-    assert ApprovedObjects().find_difference(PLANNED, "shop", 1) == "ServiceAccount app is not in the plan"
+    assert str(ApprovedObjects().find_difference(PLANNED, "shop", 1)) == "ServiceAccount app is not in the plan"
 
 
 def test_a_difference_can_be_located_without_secret_values() -> None:
-    planned = ApprovedObjects([_workload("Deployment", "app", "serve")])
-    image = "Deployment app differs from the plan in spec.template.spec.containers[0]"
-    assert planned.locate(f"{image}.command[0]") == "Deployment app spec.template.spec.containers[0].command[0]"
-    assert planned.locate(f"{image}.s3cret.x: and more") == "Deployment app spec.template.spec.containers[0]"
-    assert planned.locate("Deployment app has image s3cret, which is not in the plan") == "Deployment app"
-    assert planned.locate("Deployment app-s3cret is not in the plan") == ""
+    objects = [_workload("Deployment", "app", "serve")]
+    planned = ApprovedObjects(objects, objects)
+    container = "Deployment app spec.template.spec.containers[0]"
+
+    def located(name: str = "app", **fields: object) -> str:
+        applied = _workload("Deployment", name, "serve")
+        _container(applied).update(fields)
+        difference = planned.find_difference([applied], "shop", 1)
+        assert difference is not None
+        return planned.locate(difference)
+
+    assert located(command=["s3cret"]) == f"{container}.command[0]"
+    assert located(s3cret={"x": "y"}) == container
+    assert located(image="s3cret") == "Deployment app"
+    assert located("app-s3cret") == ""
 
 
 def test_only_names_and_images_are_compared_if_other_fields_are_unknown() -> None:

@@ -52,10 +52,9 @@ def test_a_promotion_starts_when_all_gates_are_open() -> None:
 
 
 @pytest.mark.parametrize("closed", [shut(), denied(reasons.EVIDENCE_FAILED)])
-@pytest.mark.parametrize("message", ["it is red", "it is red: lockflight attest"])
-def test_the_message_has_the_command_of_the_step_once(closed: Verdict, message: str) -> None:
+def test_the_message_has_the_command_of_the_step_once(closed: Verdict) -> None:
     repair = step(StepAction.REPAIR, "ci", "test it", release(), command="lockflight attest")
-    found = decide(world(), rows(Evidence=replace(closed, message=message, steps=(repair,))), NOW)
+    found = decide(world(), rows(Evidence=replace(closed, message="it is red", steps=(repair,))), NOW)
     assert not isinstance(found, Start)
     assert found.message.count("lockflight attest") == 1
 

@@ -66,7 +66,7 @@ def _year(calendar: ReleaseCalendar, freezes: Sequence[FreezeWindow], now: datet
             scope = f" for {frozen.scope}" if frozen.scope else ""
             yield text(f"Train {frozen.name} lies inside the freeze {series(frozen.freezes)}{scope}, and cannot leave.")
     periods = [
-        (entry.title.removeprefix("Freeze: "), at(entry.start), at(entry.end) if entry.end else "it is lifted")
+        (entry.reason, at(entry.start), at(entry.end) if entry.end else "it is lifted")
         for entry in schedule.entries
         if entry.kind is EntryKind.FREEZE
     ]

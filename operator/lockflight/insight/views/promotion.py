@@ -195,10 +195,10 @@ def notes(promotion: Promotion) -> Iterator[str]:
     )
     yield from describe_unlisted(status.unlisted)
     yield from map(describe_replacement, replaced_results(promotion))
-    open_ = authorized_step(status.steps) is not None or phase in (Phase.DEPLOYING, Phase.AWAITING_VERIFICATION)
-    # Otherwise it still names the deployer while the release is verified.
-    is_about_check = phase is Phase.VERIFYING and (status.waits_for or "").startswith("verification ")
-    if (open_ or is_about_check) and status.waits_for:
+    is_running = phase in (Phase.DEPLOYING, Phase.VERIFYING, Phase.AWAITING_VERIFICATION)
+    # Measurements have rows of their own.
+    is_measured = phase is Phase.VERIFYING and any(each.analysis is not None for each in status.verification)
+    if (is_running or authorized_step(status.steps) is not None) and not is_measured and status.waits_for:
         yield f"waits for: {status.waits_for}"
 
 

@@ -56,6 +56,7 @@ class Step:
     """None if the promotion has not come that far."""
     at: datetime | None = None
     is_current: bool = False
+    cluster: str = ""
 
 
 @dataclass(frozen=True, slots=True)
@@ -81,7 +82,7 @@ def steps(promotion: Promotion, headline: Headline, *, needs_sign_off: bool = Fa
         is_running = watch.state is AnalysisState.RUNNING
         name = f"Watch period in {watch.cluster}" if watch.cluster else "Watch period"
         watched = Step(name, _WATCH[watch.state], watch.until if is_running else watch.finished_at)
-        after = [position for position, step in enumerate(way, 1) if step.name == f"Cluster {watch.cluster}"]
+        after = [position for position, step in enumerate(way, 1) if step.cluster and step.cluster == watch.cluster]
         way.insert(after[0] if after else len(way), watched)
     return way
 
@@ -132,7 +133,7 @@ def _verification(promotion: Promotion) -> Headline:
 
 def _wave(wave: WaveStatus) -> Step:
     state = _WAVE.get(wave.state)
-    return Step(f"Cluster {wave.cluster}", state, wave.verified_at if state is _DONE else None)
+    return Step(f"Cluster {wave.cluster}", state, wave.verified_at if state is _DONE else None, cluster=wave.cluster)
 
 
 def describe_phase(promotion: Promotion) -> str:

@@ -47,6 +47,8 @@ class Entry:
     """It covers whole days, from midnight to midnight."""
     train: TrainStatus | None = None
     """The train whose date it is."""
+    reason: str = ""
+    """For a freeze: why, which is also in the title."""
 
     def within(self, since: datetime, until: datetime) -> bool:
         """Whether the entry overlaps [since, until)."""
@@ -188,7 +190,7 @@ def _of_critical_dates(
             yield Entry(
                 EntryKind.FREEZE, f"{name}.freeze{'.edit' if is_edit else ''}", f"Freeze: {critical.name}{edited}",
                 occurrences.span.start, occurrences.span.end,
-                f"Critical date {day}. {_describe_selector(freeze)}",
+                f"Critical date {day}. {_describe_selector(freeze)}", reason=f"{critical.name}{edited}",
             )  # fmt: skip
 
 
@@ -210,7 +212,15 @@ def _of_freeze(freeze: FreezeWindow, since: datetime, until: datetime) -> Iterat
     occurrences = windows.freeze_occurrences(freeze)
     if isinstance(occurrences, windows.SingleOccurrence):
         end = None if occurrences.span.end == windows.FOREVER else occurrences.span.end
-        yield Entry(EntryKind.FREEZE, uid, title, occurrences.span.start, end, _describe_selector(freeze))
+        yield Entry(
+            EntryKind.FREEZE,
+            uid,
+            title,
+            occurrences.span.start,
+            end,
+            _describe_selector(freeze),
+            reason=freeze.spec.reason,
+        )
         return
     for span in occurrences.between(since - occurrences.duration, until):
         yield Entry(
@@ -220,6 +230,7 @@ def _of_freeze(freeze: FreezeWindow, since: datetime, until: datetime) -> Iterat
             span.start,
             span.end,
             _describe_selector(freeze),
+            reason=freeze.spec.reason,
         )
 
 

@@ -248,7 +248,7 @@ def _why_unusable(request: _Request) -> str | None:
     if spec.release != request.release.metadata.name:
         return f"change {name} is for another release"
     if change.metadata.creator is None or lacks_submission(change, request.s.observed.rights.persons):
-        return f"no person has submitted change {name}: lockflight -n {change.metadata.namespace} change submit {name}"
+        return f"no person has submitted change {name}"
     needs_base = request.kind in (RouteKind.HOTFIX, RouteKind.VALUES) or request.release.spec.type is ReleaseType.HOTFIX
     return wrong_base(request.s) if needs_base else None
 

@@ -155,7 +155,7 @@ def _mismatch(
         "only the chart has": [_title(obj) for obj in lasting if identity_of(obj) not in by_identity],
     }
     summary = ", and ".join(f"{side} {join_names(names, 3)}" for side, names in on_one_side.items() if names)
-    return Mismatch(summary or difference)
+    return Mismatch(summary or str(difference))
 
 
 def _other_replicas(planned: Sequence[Manifest], recorded: Sequence[Manifest]) -> Iterator[Mismatch]:

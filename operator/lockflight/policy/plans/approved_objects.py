@@ -22,7 +22,6 @@ Pair = tuple[Manifest, Manifest]
 """An object in two renderings of the chart, which differ in random values only."""
 _Identity = tuple[str, str, str]
 
-_DIFFERS_IN: Final = " differs from the plan in "
 _CHECKSUM: Final = "checksum/"
 _KEPT_FIELDS: Final[Mapping[str, frozenset[str]]] = {
     "Service": frozenset({"clusterIP", "clusterIPs", "healthCheckNodePort", "nodePort"}),
@@ -38,6 +37,19 @@ _MAX_SAME: Final = 16
 
 
 @dataclass(frozen=True, slots=True)
+class Difference:
+    """How an object differs from the plan. Each part may contain secret values."""
+
+    object: str
+    """Its kind and name."""
+    problem: str
+    field: str = ""
+
+    def __str__(self) -> str:
+        return f"{self.object} {self.problem}"
+
+
+@dataclass(frozen=True, slots=True)
 class ApprovedObjects:
     """What Helm may apply for one component. Nothing else is."""
 
@@ -49,7 +61,7 @@ class ApprovedObjects:
     kept_secrets: Objects | None = None
     """If set, Secrets may only contain planned or random data, or what these have; None: any."""
 
-    def find_difference(self, applied: Iterable[Manifest], namespace: str, revision: int) -> str | None:
+    def find_difference(self, applied: Iterable[Manifest], namespace: str, revision: int) -> Difference | None:
         """How ``applied`` objects differ from the approved ones; None if they do not.
 
         ``revision`` is the one that Helm creates. Charts may use its number, such as in the name of a Job.
@@ -57,15 +69,17 @@ class ApprovedObjects:
         planned, again, found = (_by_namespace(part, namespace) for part in (self.planned, self.planned_again, applied))
         for place, objects in found.items():
             if place and place not in planned:
-                return f"{_describe(objects[0])} is in another namespace"
+                return Difference(_describe(objects[0]), "is in another namespace")
         for place in sorted({"", *planned}):
             approved = replace(self, planned=planned[place], planned_again=again[place])
             difference = approved._difference_in_namespace(found[place], revision)  # noqa: SLF001
             if difference is not None:
-                return f"{difference} (in namespace {place})" if place else difference
+                return (
+                    replace(difference, problem=f"{difference.problem} (in namespace {place})") if place else difference
+                )
         return None
 
-    def _difference_in_namespace(self, applied: Objects, revision: int) -> str | None:
+    def _difference_in_namespace(self, applied: Objects, revision: int) -> Difference | None:
         approved = pairs_of(self.planned, self.planned_again)
         missing, unknown = set(approved), []
         for obj in applied:
@@ -78,13 +92,13 @@ class ApprovedObjects:
             if difference is not None:
                 return difference
         if len(unknown) > _MAX_RENAMED:
-            return f"{_describe(unknown[0])} and {len(unknown) - 1} other objects are not in the plan"
+            return Difference(_describe(unknown[0]), f"and {len(unknown) - 1} other objects are not in the plan")
         candidates = sorted(missing)[:_MAX_MISSING]
         for obj in unknown:
             names = (each for each in candidates if each in missing)
             renamed = next((each for each in names if _may_become(approved[each], obj, revision)), None)
             if renamed is None:
-                return f"{_describe(obj)} is not in the plan"
+                return Difference(_describe(obj), "is not in the plan")
             missing.discard(renamed)
             difference = self._differs(approved[renamed], obj, revision)
             if difference is not None:
@@ -94,7 +108,7 @@ class ApprovedObjects:
         if required is None:
             return None
         lost = ", so Helm would delete it if it created it" if revision > 1 else ""
-        return f"{_describe(required)} is in the plan, but the chart no longer renders it{lost}"
+        return Difference(_describe(required), f"is in the plan, but the chart no longer renders it{lost}")
 
     def differing_fields(self, applied: Iterable[Manifest], revision: int) -> Iterator[tuple[Manifest, str, Any, Any]]:
         """Each object that differs from the planned one of its name, its first such field, and the value in both."""
@@ -106,25 +120,24 @@ class ApprovedObjects:
                 field = str(paths[0]).strip(".")
                 yield obj, field, dict(_fields(pairs[0][0])).get(field), dict(_fields(obj)).get(field)
 
-    def locate(self, difference: str) -> str:
+    def locate(self, difference: Difference) -> str:
         """The object and the field of a difference, as far as these objects have them; empty if they do not.
 
         It contains no secret values if these objects were rendered without them.
         """
-        obj = next((each for each in self.planned if difference.startswith(f"{_describe(each)} ")), None)
+        obj = next((each for each in self.planned if _describe(each) == difference.object), None)
         if obj is None:
             return ""
-        field = difference.partition(_DIFFERS_IN)[2].partition(": ")[0]
-        known = (path for path, _ in _fields(obj) if f"{field}.".startswith((f"{path}.", f"{path}[")))
+        known = (path for path, _ in _fields(obj) if f"{difference.field}.".startswith((f"{path}.", f"{path}[")))
         return f"{_describe(obj)} {max(known, key=len, default='')}".strip()
 
-    def _differs(self, pairs: Sequence[Pair], obj: Manifest, revision: int) -> str | None:
+    def _differs(self, pairs: Sequence[Pair], obj: Manifest, revision: int) -> Difference | None:
         """How an object differs from the approved one. A hook and another object can have the same name."""
         if len(pairs) > _MAX_SAME:
-            return f"{_describe(obj)} is in the plan {len(pairs)} times"
+            return Difference(_describe(obj), f"is in the plan {len(pairs)} times")
         unplanned = self._unplanned_images(pairs, obj)
         if unplanned:
-            return f"{_describe(obj)} has image {unplanned[0]}, which is not in the plan"
+            return Difference(_describe(obj), f"has image {unplanned[0]}, which is not in the plan")
         if not self.all_fields:
             return None
         comparison = _Comparison(revision, str(obj.get("kind")))
@@ -134,7 +147,8 @@ class ApprovedObjects:
             if path is None:
                 return None
             paths.append(path)
-        return f"{_describe(obj)}{_DIFFERS_IN}{paths[0].strip('.')}"
+        field = paths[0].strip(".")
+        return Difference(_describe(obj), f"differs from the plan in {field}", field)
 
     def _unplanned_images(self, pairs: Sequence[Pair], obj: Manifest) -> list[str]:
         """No gate has seen an image that only the second rendering has."""

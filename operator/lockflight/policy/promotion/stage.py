@@ -83,9 +83,11 @@ def exit_requirements(environment: EffectiveEnvironment) -> tuple[Item, ...]:
     return tuple(item for fact in exit_facts(environment) for item in fact.items)
 
 
-def _item(name: str, given_by: str, gate: str | None = None, right: str | None = None) -> Item:
-    """A row whose texts are cut to fit, because they quote names."""
-    return Item(name=name[:_MAX_TEXT], given_by=given_by[:_MAX_TEXT], gate=gate, right=right)
+def _item(name: str, given_by: str, gate: str | None = None, *, verb: str = "attest", role: str = "") -> Item:
+    """A row whose texts are cut to fit, because they quote names. With a ``role``, people need ``verb`` on that."""
+    item = Item(name=name[:_MAX_TEXT], given_by=given_by[:_MAX_TEXT], gate=gate)
+    resource = "evidencetypes" if verb == "attest" else "approvalroles"
+    return item.with_fields(right=f"{verb} on {resource}/{role}", verb=verb, role=role) if role else item
 
 
 def _usual(name: str, given_by: str, gate: str, label: str = "", value: object = None) -> RuleFact:
@@ -127,9 +129,9 @@ def _build(spec: EnvironmentSpec) -> Iterator[RuleFact]:
         items = [_item(rule, "the build", gate.PROVENANCE) for rule in rules]
         yield RuleFact(items, "Signed charts and images", rules, "signed charts and images")
     if scan := entry.scan:
-        findings, right = f"without findings of {scan.fail_on} or worse", f"attest on evidencetypes/{IMAGE_SCAN}"
+        findings = f"without findings of {scan.fail_on} or worse"
         name = f"scans of the last {scan.max_age} {findings}"
-        item = _item(name, f"whoever may report {IMAGE_SCAN}", gate.EVIDENCE, right)
+        item = _item(name, f"whoever may report {IMAGE_SCAN}", gate.EVIDENCE, role=IMAGE_SCAN)
         yield RuleFact([item], "Scans", f"at most {scan.max_age} old, {findings}", "a recent scan of its images")
     if entry.reviews is not None:
         count = entry.reviews.count or 1
@@ -158,10 +160,9 @@ def _source(entry: Entry) -> Iterator[RuleFact]:
 
 
 def _evidence_row(entry: Entry, kind: str) -> Item:
-    right = f"attest on evidencetypes/{kind}"
     name = f"signed evidence {kind}" if kind in (entry.signed or ()) else f"evidence {kind}"
     waiver = ", or a waiver" if kind in (entry.waivable or ()) else ""
-    return _item(name, f"whoever may report {kind}{waiver}", gate.EVIDENCE, right)
+    return _item(name, f"whoever may report {kind}{waiver}", gate.EVIDENCE, role=kind)
 
 
 def _holds(spec: EnvironmentSpec) -> Iterator[RuleFact]:
@@ -241,23 +242,23 @@ def _counts(needs: Sequence[RoleCount]) -> str:
     return ", ".join(f"{need.count} {need.role}" for need in needs)
 
 
-def _people(needs: Sequence[RoleCount], text: str, verb: str, role: str | None) -> Iterator[Item]:
+def _people(needs: Sequence[RoleCount], text: str, verb: str, of_gate: str | None) -> Iterator[Item]:
     """A row for each role; ``{s}`` in ``text`` marks where the plural ending goes."""
     for need in needs:
         yield _item(
             name=f"{need.count} {text.format(s='s' if need.count > 1 else '')}",
             given_by=f"role {need.role}",
-            gate=role,
-            right=f"{verb} on approvalroles/{need.role}",
+            gate=of_gate,
+            verb=verb,
+            role=need.role,
         )
 
 
 def _verification_row(check: Verification) -> Item:
     name = f"verification {check.name}"
     if check.external is not None:
-        required_right = f"attest on evidencetypes/{check.external.role}"
         return _item(
-            name=name, given_by=f"role {check.external.role}, within {check.external.timeout}", right=required_right
+            name=name, given_by=f"role {check.external.role}, within {check.external.timeout}", role=check.external.role
         )
     if check.metrics is not None:
         takes = format_duration(time_to_measure(check.metrics, check.metrics.count))

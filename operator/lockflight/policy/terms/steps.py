@@ -43,9 +43,9 @@ def under_way(what: str, on: Living | StepObject, why: str | None = None) -> Nex
 
 
 def add_command(message: str, steps: Iterable[NextStep]) -> str:
-    """The message, followed by the first of the steps that has a command, unless it has that already."""
+    """The message, followed by the first of the steps that has a command."""
     first = next((each for each in steps if each.command), None)
-    return message if first is None or str(first.command) in message else f"{message}; {first.what}: {first.command}"
+    return message if first is None else f"{message}; {first.what}: {first.command}"
 
 
 def patch_spec(obj: Living | StepObject, spec: Mapping[str, object]) -> str:

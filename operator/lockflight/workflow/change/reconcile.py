@@ -97,8 +97,7 @@ def _report_progress(deps: Deps, change: ChangeRequest, status: ChangeRequestSta
         return
     has_failed = status.phase is not None and status.phase.ended and status.phase is not ChangePhase.CLOSED
     # The condition does not know of a schedule or a rollback plan that is complete, but impossible.
-    edits = (each.message for each in status.missing_statements or () if each.field.startswith("spec."))
-    message = "; ".join((*(each for each in edits if each not in approved.message), approved.message))
+    message = status.waits_for if status.missing_statements and status.waits_for else approved.message
     deps.events.emit(change, Severity.WARNING if has_failed else Severity.NORMAL, approved.reason, message)
 
 

@@ -67,12 +67,14 @@ async def _with_real_values(
             # Such charts are approved by chart, values, and the names of their objects.
             real, again = await render_twice(run.deps, _job(run, component, revision, real=True))
             names = replace(planned, all_fields=False)
-            difference = names.find_difference(real, namespace_in(run.namespace), revision)
-            if difference is None and run.change is not None and run.change.spec.standard_change_ref is not None:
+            if other_names := names.find_difference(real, namespace_in(run.namespace), revision):
+                return str(other_names)
+            if run.change is not None and run.change.spec.standard_change_ref is not None:
                 # A pattern was matched with the fields of the plan, and nobody has approved the chart.
                 twice = await render_twice(run.deps, _job(run, component, revision, real=False))
-                difference = _depends_on_secret(run, fixed_fields(*twice), fixed_fields(real, again))
-            return difference or ApprovedObjects(real, again)
+                if dependency := _depends_on_secret(run, fixed_fields(*twice), fixed_fields(real, again)):
+                    return dependency
+            return ApprovedObjects(real, again)
         with_stand_ins = await render(run.deps, _job(run, component, revision, real=False))
         real = await render(run.deps, _job(run, component, revision, real=True))
     except RenderError:

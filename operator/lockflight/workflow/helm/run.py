@@ -128,6 +128,11 @@ class Run:
         """``waitsFor`` while the deployer works, and nothing more is known."""
         return waits_for_deployer(self.effective, self.namespace, self.status.components)
 
+    @property
+    def usual_wait(self) -> str | None:
+        """``waitsFor`` while no pod has a problem. The deployer has no part in a verification."""
+        return None if self.status.phase is Phase.VERIFYING else self.deployer
+
     def slot(self, *, unless_aborted: bool = False) -> AbstractAsyncContextManager[None]:
         """Needed for each Helm action, because the slot is given back whenever the promotion only waits."""
         meta, size = self.promotion.metadata, self.deps.large_work.size_in(self.namespace)
@@ -372,8 +377,8 @@ async def seal_intent(run: Run, gathered: Gathered, removes: Sequence[str]) -> N
             run.deps.events.emit(run.promotion, Severity.WARNING, reasons.AUDIT_RECORD_MISSING, message)
         # Whatever the cause is, the promotion waits until it is fixed.
         raise UnreachableError(message) from error
-    if run.status.waits_for != run.deployer and not _is_stuck(run) and authorized_step(run.status.steps) is None:
-        await run.save(run.status.with_fields(waits_for=run.deployer))
+    if run.status.waits_for != run.usual_wait and not _is_stuck(run) and authorized_step(run.status.steps) is None:
+        await run.save(run.status.with_fields(waits_for=run.usual_wait))
 
 
 @dataclass(slots=True)
@@ -423,7 +428,7 @@ async def _watching(run: Run, watch: _PodWatch) -> AsyncIterator[None]:
 
 
 async def _watch_pods(run: Run, watch: _PodWatch, ended: asyncio.Event) -> None:
-    reported = frozenset[tuple[str, str]]() if run.status.waits_for == run.deployer else None
+    reported = frozenset[tuple[str, str]]() if run.status.waits_for == run.usual_wait else None
     checks, has_warned = 0, False
     nearly_over_at = run.deps.clock.now() + run.timeout - 2 * SLOW_CHECK_INTERVAL
     while not await run.deps.sleep_unless(
@@ -449,14 +454,14 @@ async def _watch_pods(run: Run, watch: _PodWatch, ended: asyncio.Event) -> None:
             now = frozenset(states) or frozenset({("", tool)} if tool else ())
             if now == reported:
                 continue
-            text = tool or run.deployer
+            text = tool or run.usual_wait or ""
             if any(each.kind != STARTING for each in problems):
                 await _remember_log_of_job(run, watch.awaited, problems, may_hang=False)
             if problems:
                 subject = watch.subject or tool_subject or run.deployer
                 text = f"{subject}: {_causes(run, problems)}"
             text = truncate(text, 512)
-            await run.save(run.status.with_fields(waits_for=text))
+            await run.save(run.status.with_fields(waits_for=text or None))
         except PortError:
             # Helm's own message is reported in any case.
             continue
@@ -465,7 +470,7 @@ async def _watch_pods(run: Run, watch: _PodWatch, ended: asyncio.Event) -> None:
             has_warned = True
         reported = now
     if reported:
-        run.status = run.status.with_fields(waits_for=run.deployer)
+        run.status = run.status.with_fields(waits_for=run.usual_wait)
 
 
 async def _remember_log_of_job(run: Run, awaited: Awaited, problems: Sequence[PodProblem], *, may_hang: bool) -> None:

@@ -34,6 +34,7 @@ from lockflight.policy.environments.starting_point import describe_loss
 from lockflight.policy.environments.targets import obsolete_helm_releases
 from lockflight.policy.environments.waves import next_wave
 from lockflight.policy.live.manifest_comparison import Drift
+from lockflight.policy.plans.approved_objects import Difference
 from lockflight.policy.plans.data_objects import allowed_deletions
 from lockflight.policy.plans.one_way import describe_kept_fields
 from lockflight.policy.snapshot import EffectiveEnvironment, PartialInput, with_observed
@@ -459,7 +460,7 @@ async def _note_deployed(
         )
     approval = run.planned.approved[component.name]
 
-    def difference_from(number: int) -> str | None:
+    def difference_from(number: int) -> Difference | None:
         # With secret values, all fields were compared before they were applied.
         approved = replace(approval.of(number), all_fields=not run.planned.stand_ins)
         return approved.find_difference(recorded.objects, namespace_in(run.namespace), revision)
@@ -574,8 +575,8 @@ async def _run_deployer(
     finally:
         run.running.helm_release = None
     await record_repeated_hooks(run, name, result.repeated_hooks)
-    if isinstance(action, HelmJob) and result.summary:
-        located = run.planned.approved[component.name].of(action.revision).locate(result.message)
+    if isinstance(action, HelmJob) and result.difference and result.summary:
+        located = run.planned.approved[component.name].of(action.revision).locate(result.difference)
         if located:
             # The summary is shown if the message may quote secret values.
             result = replace(result, summary=f"{located}: {result.summary}")
@@ -603,7 +604,7 @@ async def _begin_verification(run: PlannedRun) -> None:
     rows = verification_rows(run, now)
     if rows:
         status = enter_phase(status, Phase.VERIFYING, now, "applied; verifying")
-        await run.save(status.with_fields(verification=rows))
+        await run.save(status.with_fields(verification=rows, waits_for=None))
 
 
 def _observe_approval_to_applied(run: PlannedRun, now: datetime) -> None:

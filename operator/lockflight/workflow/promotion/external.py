@@ -291,7 +291,7 @@ async def _decide_verification(deps: Deps, promotion: Promotion) -> datetime | N
     rows, ignored = await _evaluate_attestations(deps, snapshot, fresh=True)
     if not _is_decided(current.status, rows):
         return await _keep_awaiting_verification(deps, snapshot, rows, ignored)
-    status = current.status.with_fields(verification=rows)
+    status = current.status.with_fields(verification=rows, waits_for=None)
     failure = failed_verification(status)
     message = f"verification {failure.name} failed: {failure.message}" if failure else "all verifications passed"
     await deps.fence()

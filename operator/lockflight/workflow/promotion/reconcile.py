@@ -444,14 +444,15 @@ async def _write_intent(
     if promotion.spec.hands_over:
         verb, where = "handing over", "in"
     elif promotion.spec.action is Action.ROLLBACK:
-        verb, where = "rolling back to", "in"
+        verb, where = "rolling back", "in"
     status = enter_phase(
         status_with_gates(promotion.status, snapshot, verdicts, now),
         Phase.DEPLOYING,
         now,
-        f"all gates are open; {verb.removesuffix(' to')}",
+        f"all gates are open; {verb}",
     )
-    message = f"{verb} {promotion.spec.release_ref.name} {where} {plan.namespace}"
+    to = "to " if promotion.spec.action is Action.ROLLBACK else ""
+    message = f"{verb} {to}{promotion.spec.release_ref.name} {where} {plan.namespace}"
     generation = promotion.metadata.generation
     is_irreversible = deployed is not None and bool(deployed.spec.irreversible() or fixes_failed_migration(snapshot))
     # The people of a stack may not read a bulk change.
