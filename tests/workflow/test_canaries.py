@@ -143,7 +143,9 @@ async def test_a_step_may_take_the_timeout_and_the_planned_pauses(canary: Canary
 async def test_only_a_decision_of_the_role_for_this_pause_resumes_it(canary: Canary) -> None:
     canary.status = at_step(3)
     await canary.begin()
-    assert f"lockflight -n payments canary resume {canary.promotion}" in (await canary.shown())["waitsFor"]
+    assert (
+        f"lockflight -n payments canary resume {canary.promotion}" in (await canary.shown())["nextSteps"][0]["command"]
+    )
     assert '{"role":"canary","canary":"Rollout/web","pause":"step-4",' in (await canary.shown())["howToAttest"]
     canary.fake.cluster.leavers.add("lee")
     await canary.decide(pause="step-2")

@@ -55,7 +55,7 @@ async def test_components_after_an_external_step_wait_for_it(fake: FakeWorld) ->
     assert (await fake.phase(promotion), await authorized(fake, promotion)) == ("Deploying", "True")
     assert await fake.running("integration") == {"one": "1.0.0"}
     assert await steps(fake, promotion) == {"step": "Authorized"}
-    assert "lockflight -n payments attest" in (await fake.status("Promotion", promotion))["waitsFor"]
+    assert "lockflight -n payments attest" in (await fake.status("Promotion", promotion))["nextSteps"][0]["command"]
     assert '{"role":"ledger-team","step":"step",' in (await fake.status("Promotion", promotion))["howToAttest"]
     await attest(fake, promotion)
     assert "howToAttest" not in await fake.status("Promotion", promotion)
@@ -68,9 +68,10 @@ async def test_components_after_an_external_step_wait_for_it(fake: FakeWorld) ->
 
 async def test_a_long_description_leaves_room_for_the_command(fake: FakeWorld) -> None:
     promotion = await started(fake, "step", "one", description="Load the tariffs. " * 50)
-    waits_for = (await fake.status("Promotion", promotion))["waitsFor"]
-    assert len(waits_for) == 512
-    assert waits_for.endswith(f"attest {promotion} --step step --role ledger-team --result RESULT")
+    status = await fake.status("Promotion", promotion)
+    assert len(status["waitsFor"]) == 512
+    (authorized,) = (each for each in status["conditions"] if each["type"] == "Authorized")
+    assert authorized["message"].endswith(f"attest {promotion} --step step --role ledger-team --result RESULT")
 
 
 async def test_every_reported_result_is_recorded_even_if_it_does_not_count(fake: FakeWorld) -> None:

@@ -42,7 +42,8 @@ async def test_external_verification_starts_after_lockflights_own(fake: FakeWorl
     assert await rows(fake, promotion) == {"smoke": "Passed", "pen-test": "Running"}
     status = await fake.status("Promotion", promotion)
     assert (
-        "lockflight -n payments attest payments-1.0.0-integration --step pen-test --role security" in status["waitsFor"]
+        "lockflight -n payments attest payments-1.0.0-integration --step pen-test --role security"
+        in status["nextSteps"][0]["command"]
     )
     assert '{"role":"security","verification":"pen-test","result":"RESULT",' in status["howToAttest"]
     assert (status.get("verifiedAt"), status.get("inUse", False)) == (None, False)

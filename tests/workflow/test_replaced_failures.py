@@ -60,9 +60,9 @@ async def test_a_verification_that_failed_passes_in_the_next_promotion_only_with
     await attest(fake, first, result="Failed", comment="open port")
     second = await fake.promote("payments-1.0.0", "integration", name="second")
     await fake.settle()
-    assert (
-        f"--result RESULT --comment WHY (it failed in {first})" in (await fake.status("Promotion", second))["waitsFor"]
-    )
+    status = await fake.status("Promotion", second)
+    assert status["waitsFor"].endswith(f"(it failed in {first})")
+    assert status["nextSteps"][0]["command"].endswith("--result RESULT --comment WHY")
 
     await attest(fake, second)
     assert await fake.phase(second) == "AwaitingVerification"

@@ -44,8 +44,10 @@ from lockflight.operations.reading import zone_of_stack
 from lockflight.operations.stop_names import freezes_to_ask_for
 from lockflight.operations.under_way import note_too_late_for_change
 from lockflight.policy.changes.answers import inherited_holds
+from lockflight.policy.promotion.attesting import results_to_report
 from lockflight.policy.terms.companions import has_ended
 from lockflight.policy.terms.debts import SETTLED_BY_REVIEW, acceptance, open_debts
+from lockflight.policy.terms.steps import add_command
 lazy from lockflight.cli.waits import wait_for_sign_off, wait_for_step
 
 _PAUSED = (reasons.CHANGE_HELD, reasons.OTHER_CHANGE_HELD, reasons.CHANGE_DEFERRED, reasons.CONDITION_UNMET)
@@ -367,4 +369,7 @@ def _for_step(app: App, promotion: str, step: str, timeout: timedelta) -> None:
     else:
         is_step = any(row.name == step for row in current.status.steps if row.state == "Authorized")
         subject, state = ("step", reasons.AUTHORIZED) if is_step else ("verification", "open")
-        output.line(f"{subject} {step} of {promotion} is {state}: {current.status.waits_for or ''}", 0)
+        report = (each for name, each in results_to_report(current) if name == step)
+        output.line(
+            add_command(f"{subject} {step} of {promotion} is {state}: {current.status.waits_for or ''}", report), 0
+        )

@@ -58,7 +58,8 @@ def test_an_unknown_step_is_reported() -> None:
 
 def test_wait_ends_when_the_step_is_authorized() -> None:
     result = run(FakeApi(promotion()), "wait", NAME, "--step", "load")
-    assert result.stdout == f"step load of {NAME} is Authorized: step load may be taken\n"
+    assert result.stdout.startswith(f"step load of {NAME} is Authorized: step load may be taken; report the result")
+    assert result.stdout.endswith(f"attest {NAME} --step load --role ops --result RESULT\n")
 
 
 @pytest.mark.parametrize(
@@ -113,7 +114,10 @@ def test_verifications_run_by_lockflight_cannot_be_attested() -> None:
 
 def test_wait_ends_when_the_verification_has_begun() -> None:
     result = run(FakeApi(verified_by_others()), "wait", NAME, "--step", "pen-test")
-    assert result.stdout == f"verification pen-test of {NAME} is open: verification pen-test waits for somebody\n"
+    assert result.stdout.startswith(
+        f"verification pen-test of {NAME} is open: verification pen-test waits for somebody; "
+    )
+    assert result.stdout.endswith(f"attest {NAME} --step pen-test --role security --result RESULT\n")
 
 
 def test_wait_fails_if_the_verification_has_ended() -> None:

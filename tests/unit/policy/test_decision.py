@@ -56,7 +56,10 @@ def test_the_message_has_the_command_of_the_step_once(closed: Verdict) -> None:
     repair = step(StepAction.REPAIR, "ci", "test it", release(), command="lockflight attest")
     found = decide(world(), rows(Evidence=replace(closed, message="it is red", steps=(repair,))), NOW)
     assert not isinstance(found, Start)
-    assert found.message.count("lockflight attest") == 1
+    if isinstance(found, Wait):
+        assert found.message == "Evidence: it is red"
+    said = found.with_command if isinstance(found, Wait) else found.message
+    assert said == "Evidence: it is red; test it: lockflight attest"
 
 
 def test_an_abort_takes_precedence() -> None:

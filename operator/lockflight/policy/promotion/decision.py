@@ -8,6 +8,7 @@ from typing import Final, Literal
 from lockflight.api import reasons
 from lockflight.api.changerequest import ChangeRequest, Strategy
 from lockflight.api.environment import OnFailure
+from lockflight.api.next_steps import NextStep
 from lockflight.api.promotion import ComponentStatus, Forecast, Outcome, Phase, Promotion
 from lockflight.api.release import Release
 from lockflight.policy.approvals import decisions
@@ -21,6 +22,7 @@ from lockflight.policy.snapshot import EffectiveEnvironment, PartialInput
 from lockflight.policy.terms.gate_steps import in_progress
 from lockflight.policy.terms.plan import Plan
 from lockflight.policy.terms.rights import Rights
+from lockflight.policy.terms.steps import add_command
 from lockflight.policy.terms.verdicts import NamedVerdict, Verdict, waiting
 
 
@@ -65,6 +67,13 @@ class Wait:
     message: str
     retry_at: datetime | None = None
     forecast: Forecast = field(default_factory=Forecast)
+    steps: tuple[NextStep, ...] = ()
+    """Those of the gate that the message is about."""
+
+    @property
+    def with_command(self) -> str:
+        """The message for a condition or an event, which have no steps."""
+        return add_command(self.message, self.steps)
 
 
 @dataclass(frozen=True, slots=True)
@@ -146,13 +155,14 @@ def _wait(s: PartialInput, verdicts: Sequence[NamedVerdict], closed: Sequence[Na
     causes = [v for v in closed if v.gate not in unjudged]
     main = (on_hold or sorted(causes, key=_follows_from_change_control))[0]
     other_gates = ", ".join(v.gate for v in causes if v is not main)
-    message = str(main)
+    message = f"{main.gate}: {main.verdict.message}"
     return Wait(
         phase=Phase.ON_HOLD if on_hold else Phase.WAITING,
         reason=main.verdict.reason,
         message=message + (f" (also closed: {other_gates})" if other_gates else ""),
         retry_at=min(times, default=None),
         forecast=promotion_forecast(s, verdicts, now, causes),
+        steps=main.verdict.steps,
     )
 
 

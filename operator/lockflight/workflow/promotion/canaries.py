@@ -23,11 +23,13 @@ from lockflight.policy.environments.queue import CALENDAR_GATES
 from lockflight.policy.environments.settings import image_registries
 from lockflight.policy.gates import evaluate_all
 from lockflight.policy.live.canary_objects import is_canary
+from lockflight.policy.promotion.attesting import reports
 from lockflight.policy.promotion.canaries import flagger, following
 from lockflight.policy.promotion.canaries.progress import Goal, Patch, Progress
 from lockflight.policy.snapshot import PartialInput
 from lockflight.policy.terms.plan import Ref
 from lockflight.policy.terms.status_text import describe_canary
+from lockflight.policy.terms.steps import add_command
 from lockflight.ports.errors import ConflictError, GoneError, RefusedError
 from lockflight.ports.operator import Severity
 from lockflight.workflow.audit import trail
@@ -136,7 +138,9 @@ async def _advance(run: PlannedRun, canary: CanaryStatus, live: Objects, held_ba
             canary, f"{what} by {canary.due_by:%Y-%m-%d %H:%MZ}", held_back.get(canary.name, canary.message)
         )
     if canary.state is CanaryState.PAUSED and not was_paused:
-        run.deps.events.emit(run.promotion, Severity.NORMAL, reasons.CANARY_PAUSED, _waits_for(run, canary))
+        steps = reports(run.promotion.with_fields(status=run.status.with_fields(canaries=(canary,))))
+        message = add_command(_waits_for(run, canary), steps)
+        run.deps.events.emit(run.promotion, Severity.NORMAL, reasons.CANARY_PAUSED, message)
     decision = None if canary.state.ended else await _decision(run, canary)
     if decision is not None and decision.result == "Failed":
         return _failure(canary, f"was aborted by {decision.by}", decision.comment or "")
@@ -221,7 +225,7 @@ def _waits_for(run: Run, canary: CanaryStatus) -> str:
         return truncate(described, 512)
     return truncate(
         f"{canary.name} is paused{position}, and is aborted at {canary.due_by:%Y-%m-%d %H:%MZ} unless somebody with "
-        f"role {canary.role} resumes it: lockflight -n {meta.namespace} canary resume {meta.name}",
+        f"role {canary.role} resumes it",
         512,
     )
 

@@ -34,12 +34,14 @@ from lockflight.policy.approvals.failures import deciding_result
 from lockflight.policy.calendar.times import local_or_utc
 from lockflight.policy.calendar.windows import zone_name
 from lockflight.policy.environments.urgency import has_emergency_ahead
+from lockflight.policy.promotion.attesting import reports
 from lockflight.policy.promotion.decision import Finish, sign_offs
 from lockflight.policy.snapshot import EffectiveEnvironment, PartialInput
 from lockflight.policy.terms.commands import promote_command
 from lockflight.policy.terms.plan import PlannedStep
 from lockflight.policy.terms.progress import authorized_step, start_order
 from lockflight.policy.terms.request import Request
+from lockflight.policy.terms.steps import add_command
 from lockflight.ports.errors import PortError
 from lockflight.ports.operator import Severity
 from lockflight.workflow.audit import trail
@@ -138,18 +140,12 @@ def _attested_by(entry: Attestation) -> str:
 
 
 async def _ask_for_step(run: PlannedRun, row: StepStatus, step: PlannedStep, now: datetime) -> None:
-    """Write that the step may be carried out now, and by which command its result is reported."""
-    due = _due_text(row.due_by, _calendar(run))
-    start = f"step {step.name} can be carried out now, until {due}: "
-    command = _attest_command(run.promotion, step.name, step.role)
-    end = f". Then somebody with role {step.role} reports the result: {command}"
-    # A long description is cut, so that the command is complete.
-    description = truncate(step.description, max(1, _MAX_LENGTH - len(start) - len(end)))
-    message = truncate(start + description + end, _MAX_LENGTH)
-    opened = row not in run.status.steps
-    generation = run.promotion.metadata.generation
-    status = _with_authorized_condition(_with_step(run.status, row), message, now, open_=True, generation=generation)
-    await run.save(status.with_fields(waits_for=message))
+    """Write that the step may be carried out now. The condition and the event also have the command for its result."""
+    due, opened = _due_text(row.due_by, _calendar(run)), row not in run.status.steps
+    waits_for = truncate(f"step {step.name} can be carried out now, until {due}: {step.description}", _MAX_LENGTH)
+    status = _with_step(run.status, row).with_fields(waits_for=waits_for)
+    message, generation = _with_command(run.promotion, status), run.promotion.metadata.generation
+    await run.save(_with_authorized_condition(status, message, now, open_=True, generation=generation))
     if opened:
         run.deps.events.emit(run.promotion, Severity.NORMAL, reasons.AUTHORIZED, message)
 
@@ -163,13 +159,10 @@ async def begin_verification(run: Run) -> datetime | None:
     waiting = running_verifications(rows)
     if not waiting:
         return None
-    now, generation = run.deps.clock.now(), run.promotion.metadata.generation
-    message = _verification_message(run.promotion, waiting, (), _calendar(run))
+    now, message = run.deps.clock.now(), _verification_message(waiting, (), _calendar(run))
     status = enter_phase(run.status, Phase.AWAITING_VERIFICATION, now, "applied; waiting for external verification")
-    await run.save(
-        _with_awaiting_conditions(status.with_fields(verification=rows), message, now, generation=generation)
-    )
-    run.announce(Phase.AWAITING_VERIFICATION, message)
+    await run.save(_awaiting(run.promotion, status.with_fields(verification=rows), message, now))
+    run.announce(Phase.AWAITING_VERIFICATION, _with_command(run.promotion, run.status))
     await trail.seal_promotion(run.deps, run.promotion)
     return _earliest_due(waiting)
 
@@ -181,23 +174,19 @@ def _start_verifications(deps: Deps, promotion: Promotion, rows: Rows, effective
     return with_earlier_failures(started, promotion, others)
 
 
-def _verification_message(
-    promotion: Promotion, waiting: Rows, ignored: tuple[str, ...], calendar: ReleaseCalendar | None
-) -> str:
+def _verification_message(waiting: Rows, ignored: tuple[str, ...], calendar: ReleaseCalendar | None) -> str:
     open_ = "; ".join(
-        f"verification {row.name} is waiting for somebody with role {row.role}, until "
-        f"{_due_text(row.due_by, calendar)}: {_attest_command(promotion, row.name, row.role)}"
-        + (f" --comment WHY (it failed in {row.failed_before.promotion})" if row.failed_before else "")
+        f"verification {row.name} is waiting for somebody with role {row.role}, until {_due_text(row.due_by, calendar)}"
+        + (f" (it failed in {row.failed_before.promotion})" if row.failed_before else "")
         for row in waiting
     )
     not_counted = f"not counted: {', '.join(ignored)}" if ignored else ""
     return truncate("; ".join(filter(None, (open_, not_counted))))
 
 
-def _attest_command(promotion: Promotion, step: str, role: str | None) -> str:
-    """The command that reports the result of an external step or verification."""
-    meta = promotion.metadata
-    return f"lockflight -n {meta.namespace} attest {meta.name} --step {step} --role {role} --result RESULT"
+def _with_command(promotion: Promotion, status: PromotionStatus) -> str:
+    """What it waits for, and how to report the first result, for a condition or an event."""
+    return add_command(status.waits_for or "", reports(promotion.with_fields(status=status)))
 
 
 def _due_text(due_by: datetime | None, calendar: ReleaseCalendar | None) -> str:
@@ -208,14 +197,12 @@ def _calendar(run: Run) -> ReleaseCalendar | None:
     return calendar_of(run.deps, run.promotion.metadata.namespace, run.effective) if run.effective else None
 
 
-def _with_awaiting_conditions(
-    status: PromotionStatus, message: str, now: datetime, *, generation: int
-) -> PromotionStatus:
-    conditions = progress_conditions(
-        status, None, reasons.AWAITING_VERIFICATION, message, generation=generation, now=now
-    )
-    update = {"observed_generation": generation, "conditions": conditions, "waits_for": truncate(message, _MAX_LENGTH)}
-    return status.with_fields(**update)
+def _awaiting(promotion: Promotion, status: PromotionStatus, message: str, now: datetime) -> PromotionStatus:
+    generation = promotion.metadata.generation
+    status = status.with_fields(observed_generation=generation, waits_for=truncate(message, _MAX_LENGTH))
+    said = truncate(_with_command(promotion, status))
+    conditions = progress_conditions(status, None, reasons.AWAITING_VERIFICATION, said, generation=generation, now=now)
+    return status.with_fields(conditions=conditions)
 
 
 def _earliest_due(waiting: Rows) -> datetime | None:
@@ -260,17 +247,11 @@ def _is_decided(status: PromotionStatus, rows: Rows) -> bool:
 async def _keep_awaiting_verification(
     deps: Deps, s: PartialInput, rows: Rows, ignored: tuple[str, ...]
 ) -> datetime | None:
-    promotion, now, generation = (
-        s.request.actual_promotion,
-        deps.clock.now(),
-        s.request.actual_promotion.metadata.generation,
-    )
+    promotion, now = s.request.actual_promotion, deps.clock.now()
     waiting = running_verifications(rows)
     status = promotion.status.with_fields(verification=rows)
-    message = _verification_message(promotion, waiting, ignored, s.objects.calendar)
-    await write_status(
-        deps, promotion, _with_awaiting_conditions(status, message, now, generation=generation), guarded=True
-    )
+    message = _verification_message(waiting, ignored, s.objects.calendar)
+    await write_status(deps, promotion, _awaiting(promotion, status, message, now), guarded=True)
     if s.release is None or s.effective is None:
         # Nothing is decided without them, so the time for a result may be up already.
         return now + RECHECK_INTERVAL

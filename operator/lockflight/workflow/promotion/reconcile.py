@@ -296,14 +296,16 @@ async def _keep_waiting(
     )
     status = status.with_fields(
         observed_generation=generation,
-        conditions=progress_conditions(status, None, decision.reason, decision.message, generation=generation, now=now),
+        conditions=progress_conditions(
+            status, None, decision.reason, decision.with_command, generation=generation, now=now
+        ),
         forecast=decision.forecast,
         waits_for=truncate(decision.message, 512),
     )
     # Guarded, so that a former leader cannot overwrite what its successor already executes.
     written = await write_status(deps, promotion, with_next_steps(deps, promotion, status), guarded=True)
     if before is None or before.reason != decision.reason:
-        deps.events.emit(promotion, Severity.NORMAL, decision.reason, decision.message)
+        deps.events.emit(promotion, Severity.NORMAL, decision.reason, decision.with_command)
     await _request_reading(deps, snapshot, verdicts)
     _hurry_those_in_the_way(deps, snapshot)
     reminders = (await report_blocked_rollback(deps, snapshot, decision), _ask_to_give_way(deps, written))

@@ -120,7 +120,7 @@ async def test_an_abort_of_the_promotion_ends_the_waiting():
 @pytest.mark.parametrize(
     ("live", "shown"),
     [
-        ({"a": RUNNING, "b": INCONCLUSIVE, "web": PAUSED}, "canary resume new"),
+        ({"a": RUNNING, "b": INCONCLUSIVE, "web": PAUSED}, "unless somebody with role canary resumes it"),
         ({"a": RUNNING, "b": INCONCLUSIVE, "web": RUNNING}, "or now with lockflight -n payments abort new"),
     ],
 )

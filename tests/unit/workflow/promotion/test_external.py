@@ -52,7 +52,8 @@ async def test_steps_are_opened_one_after_the_other(step):
     assert await step.step(after=HOUR) == NOW + HOUR + MINUTE
     assert (steps(step), step.state.steps[0].due_by) == ((["Authorized", "Pending"], "True"), NOW + 2 * HOUR)
     assert find(step.state.conditions, reasons.AUTHORIZED).reason == reasons.AUTHORIZED
-    assert (len(step.state.waits_for), step.state.waits_for.endswith("--result RESULT")) == (512, True)
+    assert len(step.state.waits_for) == 512
+    assert find(step.state.conditions, reasons.AUTHORIZED).message.endswith("--result RESULT")
     step.add("attestations", role="ledger", step="load", result="Passed")
     await step.step()
     assert steps(step) == (["Done", "Authorized"], "True")
