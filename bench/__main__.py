@@ -112,6 +112,8 @@ def _arguments() -> argparse.Namespace:
     chosen = parser.parse_args()
     if chosen.runs is not None and chosen.runs < 1:
         parser.error("--runs has to be at least 1")
+    if any(size < 1 for size in chosen.at_once):
+        parser.error("a burst has at least 1 promotion: for no bursts, write --at-once without a number")
     return chosen
 
 
