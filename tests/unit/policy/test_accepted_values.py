@@ -15,7 +15,7 @@ from lockflight.policy.plans.difference import VersionStep, running_version, ver
 from lockflight.policy.promotion.canaries.following import with_progress
 from lockflight.policy.promotion.canaries.progress import Progress
 from lockflight.policy.terms.plan import HelmStatus, Revision
-from lockflight.policy.terms.versions import in_version_range, parse_chart_version, version_order
+from lockflight.policy.terms.versions import in_version_range, parse_chart_version, parse_version, version_order
 from tests.accepted import accepts, edges, fields_of, values
 from tests.exploring import examples
 
@@ -38,6 +38,7 @@ def test_a_number_with_leading_zeros_ranks_by_its_value():
 def test_all_versions_are_ordered_and_recognized_where_they_run(one, other, allowed):
     first, second = version_order(one), version_order(other)
     assert [first < second, first == second, first > second].count(True) == 1
+    assert (first < second) == (parse_version(one) < parse_version(other)) or parse_version(one) == parse_version(other)
     assert version_step(one, other) is not VersionStep.UNKNOWN
     assert in_version_range(one, allowed) == all(in_version_range(one, bound) for bound in allowed.split())
     assert running_version([Revision("app", 1, HelmStatus.DEPLOYED, version=one.replace("+", "_"))]) == one
@@ -46,7 +47,7 @@ def test_all_versions_are_ordered_and_recognized_where_they_run(one, other, allo
 @given(VERSIONS)
 @example("2.0.0-0439268")
 def test_the_chart_for_manifests_has_a_strict_version_as_helm_demands(version):
-    assert semver.Version.parse(generate_chart("app", version, {"": []}).version) == version_order(version)[0]
+    assert semver.Version.parse(generate_chart("app", version, {"": []}).version) == parse_version(version)
 
 
 @given(CHART_VERSIONS, CHART_VERSIONS)

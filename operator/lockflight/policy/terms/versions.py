@@ -55,14 +55,23 @@ def is_same_chart_version(one: str, other: str) -> bool:
         return one == other
 
 
+type VersionOrder = tuple[int, int, int, bool, tuple[tuple[bool, int | str], ...], int]
+
+
 @lru_cache(maxsize=16_384)
-def version_order(version: str) -> tuple[semver.Version, int]:
-    """A sort key: the version, then its configuration number. Raises ValueError if it is invalid."""
-    match = _CONFIG.search(version)
-    return parse_version(version), int(match[1]) if match else 0
+def version_order(version: str) -> VersionOrder:
+    """A sort key: the version, then its configuration number. Raises ValueError if it is invalid.
+
+    A pre-release comes before its version, and in it, numbers come before words. The key is a plain tuple because
+    versions are compared all the time, and the library's own comparison takes fifty times as long.
+    """
+    parsed, config = parse_version(version), _CONFIG.search(version)
+    parts = parsed.prerelease.split(".") if parsed.prerelease else ()
+    prerelease = tuple((False, int(part)) if part.isdecimal() else (True, part) for part in parts)
+    return parsed.major, parsed.minor, parsed.patch, not prerelease, prerelease, int(config[1]) if config else 0
 
 
-def build_order(release: Release) -> tuple[str, tuple[semver.Version, int]]:
+def build_order(release: Release) -> tuple[str, VersionOrder]:
     """Sorts releases by their creation, and those of the same second by their versions."""
     return str(release.metadata.creation_timestamp or ""), version_order(release.spec.version)
 
