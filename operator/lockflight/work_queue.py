@@ -77,6 +77,7 @@ class WorkQueue[K: Hashable]:
         self._numbers = itertools.count()
         self._failures: dict[K, int] = {}
         self._changed = asyncio.Event()
+        self._due_sooner = asyncio.Event()
         self._stopping = False
 
     @property
@@ -110,12 +111,13 @@ class WorkQueue[K: Hashable]:
         earlier = self._due.get(key)
         if self._stopping or (earlier is not None and earlier <= when):
             return
+        if not self._heap or when < self._heap[0][0]:
+            self._due_sooner.set()
         self._due[key] = when
         heapq.heappush(self._heap, (when, next(self._numbers), key))
         if len(self._heap) > 2 * len(self._due) + _SPARE_ENTRIES:
             self._heap = [(due, next(self._numbers), each) for each, due in self._due.items()]
             heapq.heapify(self._heap)
-        self._changed.set()
 
     def free_worker(self) -> None:
         """Called while a key is processed: what follows takes long and needs no worker, such as waiting for Helm."""
@@ -128,11 +130,14 @@ class WorkQueue[K: Hashable]:
 
     async def run(self) -> None:
         """Process keys until canceled or stopped."""
-        while not self._stopping:
-            self._changed.clear()
-            self._wake()
-            self._start()
-            await self._pause()
+        async with asyncio.TaskGroup() as tasks:
+            timer = tasks.create_task(self._wake_when_due())
+            while not self._stopping:
+                self._changed.clear()
+                self._wake()
+                self._start()
+                await self._changed.wait()
+            timer.cancel()
 
     async def stop(self, grace: timedelta) -> int:
         """Cancel running work and start nothing new. Returns the number of keys that did not end within ``grace``."""
@@ -175,18 +180,19 @@ class WorkQueue[K: Hashable]:
     def _may_start(self, rank: int, group: Hashable) -> bool:
         return self._workers.allows(group, urgent=rank == URGENT) and not self._is_blocked(group)
 
-    async def _pause(self) -> None:
-        if not self._heap:
-            await self._changed.wait()
-            return
-        rest = min(self._heap[0][0] - self._clock.now(), _MAX_SLEEP)
-        sleeping = asyncio.ensure_future(self._clock.sleep(rest))
-        changed = asyncio.ensure_future(self._changed.wait())
-        try:
-            await asyncio.wait({sleeping, changed}, return_when=asyncio.FIRST_COMPLETED)
-        finally:
-            sleeping.cancel()
-            changed.cancel()
+    async def _wake_when_due(self) -> None:
+        """Add each key at its time. Apart from ``run``, so that the many keys that are added at once reset no timer."""
+        while True:
+            self._due_sooner.clear()
+            self._wake()
+            rest = min(self._heap[0][0] - self._clock.now(), _MAX_SLEEP) if self._heap else None
+            waits = [asyncio.ensure_future(self._due_sooner.wait())]
+            waits += [asyncio.ensure_future(self._clock.sleep(rest))] if rest is not None else []
+            try:
+                await asyncio.wait(waits, return_when=asyncio.FIRST_COMPLETED)
+            finally:
+                for each in waits:
+                    each.cancel()
 
     def _stop_working(self, key: K) -> None:
         if key == self._in_background:
