@@ -9,6 +9,7 @@ import structlog
 from pydantic import ValidationError
 
 from lockflight import bootstrap
+from lockflight.adapters.event_loop import EventLoop
 from lockflight.handlers.watch import explain
 from lockflight.logs import configure_logging
 from lockflight.memory.allocator import MemoryReturner, configure_allocator
@@ -42,7 +43,7 @@ def main(judged_by: Clock | None = None) -> int:
     configure_logging(settings.log_level)
     configure_allocator()
     try:
-        return asyncio.run(_run(settings, judged_by))
+        return asyncio.run(_run(settings, judged_by), loop_factory=EventLoop)
     except (PortError, OSError, ValueError) as error:
         log.error("cannot start", problem=str(error))
         return 1

@@ -9,7 +9,7 @@ from collections.abc import Awaitable, Callable, Hashable
 from contextvars import ContextVar
 from datetime import datetime, timedelta
 from functools import partial
-from typing import Final, cast
+from typing import Any, Final, cast
 
 from lockflight.memory.places import FairQueue, Shares
 from lockflight.ports.operator import Clock
@@ -186,7 +186,7 @@ class WorkQueue[K: Hashable]:
             self._due_sooner.clear()
             self._wake()
             rest = min(self._heap[0][0] - self._clock.now(), _MAX_SLEEP) if self._heap else None
-            waits = [asyncio.ensure_future(self._due_sooner.wait())]
+            waits: list[asyncio.Future[Any]] = [asyncio.ensure_future(self._due_sooner.wait())]
             waits += [asyncio.ensure_future(self._clock.sleep(rest))] if rest is not None else []
             try:
                 await asyncio.wait(waits, return_when=asyncio.FIRST_COMPLETED)

@@ -222,7 +222,8 @@ class _Process:
     def send(self, request: Mapping[str, Any]) -> None:
         """Queue a request. If the process has ended, its reader answers."""
         assert self.process.stdin is not None  # noqa: S101  a pipe was asked for
-        self.process.stdin.write(json.dumps(request).encode() + b"\n")
+        if not self.process.stdin.is_closing():
+            self.process.stdin.write(json.dumps(request).encode() + b"\n")
 
     async def answer(self, number: int, objects: Sequence[Mapping[str, Any]]) -> None:
         """Tell a command whether Helm may apply these objects."""

@@ -305,7 +305,7 @@ async def test_a_mail_server_that_never_ends_its_answer_is_given_up(monkeypatch:
 
     async def trickle(reader: asyncio.StreamReader, writer: asyncio.StreamWriter) -> None:
         with suppress(ConnectionError):
-            while not reader.at_eof():
+            while not (reader.at_eof() or writer.is_closing()):
                 writer.write(b"2")
                 await writer.drain()
                 await asyncio.sleep(0.01)

@@ -2,7 +2,6 @@
 
 import asyncio
 import os
-import signal
 import subprocess
 import sys
 from pathlib import Path
@@ -70,12 +69,9 @@ async def test_a_program_is_stopped_at_its_timeout(tmp_path: Path) -> None:
 
 
 async def test_a_program_that_ignores_sigterm_is_killed(tmp_path: Path) -> None:
-    # What we ignore, the program ignores from its first moment on.
-    before = signal.signal(signal.SIGTERM, signal.SIG_IGN)
-    try:
-        done = await run(["sleep", "60"], env=ENV, cwd=tmp_path, seconds=0.1, grace=0.2)
-    finally:
-        signal.signal(signal.SIGTERM, before)
+    # It is ended for its long output, and so only after it has begun to ignore the signal.
+    program = ["sh", "-c", "trap '' TERM; echo too long; exec sleep 60"]
+    done = await run(program, env=ENV, cwd=tmp_path, seconds=60, max_out=1, grace=0.2)
     assert done.code == -9
 
 
