@@ -1,4 +1,4 @@
-"""Labels the releases and promotions that are past, so that commands need not read them."""
+"""Labels the releases, promotions, and changes that are past, so that commands and starts need not read them."""
 
 import asyncio
 from collections import defaultdict
@@ -19,10 +19,11 @@ from lockflight.policy.changes.past_builds import StackPast, is_quiet
 from lockflight.policy.terms.past_labels import PAST_LABEL, PAST_OF_LABEL, Past
 from lockflight.ports.errors import GoneError, PortError, RefusedError
 from lockflight.workflow.runtime.deps import Deps
-from lockflight.workflow.runtime.keys import Key, key_of
+from lockflight.workflow.runtime.keys import Index, Key, key_of
 
 log = structlog.get_logger()
 
+_Labeled = Release | Promotion | ChangeRequest
 _FIRST_ROUND: Final = timedelta(minutes=1)
 """After a start, what waits goes first."""
 _INTERVAL: Final = timedelta(minutes=10)
@@ -77,10 +78,14 @@ async def _label_application(
     for promotion in promotions:
         builds[promotion.spec.release_ref.name].append(key_of(promotion))
     for name, keys in builds.items():
+        changes = deps.store.by_index(ChangeRequest, Index.CHANGES_OF_RELEASE, stack.name, name)
         try:
             for key in keys:
                 if not await _label(deps, key, application, past.get(name)):
                     break
+            else:
+                for change in changes:
+                    await _label(deps, key_of(change), application, past.get(name))
         except (GoneError, RefusedError) as error:
             log.warning("could not label a build", namespace=stack.name, release=name, problem=str(error))
 
@@ -88,7 +93,7 @@ async def _label_application(
 async def _label(deps: Deps, key: Key, application: str, past: Past | None) -> bool:
     """Returns False if the object has come back into use meanwhile. Raises PortError."""
     obj = deps.store.find(key)
-    if not isinstance(obj, Release | Promotion):
+    if not isinstance(obj, _Labeled):
         return True
     labels = obj.metadata.labels
     wanted: dict[str, str | None]
@@ -107,11 +112,7 @@ async def _label(deps: Deps, key: Key, application: str, past: Past | None) -> b
 async def unlabel_if_in_use(deps: Deps, key: Key) -> None:
     """Take the label from an object that is needed again, or was copied with it. A failure holds up nothing."""
     obj = deps.store.find(key)
-    if (
-        isinstance(obj, Release | Promotion)
-        and PAST_LABEL in obj.metadata.labels
-        and not is_quiet(obj, deps.clock.now())
-    ):
+    if isinstance(obj, _Labeled) and PAST_LABEL in obj.metadata.labels and not is_quiet(obj, deps.clock.now()):
         try:
             deps.store.put(await deps.hub.label(key.kind, key.namespace, key.name, {PAST_LABEL: None}))
         except PortError as error:
@@ -121,7 +122,7 @@ async def unlabel_if_in_use(deps: Deps, key: Key) -> None:
 def was_only_labeled(deps: Deps, key: Key, old: AnyObject | None) -> bool:
     """Whether only the labels of a quiet object have changed, which is no reason to reconcile anything."""
     new = deps.store.find(key)
-    if old is None or not isinstance(new, Release | Promotion) or old.metadata.labels == new.metadata.labels:
+    if old is None or not isinstance(new, _Labeled) or old.metadata.labels == new.metadata.labels:
         return False
     relabeled = old.metadata.with_fields(labels=new.metadata.labels, resource_version=new.metadata.resource_version)
     return old.with_fields(metadata=relabeled) == new and is_quiet(new, deps.clock.now())

@@ -5,12 +5,14 @@ from typing import Any
 
 import pytest
 
+from lockflight.api.changerequest import ChangePhase
 from lockflight.api.promotion import Phase
 from lockflight.policy.terms.past_labels import PAST_LABEL, PAST_OF_LABEL
 from lockflight.ports.errors import RefusedError, UnreachableError
+from lockflight.workflow.gather.confirm import confirm_objects
 from lockflight.workflow.past_builds import keep_labeling, label_past_builds, unlabel_if_in_use, was_only_labeled
 from lockflight.workflow.runtime.keys import key_of
-from tests.unit.policy.retained import build, place, ran, refused, with_meta, with_status
+from tests.unit.policy.retained import build, change_for, place, ran, refused, with_meta, with_status
 from tests.unit.workflow.archived_hub import ArchivedHub, after_first_call
 
 PAST = {PAST_LABEL: "Ordinary", PAST_OF_LABEL: "payments"}
@@ -31,6 +33,27 @@ async def test_a_past_build_is_labeled_once_and_its_release_first() -> None:
     await hub.run_for(keep_labeling(hub.deps), timedelta(minutes=1), timedelta(minutes=10))
     assert labels(hub, OLD, FIRST, SECOND, NEW) == [PAST, PAST, PAST, {}]
     assert [kind for _, kind, *_ in hub.cluster.writes] == ["Release", "Promotion", "Promotion"]
+
+
+async def test_the_changes_of_a_past_build_are_labeled_unless_an_edit_could_bring_them_back() -> None:
+    changes = change_for(1, ChangePhase.EXPIRED, name="expired"), change_for(1), change_for(9)
+    hub = hub_with(OLD, FIRST, *changes)
+    await label_past_builds(hub.deps)
+    assert labels(hub, *changes) == [{}, PAST | {PAST_LABEL: "Notable"}, {}]
+
+
+async def test_a_start_does_not_list_the_changes_of_past_builds(monkeypatch: pytest.MonkeyPatch) -> None:
+    hub = hub_with(OLD, FIRST, change_for(1), change_for(9), starting := ran(9, phase=Phase.WAITING, name="again"))
+    await label_past_builds(hub.deps)
+    listed, versions = set(), hub.cluster.versions
+
+    async def noted(*arguments: str) -> Any:
+        listed.update(found := await versions(*arguments))
+        return found
+
+    monkeypatch.setattr(hub.cluster, "versions", noted)
+    await confirm_objects(hub.deps, hub.current(starting))
+    assert {name for name in listed if name.startswith("chg-")} == {"chg-9"}
 
 
 async def test_the_promotions_of_an_application_without_releases_are_labeled_too() -> None:

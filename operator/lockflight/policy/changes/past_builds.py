@@ -8,7 +8,7 @@ from functools import cached_property
 from typing import Any
 
 from lockflight.api import reasons
-from lockflight.api.changerequest import ChangeRequest
+from lockflight.api.changerequest import ENDED, ChangeRequest
 from lockflight.api.common import Tier, find
 from lockflight.api.environment import Environment
 from lockflight.api.freezewindow import FreezeWindow
@@ -23,18 +23,21 @@ from lockflight.policy.changes.rest import is_moving, is_settled
 from lockflight.policy.environments.queue import MAX_MEASURED
 from lockflight.policy.terms.companions import has_ended
 from lockflight.policy.terms.internal_errors import internal_error_of
-from lockflight.policy.terms.open_changes import named_releases
+from lockflight.policy.terms.open_changes import is_open_or_owes, named_releases
 from lockflight.policy.terms.past_labels import Past, needed_releases
 from lockflight.policy.terms.progress import execution_start, is_in_all_clusters, start_order
 from lockflight.policy.terms.services import names_in_stack
 from lockflight.policy.terms.versions import version_order
 
 
-def is_quiet(obj: Release | Promotion, now: datetime) -> bool:
+def is_quiet(obj: Release | Promotion | ChangeRequest, now: datetime) -> bool:
     """Whether nothing in the object itself is under way, or has to be reported."""
     has_problem = internal_error_of(obj) is not None or find(obj.status.conditions, reasons.READABLE) is not None
     if has_problem or obj.status.in_use or obj.metadata.deletion_timestamp is not None:
         return False
+    if isinstance(obj, ChangeRequest):
+        # An expired change goes on after an edit.
+        return obj.status.phase in ENDED and not is_open_or_owes(obj)
     if isinstance(obj, Release):
         return is_settled(obj) and not is_moving(obj, (), now)
     return has_ended(obj) and not is_monitored(obj)

@@ -1,7 +1,7 @@
 """The labels by which readers leave out past builds. No gate of the operator depends on them.
 
-A build is a release with its promotions. A label on the present objects would hide whatever the operator has not seen
-yet. A view that begins to show older builds has to extend policy/changes/past_builds.py.
+A build is a release with its promotions and changes. A label on the present objects would hide whatever the operator
+has not seen yet. A view that begins to show older builds has to extend policy/changes/past_builds.py.
 """
 
 from collections.abc import Iterable

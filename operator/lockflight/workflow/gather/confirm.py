@@ -32,6 +32,7 @@ from lockflight.workflow.runtime.deps import Deps
 from lockflight.workflow.runtime.keys import Index, Key
 
 _IN_BOTH_NAMESPACES: Final = (ChangeRequest, Environment, FreezeWindow, ReleaseCalendar)
+_OF_BUILDS: Final = (ChangeRequest, Promotion, Release)
 
 
 class _List(NamedTuple):
@@ -45,7 +46,7 @@ class _List(NamedTuple):
     def selector(self) -> str:
         if self.past_of is not None:
             return f"{PAST_OF_LABEL}={self.past_of}"
-        return PRESENT if self.kind in (Promotion, Release) else ""
+        return PRESENT if self.kind in _OF_BUILDS else ""
 
     def selects(self, obj: AnyObject) -> bool:
         labels = obj.metadata.labels
@@ -93,7 +94,7 @@ def _confirm_what_is_referred_to(deps: Deps, request: Request) -> Iterator[Await
     if relies_on_delegations(deps, request):
         yield from (_confirm(deps, _List(Delegation, namespace)) for namespace in (root, stack))
     for application in _applications_with_past(deps, request):
-        yield from (_confirm(deps, _List(kind, stack, past_of=application)) for kind in (Promotion, Release))
+        yield from (_confirm(deps, _List(kind, stack, past_of=application)) for kind in _OF_BUILDS)
     if (environment := deps.store.get(Environment, stack, request.environment)) is None:
         return
     effective = effective_environment(deps, environment)
@@ -115,9 +116,10 @@ def _applications_with_past(deps: Deps, request: Request) -> set[str]:
         return set()
     siblings = store.siblings(stack, release.spec.application)
     origins = filter(None, map(siblings.get, with_origins([request.release], siblings)))
-    objects: list[Release | Promotion] = [
+    objects: list[Release | Promotion | ChangeRequest] = [
         *origins,
         *store.by_index(Promotion, Index.PROMOTIONS_OF_RELEASE, stack, request.release),
+        *store.by_index(ChangeRequest, Index.CHANGES_OF_RELEASE, stack, request.release),
     ]
     return {each.metadata.labels[PAST_OF_LABEL] for each in objects if PAST_OF_LABEL in each.metadata.labels}
 
