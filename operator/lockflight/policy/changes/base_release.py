@@ -150,10 +150,10 @@ def was_taken_back(s: PartialInput, release: Release, since: datetime | None) ->
     arrivals = [each.verified_at for each in passages if each.verified_at is not None]
     if not arrivals or (since is not None and max(arrivals) < since):
         return False
-    own, deployed = (
-        version_order(release.spec.version),
-        {digest for each in s.objects.destinations for digest in each.deployed},
-    )
+    # A digest does not cover the name of the application, so another one may have the same.
+    productions = filter(None, (each.effective.environment for each in s.objects.destinations))
+    deployed = {target.digest for each in productions for target in each.targets_of(release.spec.application)}
+    own = version_order(release.spec.version)
     releases = (release, *s.objects.releases_by_name.values())
     in_place = (each for each in releases if each.status.digest in deployed or _runs_in_production(s, each))
     return all(version_order(each.spec.version) < own for each in in_place)
