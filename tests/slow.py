@@ -124,6 +124,7 @@ SLOW = (
     "tests/workflow/histories/test_fix_commands.py",
     "tests/workflow/histories/test_fixes.py",
     "tests/workflow/histories/test_following.py",
+    "tests/workflow/histories/test_going_on_with_a_fix.py",
     "tests/workflow/histories/test_loose_ends.py",
     "tests/workflow/histories/test_meetings_and_trains.py",
     "tests/workflow/histories/test_next_steps_after_setbacks.py",

@@ -110,6 +110,9 @@ class NextStep(Schema):
         None, description="The time zone of the release calendar, in which people are shown both times."
     )
     displaces: ObjectName | None = Field(None, description="The release whose test or place this step would end.")
+    instead_of: ObjectName | None = Field(
+        None, description="After a setback: the release in whose place another version may have to go on."
+    )
     gate: Annotated[str, Field(max_length=32)] | None = Field(None, description="The closed gate that asks for it.")
     reason: Annotated[str, Field(max_length=64)] | None = Field(
         None, description="The reason of that gate, or why the release has no open promotion."

@@ -1,6 +1,7 @@
 """A rejected sign-off, which stops its release until somebody ends it by name."""
 
 from datetime import datetime
+from textwrap import shorten
 from typing import Annotated, Final, Literal
 
 from pydantic import Field
@@ -40,6 +41,11 @@ class SignOffRejection(Schema):
     def voids(self, signed_off_at: datetime | None) -> bool:
         """Whether a sign-off in its environment came before it. That does not count again when the rejection ends."""
         return signed_off_at is not None and self.at is not None and signed_off_at < self.at
+
+    @property
+    def with_reason(self) -> str:
+        """The rejection, and the beginning of its comment."""
+        return f'{self} ("{shorten(self.comment, 200, placeholder="…")}")' if self.comment else str(self)
 
     def __str__(self) -> str:
         return f"the sign-off of {self.release} in {self.environment} was rejected by {self.by or 'an unknown user'}"

@@ -37,8 +37,11 @@ from lockflight.operations.reading import (
     releases_behind,
     zone_of_stack,
 )
+from lockflight.policy.changes.answers import quoted_objection
+from lockflight.policy.changes.edit_steps import reschedule_step
 from lockflight.policy.changes.route_status import route_lines
 from lockflight.policy.changes.route_warnings import route_warnings
+from lockflight.policy.changes.unfit import has_outlived_its_schedule
 from lockflight.policy.environments.health_text import health_lines
 from lockflight.policy.history.outcomes import Outcomes
 from lockflight.policy.terms.companions import has_ended
@@ -106,7 +109,7 @@ def _if_misspelled(app: App, name: str, changes: Iterable[ChangeRequest]) -> str
 def _how_it_ended(app: App, promotion: Promotion, steps: Sequence[NextStep]) -> str:
     """The beginning of a sentence about the steps of its release."""
     release = promotion.spec.release_ref.name
-    if _leads_on(steps):
+    if _leads_on(steps) and not (steps[0].instead_of and promotion.status.phase is Phase.SUCCEEDED):
         return f"{promotion.metadata.name} has ended ({promotion.status.phase}), and {release}"
     return f"{promotion_view.title(promotion, _outcomes_around(app, promotion).of_promotion(promotion))}; {release}"
 
@@ -158,12 +161,15 @@ def _explain_change(app: App, change: ChangeRequest, root: str) -> None:
         )
         return
     release = readable_release(app, change.spec.release) if phase.ended and change.spec.release else None
-    if release is not None and (ahead := _steps_of(app, release, root)):
+    ahead = _steps_of(app, release, root) if release is not None else ()
+    if release is not None and ahead:
         show_steps(f"change {name} has ended ({phase.value}), and {release.metadata.name}", ahead, app.now())
     show_steps(f"change {name}", steps, app.now())
     _show_migrations(failed)
     output.heading(f"change {name}: {phase.value}")
-    output.line(message, 2)
+    output.line(message + (quoted_objection(change) if phase is ChangePhase.REJECTED else ""), 2)
+    if not ahead and (again := _how_to_ask_again(app, change)):
+        output.line(f"if it is still wanted, the requester {again}", 2)
     authorized = find(change.status.conditions, AUTHORIZED)
     if phase is ChangePhase.SCHEDULED and authorized is not None and authorized.status == "False":
         output.line(f"it may not be carried out now: {authorized.message}", 2)
@@ -174,6 +180,14 @@ def _explain_change(app: App, change: ChangeRequest, root: str) -> None:
     if options := acceptance(each for each in debts if each.gate not in SETTLED_BY_REVIEW):
         note(f"a role that ratifies can accept what cannot be made up for, in a review with{options}")
     note(f"to see what it changes, and all decisions: {app.command(f'diff {name}')}")
+
+
+def _how_to_ask_again(app: App, change: ChangeRequest) -> str | None:
+    name = change.metadata.name
+    if has_outlived_its_schedule(change):
+        return f"gives it a new schedule: {reschedule_step(change).command}"
+    has_lapsed = change.status.phase in (ChangePhase.REJECTED, ChangePhase.EXPIRED)
+    return f"asks again: {app.command(f'change reopen {name}')}" if has_lapsed else None
 
 
 def _internal_errors(app: App, release: str, promotions: Sequence[Promotion]) -> list[str]:

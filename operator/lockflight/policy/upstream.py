@@ -27,12 +27,12 @@ from lockflight.policy.terms.build_steps import (
     attest,
     edit_rules,
     environment_named,
+    fixed_version,
     pass_first,
     promote_to,
     replace_failure,
 )
-from lockflight.policy.terms.commands import create_release_command
-from lockflight.policy.terms.gate_steps import new_version, team_repairs
+from lockflight.policy.terms.gate_steps import new_version
 from lockflight.policy.terms.persons import BUILT_IN, Persons
 from lockflight.policy.terms.progress import failed_watch, start_order
 from lockflight.policy.terms.rights import AssumedRights
@@ -359,10 +359,7 @@ def _replacing_evidence(inputs: GateInput, spec: EnvironmentSpec) -> Iterator[Ne
     release, signed = inputs.release, (spec.entry.signed or ()) if spec.entry else ()
     for kind, _ in _revoked_types(release, spec, inputs.observed.rights.persons):
         if account := evidence_failed_by(release, kind):
-            what = "release a fixed version, or repeat the test whose result no longer counts"
-            yield team_repairs(
-                inputs.request, what, create_release_command(inputs.request.stack, release.spec.application)
-            )
+            yield fixed_version(release, "unless the test was wrong")
             yield replace_failure(release, kind, account, is_signed=kind in signed)
         else:
             yield attest(release, kind, is_signed=kind in signed)

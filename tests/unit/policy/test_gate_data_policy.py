@@ -41,7 +41,7 @@ def test_the_message_names_the_declaration_and_the_allowed_classes() -> None:
     assert found.message == (
         "spec.components[app].data[d0] of release payments-2.4.0 is Synthetic, but production allows Production"
     )
-    assert found.steps[0].what == "bring data of an allowed class, and release a new version"
+    assert found.steps[0].what == "bring data of an allowed class, and release a new version of payments"
 
 
 @pytest.mark.parametrize(

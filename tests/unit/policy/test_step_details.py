@@ -16,7 +16,7 @@ from lockflight.policy.gates import soak
 from lockflight.policy.steps.deadlines import deadlines_of
 from lockflight.policy.steps.destinations import destinations_of
 from lockflight.policy.steps.due_dates import DueDates
-from lockflight.policy.steps.entering import end_step, raise_step, steps_to_enter
+from lockflight.policy.steps.entering import raise_step, steps_to_enter
 from lockflight.policy.steps.walk import next_steps, step_to_make_up
 from lockflight.policy.terms.persons import BUILT_IN
 from lockflight.policy.terms.steps import step
@@ -77,7 +77,7 @@ class Objects:
 
     def entering(self, action=Action.DEPLOY):
         inputs = self.planned(self.subject, "production", action)
-        return list(steps_to_enter(inputs, self.follower(), self.changes, "production", NOW))
+        return list(steps_to_enter(inputs, self.follower(), "production", NOW))
 
 
 def during(start, end):
@@ -144,12 +144,6 @@ def test_only_what_takes_a_train_is_told_to_expect_a_later_one(subject, action, 
     slow = calendar(cab={"minLeadTime": {"Normal": "60d"}})
     s = world(release=subject, promotion=promotion(action=action), calendar=slow, changes=())
     assert ("expect a later one" in raise_step(s, "production", (), NOW).what) == is_warned
-
-
-@pytest.mark.parametrize(("own", "is_offered"), [(change(), True), (emergency(), False)], ids=["normal", "emergency"])
-def test_an_emergency_has_no_place_on_a_train_to_offer_to_a_fix(own, is_offered):
-    found = end_step(with_status(release(), train="2026.12"), [own], "it has failed")
-    assert ("--replaces" in found.why) == is_offered
 
 
 @pytest.mark.parametrize(

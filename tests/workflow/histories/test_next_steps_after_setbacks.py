@@ -283,7 +283,7 @@ async def test_evidence_that_fails_afterward_asks_for_a_fix(company):
     release = await candidate(company)
     await company.run("ci", f"attest {release} --type unit-tests --result Failed", exit_code=None)
     first, *_ = await steps(company, "Release", release)
-    assert first["what"].startswith("release a fixed version, or repeat the test")
+    assert first["what"].startswith("release a fixed version of payments, unless the test")
 
 
 async def test_the_end_of_a_companion_is_not_the_end_of_its_group(tmp_path):

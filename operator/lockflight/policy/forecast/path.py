@@ -171,6 +171,11 @@ class PathStage:
         """Whether the release is there as the starting point, without having passed it."""
         return self.passed is not None and not self.passed.signed
 
+    @property
+    def is_rolled_back(self) -> bool:
+        """Whether the release has passed, and was then replaced by a rollback."""
+        return self.passed is not None and self.passed.rolled_back_at is not None
+
 
 @dataclass(frozen=True, slots=True)
 class ReleasePath:
@@ -203,9 +208,9 @@ class ReleasePath:
         A next step replaces the step of a gate that asks the same people for the same kind of thing, because it is
         more exact, and has its deadline.
         """
-        if self.next_stage is None:
-            return self
         path = replace(self, first_step=next(iter(steps), None))
+        if self.next_stage is None:
+            return path if self.stages[-1].is_rolled_back else self
         ahead = [
             PathStage(each.environment, each.tier, promotion=each.promotion, blocked=each.blocked)
             if path.has_ended
@@ -276,7 +281,8 @@ class _Forecaster:
             self._followed[key] = self.stages(other, environment)[-1]
         stage, group = self._followed[key], inputs.objects.companions
         is_companion = group is not None and any(each.release.metadata.name == name for each in group.others)
-        return Followed(stage.start if is_companion else stage.end, stage.steps)
+        until = None if stage.is_rolled_back else stage.start if is_companion else stage.end
+        return Followed(until, stage.steps)
 
 
 def forecast_path(objects: Stack, release: Release, target: str, now: datetime) -> ReleasePath:

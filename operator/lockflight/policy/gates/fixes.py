@@ -31,7 +31,6 @@ from lockflight.policy.terms.undone_text import (
     describe_undone,
     how_to_accept,
     includes_options,
-    late_fix_note,
     waiting_reason,
     what_it_would_do,
 )
@@ -64,8 +63,6 @@ def with_fixes(otherwise: Verdict, inputs: GateInput, now: datetime) -> Verdict:
         merging = new_version(
             inputs.request, inputs.release.spec.application, "merge the hotfix", includes_options(undone)
         )
-        if note := late_fix_note(inputs.release):
-            message += f": it takes a new version{note}"
         return closed(reasons.HOTFIX_NOT_INCLUDED, message, merging).because_of(*filter(None, hotfixes))
     return _awaiting_acceptance(inputs, undone, message)
 

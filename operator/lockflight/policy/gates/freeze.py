@@ -13,6 +13,7 @@ from lockflight.api.in_force import as_approved, as_written
 from lockflight.api.next_steps import PLATFORM_TEAM, REQUESTER, NextStep, StepAction
 from lockflight.api.obstacles import BlockingFreeze
 from lockflight.api.reasons import Reason
+from lockflight.policy.calendar.aboard import lift_command
 from lockflight.policy.calendar.boarding import calendar_key
 from lockflight.policy.calendar.freezes import ActiveFreeze, InvalidFreeze, freeze_key, freezes_for_target
 from lockflight.policy.calendar.times import InvalidTime
@@ -30,6 +31,7 @@ from lockflight.policy.changes.override import (
     target_in,
     unplaced_freezes,
 )
+from lockflight.policy.changes.route_status import train_gone_by
 from lockflight.policy.environments.queue import expected_duration
 from lockflight.policy.environments.urgency import is_emergency
 from lockflight.policy.gates.assumed_change import with_approvals
@@ -170,6 +172,13 @@ def _with_steps(
         steps = [wait_until(request, f"the end of the freeze in {request.environment}", verdict.retry_at)]
     else:
         steps = [_lifting(each, row.lift, verdict.message) for each, row in rows if row.end is None]
+    uids = {each.freeze.metadata.uid for each in closing}
+    declared = [each for each in inputs.objects.freezes if each.metadata.uid in uids]
+    train = train_gone_by(inputs.release, verdict.retry_at) if verdict.retry_at else None
+    costs_train = train is not None and now < train.production_until
+    if costs_train and len(declared) == len(uids):
+        lifting = " and ".join(map(lift_command, declared))
+        steps = [each.with_fields(why=f"{verdict.message}; to ask for lifting it, run {lifting}") for each in steps]
     is_exempt = change is not None and all(change_is_exempt(change, inputs.effective, each.freeze) for each in closing)
     if change is not None and not is_exempt:
         firm = next((row for _, row in rows if not row.override), None)
@@ -178,14 +187,13 @@ def _with_steps(
             override = _override_step(change, [row for _, row in rows if not row.override_requested])
             if is_emergency(change):
                 steps = [override]
-            elif not change.status.used_by and verdict.retry_at is None:
+            elif not change.status.used_by and (verdict.retry_at is None or costs_train):
                 instead = f"to let only this change pass, with new approvals, run {override.command}"
-                steps = [each.with_fields(why=f"{each.why}; {instead}") for each in steps]
+                steps = [each.with_fields(why=f"{each.why or verdict.message}; {instead}") for each in steps]
         elif firm is not None and verdict.retry_at is not None and is_emergency(change):
             why = f"{verdict.message}. It cannot be overridden. {next(ways_to_lift(change, firm))}"
             steps = [each.with_fields(why=why) for each in steps]
-    verdict, uids = verdict.opened_by(*steps), {each.freeze.metadata.uid for each in closing}
-    declared = [each for each in inputs.objects.freezes if each.metadata.uid in uids]
+    verdict = verdict.opened_by(*steps)
     if lifts := [each for each in declared if _ends_if_approved(inputs, each, now)]:
         return verdict.behind(*lifts)
     # An edit that widens a freeze holds at once, so here it is a rejection that opens the gate.
@@ -202,10 +210,8 @@ def _with_steps(
 
 
 def _once_due(inputs: GateInput, _now: datetime, due: datetime) -> Verdict | None:
-    """People have to decide in time on an edit of the calendar or of a freeze that matters then."""
-    rules = (inputs.objects.calendar, *inputs.objects.freezes)
-    verdict = evaluate(inputs, due) if any(each is not None and has_open_edit(each) for each in rules) else None
-    return verdict if verdict is not None and verdict.is_behind_blockers else None
+    """People have to know in time of a freeze that has not begun, or that only an edit would bring or end."""
+    return None if (verdict := evaluate(inputs, due)).open else verdict
 
 
 def _ends_if_approved(s: PartialInput, freeze: FreezeWindow, now: datetime) -> bool:

@@ -5,15 +5,16 @@ from dataclasses import replace
 
 from lockflight.api import reasons
 from lockflight.api.common import Tier
-from lockflight.api.next_steps import DELIVERY_TEAM, NextStep, StepAction, StepObject
+from lockflight.api.next_steps import NextStep, StepAction, StepObject
 from lockflight.api.promotion import Action
 from lockflight.api.rejections import SignOffRejection
-from lockflight.api.release import Release
+from lockflight.policy.approvals.required import barred_from_approving
 from lockflight.policy.changes.asked import roles_to_accept_rejections, why_approval_is_useless
 from lockflight.policy.environments.urgency import serves_emergency
 from lockflight.policy.snapshot import GateInput
 from lockflight.policy.terms.approving import approve_command, how_to_approve
-from lockflight.policy.terms.commands import create_release_command
+from lockflight.policy.terms.build_steps import fixed_version
+from lockflight.policy.terms.gate_steps import new_version
 from lockflight.policy.terms.kubectl import append_command
 from lockflight.policy.terms.plan import Plan
 from lockflight.policy.terms.rejections import accept_options, names_to_accept
@@ -47,15 +48,16 @@ def standing_rejection(inputs: GateInput) -> Verdict | None:
         ways.append(f"have {author.by} take the rejection back in its next promotion to {author.environment}")
     if not accepting:
         ways.append(f"have a normal change for it approved with {accept_options(rejections)}")
-    message = f"{'; '.join(dict.fromkeys(map(str, rejections)))}: {'; or '.join(ways)}"
-    return waiting(
-        reasons.REJECTION_STANDS, message, *([*taking_back, *accepting] or [_another_version(inputs.release)])
-    )
+    causes = "; ".join(dict.fromkeys(each.with_reason for each in rejections))
+    fixing = fixed_version(inputs.release, "unless the rejection no longer holds").with_fields(why=causes)
+    if not (taking_back or accepting):
+        fixing = new_version(inputs.request, inputs.release.spec.application)
+    return waiting(reasons.REJECTION_STANDS, f"{causes}: {'; or '.join(ways)}", fixing, *taking_back, *accepting)
 
 
 def with_ways_on(standing: Verdict) -> str:
     """The message of a standing rejection with the commands that end it, where its steps are not shown."""
-    ways = (f"{each.what}: {each.command}" for each in standing.steps if each.action is not StepAction.END)
+    ways = (f"{each.what}: {each.command}" for each in standing.steps if not each.instead_of)
     return "; or ".join((standing.message, *ways))
 
 
@@ -88,7 +90,7 @@ def _taking_back(inputs: GateInput, rejections: Sequence[SignOffRejection]) -> I
             each.role,
             f"have {each.by} take the rejection back, if it no longer holds",
             promotion,
-            why=_describe(each),
+            why=each.with_reason,
             command=f"lockflight -n {inputs.stack} sign-off {name} --role {each.role} --withdraw",
             kubectl=append_command(promotion, "signOffs", {"role": each.role, "decision": "Withdrawn"}),
         )
@@ -107,18 +109,9 @@ def _accepting(inputs: GateInput, rejections: Sequence[SignOffRejection]) -> Ite
             role,
             f"have somebody with the role {role} accept the rejection, which permits a new test",
             change,
-            why="; ".join(map(_describe, rejections)),
+            why="; ".join(each.with_reason for each in rejections),
+            barred=tuple(barred_from_approving(change, inputs.release)) or None,
             command=approve_command(change, accept_options(rejections)),
             kubectl=how_to_approve(change, role, change.status.plan_digest, acceptsLossOf=names_to_accept(rejections)),
         )
         return
-
-
-def _another_version(release: Release) -> NextStep:
-    command = create_release_command(release.metadata.namespace, release.spec.application)
-    what = f"go on with another version than {release.metadata.name}"
-    return step(StepAction.END, DELIVERY_TEAM, what, release, command=command)
-
-
-def _describe(rejection: SignOffRejection) -> str:
-    return f"{rejection}: {' '.join(rejection.comment.split())}" if rejection.comment else str(rejection)

@@ -28,9 +28,11 @@ from lockflight.policy.gates.gate import Bearing, Gate
 from lockflight.policy.observed import RelatedApplication
 from lockflight.policy.plans.adoption import verified_or_adopted
 from lockflight.policy.snapshot import GateInput, PartialInput
+from lockflight.policy.terms.build_steps import fixed_version
 from lockflight.policy.terms.commands import create_release_command, promote_command, remove_command
 from lockflight.policy.terms.companions import has_ended
 from lockflight.policy.terms.gate_steps import in_progress, team_repairs, wait_until
+from lockflight.policy.terms.rejections import is_rejected, standing_rejections
 from lockflight.policy.terms.request import Request
 from lockflight.policy.terms.steps import create_object, patch_spec, step
 from lockflight.policy.terms.verdicts import RECHECK_INTERVAL, Verdict, not_applicable, passed, waiting
@@ -117,16 +119,21 @@ def _closed(inputs: GateInput, problem: _Problem, now: datetime) -> Verdict:
             f"release a version of {n.application} that fits {request.release}, and promote it to {request.environment}"
         )
         build = team_repairs(request, what, create_release_command(request.stack, n.application))
-        return replace(waiting(reason, message, build), opens_at=FOREVER)
+        # Only its name still tells the application of a deleted release.
+        orphans = (each.spec.release_ref.name for each in inputs.objects.orphaned_promotions if not has_ended(each))
+        if deleted := next((name for name in orphans if name.startswith(f"{n.application}-")), None):
+            message += f"; {deleted} was deleted, and with it its place on any train"
+        return replace(waiting(reason, message, build.with_fields(instead_of=deleted)), opens_at=FOREVER)
     needed = max(fitting, key=progress_order)
     if (fate := _setback(needed, n)) is not None:
         message += f"; {needed.metadata.name} would fit, but {fate}"
         fixes = (each for each in fitting if _is_lower(needed, each) and _setback(each, n) is None)
         fix = max(fixes, key=progress_order, default=None)
-        # After a failed attempt, its own steps know whether it can be tried again.
-        if fix is None and any(each.rejected_in or each.rolled_back_at for each in needed.status.environments):
-            verdict = waiting(reason, message, fix_other(request, needed, fate))
-            return replace(verdict, opens_at=FOREVER).because_of(needed)
+        # After a failed attempt or a rollback, its own steps know whether it can be tried again.
+        if fix is None and is_rejected(needed):
+            why = "; ".join((message, *(each.with_reason for each in standing_rejections(needed))))
+            fixing = fixed_version(needed, f"because {needed.metadata.name} {fate}").with_fields(why=why)
+            return replace(waiting(reason, message, fixing), opens_at=FOREVER).because_of(needed)
         needed = fix or needed
     return _waiting_for_release(inputs, needed, reason, f"{message}; it needs {needed.metadata.name}", now)
 
@@ -138,7 +145,7 @@ def _is_lower(release: Release, other: Release | None) -> bool:
 def _setback(release: Release, n: RelatedApplication) -> str | None:
     """What has happened to a release so that it takes another version, in words that follow its name."""
     for each in release.status.environments:
-        if each.rejected_in:
+        if each.rejected_in and is_rejected(release):
             return f"was rejected in {each.name}"
     own = (each for each in n.promotions if each.spec.release_ref.name == release.metadata.name)
     last = max((each for each in own if each.spec.action is Action.DEPLOY), key=creation_order, default=None)
@@ -188,12 +195,6 @@ def promote_other(request: Request, other: Release) -> NextStep:
         command=promote_command(stack, name, environment),
         kubectl=create_object("Promotion", stack, f"{name}-{environment}", spec),
     )
-
-
-def fix_other(request: Request, other: Release, fate: str) -> NextStep:
-    """Replacing a release of another application. ``fate`` follows its name, and says why."""
-    what = f"release a fixed version of {other.spec.application}, because {other.metadata.name} {fate}"
-    return team_repairs(request, what, create_release_command(request.stack, other.spec.application))
 
 
 def _is_on_the_older_line(s: PartialInput, now: datetime) -> bool:
@@ -336,5 +337,6 @@ GATE: Final = Gate(
     evaluate,
     bearings={reasons.COMPANION_NOT_READY: Bearing.STARTS_WITH_BLOCKERS},
     once_due=_once_due,
+    may_open_during_tests=False,
     asks_for=lambda _spec: ("the applications that the release requires", "their teams"),
 )

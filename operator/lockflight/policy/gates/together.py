@@ -6,16 +6,18 @@ This only ever closes gate Requires. Each release still needs its own change, an
 from collections.abc import Mapping, Sequence
 from dataclasses import replace
 from datetime import datetime
+from operator import itemgetter
 
 from lockflight.api import reasons
-from lockflight.api.next_steps import REQUESTER, NextStep
-from lockflight.api.promotion import Outcome, Phase
+from lockflight.api.next_steps import REQUESTER, NextStep, StepAction
+from lockflight.api.promotion import GateStatus, Outcome, Phase
 from lockflight.api.release import Release
 from lockflight.policy.changes.replacement import current_train, replacement_of
 from lockflight.policy.environments.related_applications import required_version
 from lockflight.policy.gates.hold import unhold_step
-from lockflight.policy.gates.requires import fix_other, promote_other
+from lockflight.policy.gates.requires import promote_other
 from lockflight.policy.snapshot import PartialInput
+from lockflight.policy.terms.build_steps import fixed_version
 from lockflight.policy.terms.companions import (
     Companion,
     Companions,
@@ -37,16 +39,16 @@ def wait_for_companions(s: PartialInput, verdicts: Mapping[str, Verdict], now: d
     """The verdict of gate Requires if the promotion could start, but has to wait for its group.
 
     As long as other gates are closed, it says nothing, so that people see what the release itself lacks. But a member
-    that was rejected in a test counts at once: its fix takes time, and dropping it voids the approvals of the others.
+    that has had a setback counts at once: its fix takes time, and dropping it voids the approvals of the others.
     """
     group, own = s.objects.companions, verdicts[reasons.REQUIRES]
     is_ready = all(each.open for gate, each in verdicts.items() if gate != reasons.REQUIRES)
     if group is None or s.release is None or own.reason == reasons.CANNOT_EVALUATE:
         return None
     if not is_ready:
-        rejected = tuple(each for each in group.others if standing_rejections(each.release))
-        is_next = rejected and not standing_rejections(s.release) and own.outcome is not Outcome.DENIED
-        return obstacle_in_group(s, Companions(others=rejected), now) if is_next else None
+        stopped = tuple(filter(_is_stopped, group.others))
+        is_next = stopped and not any(_stops(each) or each.outcome is Outcome.DENIED for each in verdicts.values())
+        return obstacle_in_group(s, Companions(others=stopped), now) if is_next else None
     return obstacle_in_group(s, group, now) or _turn(s.request, s.release, group, now)
 
 
@@ -57,13 +59,25 @@ def obstacle_in_group(s: PartialInput, group: Companions, now: datetime) -> Verd
         command = f"lockflight -n {s.stack} change edit {change} --together RELEASE"
         correct = repair(s.request, REQUESTER, f"create {name}, or correct the list in change {change}", command)
         return _polled(reasons.COMPANION_NOT_READY, message, correct, now)
-    obstacles = [verdict for each in group.others if (verdict := _obstacle(s, each, now))]
-    if obstacles:
-        # A failure comes first, then what people have to do, then the latest time.
-        first = max(obstacles, key=lambda v: (v.reason == reasons.COMPANION_FAILED, not v.opens_at, v.opens_at or now))
-        more = f" ({len(obstacles) - 1} more cannot start either)" if len(obstacles) > 1 else ""
-        return replace(first, message=first.message + more)
-    return None
+    # A setback comes first, then what people have to do, then the latest time.
+    obstacles = (
+        ((each.progress is Progress.FAILED, _is_stopped(each), not found.opens_at, found.opens_at or now), found)
+        for each in group.others
+        if (found := _obstacle(s, each, now))
+    )
+    return max(obstacles, key=itemgetter(0), default=(None, None))[1]
+
+
+def _is_stopped(companion: Companion) -> bool:
+    """Whether something has gone wrong with it, which is more than that tests, decisions, or time are missing."""
+    promotion = companion.promotion
+    if promotion is None or companion.progress in (Progress.UNDER_WAY, Progress.DONE):
+        return bool(standing_rejections(companion.release))
+    return companion.progress is not Progress.WAITING or any(map(_stops, closed_gates(promotion.status.gates)))
+
+
+def _stops(gate: GateStatus | Verdict) -> bool:
+    return any(each.instead_of or each.action in (StepAction.END, StepAction.UNHOLD) for each in gate.steps or ())
 
 
 def _obstacle(s: PartialInput, companion: Companion, now: datetime) -> Verdict | None:
@@ -83,7 +97,7 @@ def _obstacle(s: PartialInput, companion: Companion, now: datetime) -> Verdict |
     )
     if companion.progress is Progress.FAILED:
         fate = f"has failed in {request.environment} or was taken back"
-        fix = fix_other(request, release, fate)
+        fix = fixed_version(release, f"because {name} {fate}")
         return behind(f"which {fate}: promote a fix; {way_out}", fix, reasons.COMPANION_FAILED)
     if companion.progress is Progress.NOT_PROMOTED and promotion is None:
         return behind("which is not promoted yet", promote_other(request, release))
@@ -107,11 +121,13 @@ def _obstacle(s: PartialInput, companion: Companion, now: datetime) -> Verdict |
     closed = [each for each in closed_gates(gates) if companion.checked_gates or not has_opened(each, now)]
     if not closed:
         return None
-    which = f"which waits for {', '.join(each.name for each in closed)}: see {why}"
+    which = f"which waits for {', '.join(each.name for each in closed if each.steps) or closed[0].name}: see {why}"
     start = promotion.status.forecast.earliest_start if promotion.status.forecast else None
     train = current_train(s.release, s.objects.calendar, now) if s.release else None
     if start is not None and train is not None and start >= train.production_until:
         which += f"; with that one, the whole group misses train {train.name}; {way_out}"
+    elif any(each.instead_of for gate in closed for each in gate.steps or ()):
+        which += f"; {way_out}"
     times = [time for each in closed if (time := opening_time(each)) is not None and time > now]
     what = f"{name}, with which it belongs together"
     if len(times) == len(closed):

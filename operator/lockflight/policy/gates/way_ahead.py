@@ -25,9 +25,12 @@ from lockflight.policy.terms.build_steps import (
 from lockflight.policy.terms.gate_steps import (
     in_progress,
 )
+from lockflight.policy.terms.rejections import standing_rejections
 from lockflight.policy.terms.verdicts import Verdict
 from lockflight.policy.terms.versions import runs_higher_version
 from lockflight.policy.upstream import UpstreamPath, check_environment, check_nothing_withdrawn, upstream_path
+
+_SETBACKS = (reasons.UPSTREAM_RESULT_WITHDRAWN, reasons.UPSTREAM_SIGN_OFF_REJECTED, reasons.UNHEALTHY_UPSTREAM)
 
 
 def expected_path(inputs: GateInput, now: datetime) -> UpstreamPath:
@@ -54,16 +57,18 @@ def expected_path(inputs: GateInput, now: datetime) -> UpstreamPath:
 def with_step_upstream(closed: Verdict, inputs: GateInput, now: datetime) -> Verdict:
     """The verdict behind the first environment that the release still needs, with what to do there.
 
-    If it needs none on the route that it is meant for, then that route is all that it lacks. Evidence that has failed
-    since it entered an environment comes first, because all further tests would be in vain.
+    If it needs none on the route that it is meant for, then that route is all that it lacks. What has failed or was
+    rejected on that route comes first, because all further tests and approvals would be in vain.
     """
     owing = _with_sign_offs_owed(inputs)
     path = expected_path(owing, now)
-    results = (check_nothing_withdrawn(inputs, each) for each in path.names if not path.any_of_them)
-    if failed := next((each for each in results if not each.open and not each.is_behind_blockers), None):
-        verdict = replace(closed.behind(), message=f"{failed.message}; {closed.message}")
-        return verdict.opened_by(*failed.steps).because_of(inputs.release)
     name = next(_missing(owing, path, now, {inputs.effective.name}), None)
+    checks = () if path.any_of_them else (check_environment, check_nothing_withdrawn)
+    setbacks = (found for check in checks for each in path.names if (found := check(owing, each)).reason in _SETBACKS)
+    if failed := next((each for each in setbacks if name is None or not each.is_behind_blockers), None):
+        cause = "; ".join(each.with_reason for each in standing_rejections(inputs.release)) or failed.message
+        verdict = replace(closed.behind(), message=f"{cause}; {closed.message}").opened_by(*failed.steps)
+        return verdict.behind(*failed.blockers) if failed.is_behind_blockers else verdict.because_of(inputs.release)
     if name is None:
         asked = route_of(inputs, now).request
         return for_lack_of_route(closed.behind(), inputs, asked) if asked is not None else closed

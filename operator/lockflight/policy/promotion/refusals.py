@@ -16,7 +16,7 @@ from lockflight.api.changerequest import ChangeRequest
 from lockflight.api.common import RiskLevel, find
 from lockflight.api.environment import Environment
 from lockflight.api.promotion import Action, Outcome, Phase
-from lockflight.api.release import Release, ReleaseStatus
+from lockflight.api.release import Release
 from lockflight.policy.approvals.decisions import pattern_approvals
 from lockflight.policy.changes.back_out import back_out, back_out_until
 from lockflight.policy.changes.leaving import needs_normal_change
@@ -30,9 +30,10 @@ from lockflight.policy.gates.plan_problems import denied_by
 from lockflight.policy.plans.difference import PlanDifference, VersionChange, running_version, version_step
 from lockflight.policy.plans.values import missing_overlay
 from lockflight.policy.promotion.obstacles import snapshot_ahead
-from lockflight.policy.snapshot import EffectiveEnvironment, PartialInput, TargetPromotions, with_observed
+from lockflight.policy.snapshot import EffectiveEnvironment, GateInput, PartialInput, TargetPromotions, with_observed
 from lockflight.policy.terms.request import Request
 from lockflight.policy.terms.verdicts import NamedVerdict, Verdict
+from lockflight.policy.terms.versions import in_version_range
 
 OF_RELEASE: Final = gates_where(lambda gate: gate.refuses_beforehand is Cause.RELEASE)
 """Gates whose denials follow from the release and the rules."""
@@ -56,10 +57,16 @@ def release_refusal(s: PartialInput, now: datetime) -> NamedVerdict | None:
     return next((refusal for each in s.in_each_cluster for refusal in _release_refusals(each, now)), None)
 
 
-def stop_ahead(s: PartialInput, now: datetime) -> str | None:
-    """The freezes in force for which the promotion would wait."""
-    verdict = evaluate_one(reasons.FREEZE, s, now)
-    return verdict.message if verdict.reason == reasons.FREEZE_ACTIVE else None
+def stop_ahead(s: GateInput, now: datetime) -> str | None:
+    """What the promotion would wait for, apart from its release and its change: holds, freezes, and requirements."""
+    holds = (reasons.ENVIRONMENT_HELD, reasons.APPLICATION_HELD, reasons.TRAIN_HELD)
+    hold, freeze = evaluate_one(reasons.HOLD, s, now), evaluate_one(reasons.FREEZE, s, now)
+    stops = [f"a hold: {hold.with_command}"] if hold.reason in holds else []
+    stops += [freeze.with_command] if freeze.reason == reasons.FREEZE_ACTIVE else []
+    for each in s.release.spec.requires if s.request.action is Action.DEPLOY else ():
+        if not any(in_version_range(row.version, each.version) for row in s.environment.targets_of(each.application)):
+            stops.append(f"{each.application} {each.version}, which it requires, and which does not run there")
+    return "; and for ".join(stops) or None
 
 
 def content_refusal(
@@ -96,11 +103,6 @@ def only_waits(refusal: NamedVerdict) -> bool:
 def spends_change(refusal: NamedVerdict) -> bool:
     """Whether the change itself is of no more use, and not only its schedule or its ticket."""
     return refusal.gate == reasons.CHANGE_CONTROL and refusal.verdict.outcome is Outcome.DENIED
-
-
-def lacks_hotfix(status: ReleaseStatus) -> bool:
-    """Whether the release has reported ahead that it will be refused for what it would undo."""
-    return any(each.gate == reasons.VERSION and not each.waits for each in status.obstacles)
 
 
 def _release_refusals(s: PartialInput, now: datetime) -> Iterator[NamedVerdict]:

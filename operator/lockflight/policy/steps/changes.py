@@ -8,6 +8,7 @@ from lockflight.api.consequences import ConsequenceKind
 from lockflight.api.next_steps import DELIVERY_TEAM, NextStep, StepAction
 from lockflight.api.promotion import Action, Promotion
 from lockflight.api.release import Release
+from lockflight.policy.approvals.failures import failed_evidence
 from lockflight.policy.changes.asked import roles_for_next_start
 from lockflight.policy.changes.back_out import review_waits_until
 from lockflight.policy.changes.decision_request import DecisionRequest
@@ -27,12 +28,14 @@ from lockflight.policy.changes.lifecycle import asked_to_accept, asked_to_approv
 from lockflight.policy.changes.pause_steps import answer_steps, inherited_hold_steps, unhold_step
 from lockflight.policy.changes.pauses import is_planned_work
 from lockflight.policy.changes.readiness import why_not_ready
+from lockflight.policy.changes.revisions import FAILURES, revisions_of
 from lockflight.policy.changes.unfit import steps_to_complete
 from lockflight.policy.history.helm import target_history
 from lockflight.policy.steps.deadlines import train_missed_by
 from lockflight.policy.steps.destinations import unused_in
 from lockflight.policy.steps.objects import Objects
 from lockflight.policy.terms.progress import is_in_all_clusters
+from lockflight.policy.terms.rejections import standing_rejections
 from lockflight.policy.terms.steps import (
     step,
     under_way,
@@ -51,6 +54,10 @@ def steps_to_authorize(
     if status.used_by and status.phase not in (ChangePhase.IMPLEMENT, ChangePhase.REVIEW):
         # A promotion records its use at once. For a few seconds, the rest of the status is from before its approval.
         yield under_way(f"the operator to record that change {name} is in use", change)
+        return
+    if release is None and change.spec.release and not (status.plan_digest or status.used_by):
+        cancel = cancel_step(change, status.waits_for)
+        yield cancel.with_fields(action=StepAction.REPAIR, what=f"create {change.spec.release}, or else {cancel.what}")
         return
     if change.spec.hold is not None and change.spec.cancel is None:
         yield unhold_step(change, f"it is on hold: {change.spec.hold.reason}")
@@ -112,7 +119,7 @@ def _decisions(change: ChangeRequest, release: Release | None) -> Iterator[NextS
             continue
         ratifies = owes_ratification(change) and request.role not in roles_for_next_start(change)
         approval = approval_step(change, request.role, request.missing, ratifies=ratifies)
-        why = approval.why or not_ready or status.waits_for
+        why = approval.why or not_ready or _why_again(change, request) or status.waits_for
         if (missed := train_missed_by(change, release)) is not None:
             why = f"{why}; it is for a later train, because its lead time or its schedule rules out {missed.name}"
         yield asked(approval, request, why=why, later=bool(not_ready) or None)
@@ -139,6 +146,31 @@ def _decisions(change: ChangeRequest, release: Release | None) -> Iterator[NextS
         )
         decision = step(StepAction.ACCEPT_LOSS, request.role, what, change, why=why, command=command)
         yield asked(decision, request, kubectl=status.how_to_accept_loss, later=would_be_void)
+
+
+def _why_again(change: ChangeRequest, request: DecisionRequest) -> str | None:
+    """What has given the change another plan, if that is why all approvals that do not count are void."""
+    status = change.status
+    void = [status.approvals[each.index] for each in status.uncounted_approvals or ()]
+    plans = {each.former_plan: each.causes for each in revisions_of(change) if each.causes}
+    if not void or any(each.plan_digest not in plans or each.plan_digest == status.plan_digest for each in void):
+        return None
+    causes = dict.fromkeys(cause for each in void for cause in plans[each.plan_digest])
+    settings = ", ".join(each for each in causes if each != FAILURES)
+    events = ["a failure or a rejection was reported for its release"] * (FAILURES in causes)
+    events += [f"the settings of its environment changed ({settings})"] * bool(settings)
+    people = ", ".join(dict.fromkeys(str(each.on_behalf_of or each.by) for each in void))
+    return f"needs {request.missing} of {request.role} again: {' and '.join(events)} after the approval of {people}"
+
+
+def with_news(why: str, release: Release | None) -> str:
+    """The reason for a step after a deployment, with what speaks against the release while it is still live."""
+    if release is None or any(each.rolled_back_at for each in release.status.environments):
+        return why
+    news = [each.with_reason for each in standing_rejections(release)]
+    news += dict.fromkeys(f"evidence {each.type} has failed" for each in failed_evidence(release))
+    ways = "if the release is at fault, the team rolls it back or releases a fix"
+    return f"{why}; {'; '.join(news)}: {ways}" if news else why
 
 
 def _rollbacks_after_refusal(change: ChangeRequest, release: Release | None) -> Iterator[NextStep]:

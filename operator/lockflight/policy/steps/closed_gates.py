@@ -58,8 +58,13 @@ def _closed_when_due(gate: Gate, inputs: GateInput, due: datetime, now: datetime
     verdict = gate.once_due(inputs, now, due) if gate.once_due else None
     if verdict is None or (verdict.opens_at is not None and verdict.opens_at <= due):
         return None
+    return as_status(gate.name, verdict)
+
+
+def as_status(gate: str, verdict: Verdict) -> GateStatus:
+    """A verdict that no promotion has stored, in the form that the walk reads."""
     return GateStatus.model_construct(
-        name=gate.name,
+        name=gate,
         outcome=verdict.outcome,
         reason=verdict.reason,
         message=verdict.message,
@@ -87,10 +92,12 @@ def is_being_tested(gates: Iterable[GateStatus]) -> bool:
 def can_wait_for_tests(gate: GateStatus, found: NextStep) -> bool:
     """Whether the step may turn out needless, because the gate can open while the release is being tested.
 
-    A change has to be prepared meanwhile, and whoever tests has to know if the release cannot go on anyway.
+    A change has to be prepared meanwhile, and whoever tests has to know if a release cannot go on anyway.
     """
-    is_due_anyway = found.object.kind == "ChangeRequest" or found.action is StepAction.END
-    return GATES[gate.name].may_open_during_tests and not is_due_anyway
+    is_for_change = found.object.kind == "ChangeRequest" or found.action is StepAction.RAISE_CHANGE
+    is_held = found.action is StepAction.UNHOLD and found.object.kind == "Release"
+    is_stopped = is_held or found.instead_of is not None or found.action is StepAction.END
+    return GATES[gate.name].may_open_during_tests and not (is_for_change or is_stopped)
 
 
 def own_steps(gate: GateStatus) -> Iterator[NextStep]:

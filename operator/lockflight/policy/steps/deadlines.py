@@ -53,7 +53,8 @@ def train_to_take(
     """The train with which the release is meant to go live; None on another route, after a drop, or once it has."""
     route = release.status.route
     asks_for_another_route = route is not None and route.requested not in (None, RouteKind.TRAIN)
-    has_arrived = any(each.name == production.name and each.verified_at for each in release.status.environments)
+    there = (each for each in release.status.environments if each.name == production.name)
+    has_arrived = any(each.verified_at and not each.rolled_back_at for each in there)
     if calendar is None or has_arrived or asks_for_another_route or not takes_train(release):
         return None
     train = current_train(release, calendar, now)

@@ -16,6 +16,7 @@ from lockflight.policy.gates import GATES
 from lockflight.policy.gates.gate import Bearing, Gate, Opening
 from lockflight.policy.gates.way_ahead import environments_ahead
 from lockflight.policy.promotion.refusals import release_refusal
+from lockflight.policy.steps.changes import with_news
 from lockflight.policy.steps.closed_gates import bearing_of
 from lockflight.policy.steps.destinations import (
     catching_up,
@@ -75,7 +76,9 @@ class DebtSteps:
             what = f"{candidate} to go live, whose tests can settle what change {change.metadata.name} owes"
             steps = [step(StepAction.WAIT, None, what, change, why=why, at=debt.due_by)] * (self._now < debt.due_by)
         return [
-            self._dates.dated(each.with_fields(why=why) if each.action.needs_people else each, release)
+            self._dates.dated(
+                each.with_fields(why=with_news(why, release)) if each.action.needs_people else each, release
+            )
             for each in steps
             if each.action is not StepAction.RAISE_CHANGE
         ]

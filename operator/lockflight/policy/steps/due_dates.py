@@ -1,11 +1,13 @@
 """Which of the deadlines of a release applies to each of its steps."""
 
+from collections.abc import Callable
 from datetime import datetime
 
 from lockflight.api.changerequest import ChangeRequest
 from lockflight.api.common import Tier
 from lockflight.api.next_steps import NextStep, StepAction
 from lockflight.api.release import Release
+from lockflight.api.routes import Replacement
 from lockflight.policy.steps.deadlines import (
     Deadlines,
     deadline_without_release,
@@ -18,10 +20,18 @@ from lockflight.policy.steps.objects import Objects, environments_of, look_up
 
 
 class DueDates:
-    """Gives steps their deadlines, and works out those of each release only once."""
+    """Gives steps their deadlines, and works out those of each release only once.
 
-    def __init__(self, objects: Objects, now: datetime) -> None:
-        self._objects, self._now = objects, now
+    ``place_for`` gives the place on a train that a release without a change is advised to ask for.
+    """
+
+    def __init__(
+        self,
+        objects: Objects,
+        now: datetime,
+        place_for: Callable[[Release], Replacement | None] = lambda _release: None,
+    ) -> None:
+        self._objects, self._now, self._place_for = objects, now, place_for
         self._deadlines: dict[str, tuple[Deadlines, str | None]] = {}
 
     def dated(
@@ -40,6 +50,7 @@ class DueDates:
         tier, times = effective.spec.tier if effective else None, [found.by]
         enters = is_entry or found.action is StepAction.PROMOTE
         resumes_change = found.action is StepAction.UNHOLD and found.object.kind == "ChangeRequest"
+        needs_tests = found.action is StepAction.REPAIR and found.instead_of is not None
         if found.action is StepAction.RAISE_CHANGE:
             candidate = (
                 look_up(self._objects, "Release", release.metadata.namespace, found.displaces)
@@ -49,7 +60,7 @@ class DueDates:
             times.append(self._deadlines_of(candidate)[0].tests if isinstance(candidate, Release) else deadlines.change)
         elif found.action in (StepAction.APPROVE, StepAction.EDIT_CHANGE, StepAction.SUBMIT) or resumes_change:
             times.append(deadlines.approval)
-        elif found.action is StepAction.UNHOLD and not self._has_entered_uat(release):
+        elif needs_tests or (found.action is StepAction.UNHOLD and not self._has_entered_uat(release)):
             times.append(deadlines.tests)
         if tier not in (None, Tier.PRODUCTION):
             times.append(deadlines.tests if enters else deadlines.to_pass(tier))
@@ -57,6 +68,10 @@ class DueDates:
             times.append(deadlines.start)
         by = min(filter(None, times), default=None) if _has_deadline(found) else None
         return found.with_fields(by=by, time_zone=zone)
+
+    def start_of(self, release: Release) -> datetime | None:
+        """When the release is meant to enter production, if it has a train or a schedule."""
+        return self._deadlines_of(release)[0].start
 
     def dated_for_change(self, found: NextStep, change: ChangeRequest, release: Release | None) -> NextStep:
         """The same for a step on a change. An activity and a bulk change have no release, and so only one deadline."""
@@ -88,8 +103,9 @@ class DueDates:
             deadlines = Deadlines()
             if name is not None:
                 unused = unused_changes(follower, name)
-                wanted = next((each.spec.replaces.release for each in unused if each.spec.replaces), None)
-                candidate = look_up(self._objects, "Release", stack, wanted) if wanted else None
+                asked = (each.spec.replaces for each in unused)
+                wanted = next(filter(None, asked), None) if unused else self._place_for(release)
+                candidate = look_up(self._objects, "Release", stack, wanted.release) if wanted else None
                 later = (each.status.train for each in unused if train_missed_by(each, release))
                 ready_at = max((each.start for each in later if each is not None), default=self._now)
                 trains = (

@@ -11,7 +11,7 @@ from lockflight.api.promotion import Action
 from lockflight.api.release import Release
 from lockflight.api.releasecalendar import ReleaseCalendar
 from lockflight.policy.changes.following import Follower
-from lockflight.policy.snapshot import EffectiveEnvironment, GateInput
+from lockflight.policy.snapshot import EffectiveEnvironment, GateInput, PartialInput
 from lockflight.policy.terms.persons import Persons
 
 
@@ -46,6 +46,9 @@ class Objects(Protocol):
 
     def planned(self, release: Release, environment: str, action: Action = Action.DEPLOY) -> GateInput | None:
         """The input of the gates for a promotion that does not exist, with the target as its status shows it."""
+
+    def activity(self, change: ChangeRequest) -> Iterable[PartialInput]:
+        """The input of the gates for each application that the activity of the change affects, in each environment."""
 
 
 def look_up(objects: Objects, kind: str, namespace: str, name: str) -> AnyObject | None:

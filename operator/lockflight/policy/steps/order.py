@@ -9,7 +9,7 @@ from lockflight.policy.gates.gate import Bearing
 from lockflight.policy.steps.closed_gates import bearing_of
 
 _STOPS = (StepAction.END, StepAction.UNHOLD)
-"""Everybody has to read of these first, because their own step may be in vain."""
+"""Everybody has to read of these first, and then of other setbacks, because their own step may be in vain."""
 _MAX_WHAT, _MAX_WHY, _MAX_COMMAND, _MAX_KUBECTL, _MAX_NAME = 512, 1024, 2048, 4096, 253
 
 
@@ -23,7 +23,7 @@ def in_order(steps: Iterable[NextStep], now: datetime) -> tuple[NextStep, ...]:
     for each in steps:
         # Several promotions may wait for the same thing.
         subject = each.at if each.action is StepAction.WAIT else (each.object.kind, each.object.name)
-        key = each.action, each.who, each.what, subject
+        key = each.action, each.who, each.what, each.instead_of or subject
         known = unique.setdefault(key, each)
         by = min(filter(None, (known.by, each.by)), default=None)
         chosen = each if known.later and not each.later else known
@@ -45,7 +45,7 @@ def in_order(steps: Iterable[NextStep], now: datetime) -> tuple[NextStep, ...]:
         is_due = each.action.needs_people and (each.at is None or each.at <= now)
         if each.later:
             return True, len(_STOPS), True, each.at or each.by or now
-        place = _STOPS.index(each.action) if each.action in _STOPS else len(_STOPS)
+        place = _STOPS.index(each.action) if each.action in _STOPS else len(_STOPS) + (each.instead_of is None)
         return False, place, not is_due, now if is_due else each.at or now
 
     ordered = sorted(map(marked, unique.values()), key=rank)

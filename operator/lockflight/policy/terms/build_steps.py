@@ -7,7 +7,12 @@ from lockflight.api.evidence import PULL_REQUEST
 from lockflight.api.next_steps import DELIVERY_TEAM, NextStep, StepAction, StepObject
 from lockflight.api.promotion import Outcome
 from lockflight.api.release import Release
-from lockflight.policy.terms.commands import edit_environment_command, plan_command, promote_command
+from lockflight.policy.terms.commands import (
+    create_release_command,
+    edit_environment_command,
+    plan_command,
+    promote_command,
+)
 from lockflight.policy.terms.gate_steps import platform_repairs, team_repairs
 from lockflight.policy.terms.kubectl import append_command
 from lockflight.policy.terms.request import Request
@@ -68,7 +73,17 @@ def after_ill_health(release: Release, environment: str) -> NextStep:
     """It was unhealthy there. Only people can tell whether the release or the environment was at fault."""
     again = promote_to(release, environment)
     what = f"release a fixed version or, only if the release was not at fault, {again.what}"
-    return again.with_fields(action=StepAction.REPAIR, what=what)
+    return again.with_fields(action=StepAction.REPAIR, what=what, instead_of=release.metadata.name)
+
+
+def fixed_version(release: Release, remark: str) -> NextStep:
+    """Building a version in place of one that people could still take further. ``remark`` follows a comma."""
+    meta, application = release.metadata, release.spec.application
+    what, command = (
+        f"release a fixed version of {application}, {remark}",
+        create_release_command(meta.namespace, application),
+    )
+    return step(StepAction.REPAIR, DELIVERY_TEAM, what, release, command=command, instead_of=meta.name)
 
 
 def restore_base(request: Request, base: str) -> NextStep:

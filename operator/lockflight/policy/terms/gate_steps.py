@@ -39,9 +39,10 @@ def team_repairs(request: Request, what: str, command: str | None = None) -> Nex
 
 def new_version(request: Request, application: str, first: str = "", options: str = "") -> NextStep:
     """The cause is in the release itself, so only another one can pass. ``first`` is what to do differently."""
-    what = f"{first}, and release a new version" if first else "release a new version"
+    what = f"{first}{', and ' if first else ''}release a new version of {application}"
     command = " ".join(filter(None, (create_release_command(request.stack, application), options)))
-    return step(StepAction.END, DELIVERY_TEAM, what, request.subject, command=command)
+    failed = request.release if request.action is Action.DEPLOY else None
+    return step(StepAction.END, DELIVERY_TEAM, what, request.subject, command=command, instead_of=failed)
 
 
 def wait_until(request: Request, what: str, at: datetime) -> NextStep:

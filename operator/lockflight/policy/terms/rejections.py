@@ -11,6 +11,12 @@ def standing_rejections(release: Release | None) -> list[SignOffRejection]:
     return [each for each in (release.status.rejections if release else None) or () if each.end is None]
 
 
+def is_rejected(release: Release) -> bool:
+    """Whether its last test somewhere was rejected, and nobody has ended that. Earlier versions only kept the first."""
+    has_ended = release.status.rejections and not standing_rejections(release)
+    return not has_ended and any(each.rejected_in for each in release.status.environments)
+
+
 def names_to_accept(rejections: Iterable[SignOffRejection]) -> list[str]:
     """Each name once: several people may have rejected the same promotion."""
     return list(dict.fromkeys(each.name for each in rejections))

@@ -129,7 +129,7 @@ def includes_options(undone: Iterable[UndoneFix]) -> str:
     return " ".join(f"--includes {name.rpartition('/')[2]}" for name in names)
 
 
-def late_fix_note(release: Release) -> str:
+def _late_fix_note(release: Release) -> str:
     """What follows the advice of a new version, if that may take this one's place on a train."""
     is_candidate = release.status.trains and release.status.route is None
     return f"; after the cut-off, raise its change with --replaces {release.metadata.name}" if is_candidate else ""
@@ -139,7 +139,7 @@ def describe_ways_on(release: Release, undone: Sequence[UndoneFix], change: Chan
     """What people can do about the losses that hold the release back."""
     if includes := includes_options(undone):
         create = " ".join((create_release_command(release.metadata.namespace, release.spec.application), includes))
-        return f"merge it, then create a new version with {create}{late_fix_note(release)}"
+        return f"merge it, then create a new version with {create}{_late_fix_note(release)}"
     waiting = [each for each in undone if each.roles]
     roles = " or ".join(dict.fromkeys(role for each in waiting for role in each.roles or ()))
     accept = accept_command(change, waiting) if change else f"they approve its change with {_options(waiting)}"

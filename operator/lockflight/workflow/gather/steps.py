@@ -1,6 +1,6 @@
 """Hands the objects of a store to the function that works out next steps. Does no I/O."""
 
-from collections.abc import Callable, Iterable, Mapping
+from collections.abc import Callable, Iterable, Iterator, Mapping
 from dataclasses import replace
 from functools import partial
 
@@ -15,8 +15,9 @@ from lockflight.api.promotion import Action, Promotion
 from lockflight.api.release import Release
 from lockflight.api.releasecalendar import ReleaseCalendar
 from lockflight.policy.changes.following import Follower, leading_to
+from lockflight.policy.changes.risk import activity_snapshots
 from lockflight.policy.gates.way_ahead import environments_ahead
-from lockflight.policy.snapshot import EffectiveEnvironment, GateInput, is_complete, with_observed
+from lockflight.policy.snapshot import EffectiveEnvironment, GateInput, PartialInput, is_complete, with_observed
 from lockflight.policy.steps.destinations import destinations_of
 from lockflight.policy.steps.standstills import all_standstills, standstills
 from lockflight.policy.steps.walk import Subject, next_steps, step_to_make_up, steps_to_pass
@@ -131,6 +132,13 @@ class _StoredObjects:
                 found = replace(found, changes=tuple(subject if c.metadata.uid == uid else c for c in found.changes))
             self._followers[key] = found
         return self._followers[key]
+
+    def activity(self, change: ChangeRequest) -> Iterator[PartialInput]:
+        store, meta, activity = self._context.store, change.metadata, change.spec.activity
+        for name in change.spec.environments:
+            s = build_snapshot(self._context, Request.under(change, meta.name, name))
+            s = with_observed(s, rights=AssumedRights(persons=s.observed.rights.persons))
+            yield from activity_snapshots(change, activity, s, store.applications(meta.namespace)) if activity else ()
 
     def planned(self, release: Release, environment: str, action: Action = Action.DEPLOY) -> GateInput | None:
         context, meta = self._context, release.metadata
