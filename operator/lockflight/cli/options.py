@@ -16,8 +16,6 @@ from lockflight.operations.discovery import DEFAULT_ROOT
 from lockflight.policy.calendar.times import YEARS
 from lockflight.policy.terms.versions import is_version
 
-ROOT = DEFAULT_ROOT
-"""Default namespace of the operator."""
 Complete = Callable[[click.Context, click.Parameter, str], list[CompletionItem]]
 
 
@@ -156,7 +154,7 @@ selector_option = click.option(
 def _choose_root(ctx: click.Context, _: click.Parameter, value: str | None) -> str:
     if value:
         ctx.ensure_object(App).chosen_root = value
-    return value or ROOT
+    return value or DEFAULT_ROOT
 
 
 _root_option = partial(
@@ -166,7 +164,7 @@ _root_option = partial(
     metavar="NAMESPACE",
     envvar=ROOT_VARIABLE,
     callback=_choose_root,
-    help=f"Namespace of the operator. [default: {ROOT}, unless the command finds another one in the cluster]",
+    help=f"Namespace of the operator. [default: {DEFAULT_ROOT}, unless the command finds another one in the cluster]",
 )
 root_option = _root_option()
 """With ``command_options``, the default comes from the cluster. Commands without them ask no cluster."""

@@ -19,7 +19,7 @@ from lockflight.cli.app import App, command_options, pass_app
 from lockflight.cli.commands import Group
 from lockflight.cli.decide import rule as rule_commands
 from lockflight.cli.notes import note
-from lockflight.cli.options import DURATION, ROOT, RoleType, comment_option, unresolved_root_option, yes_option
+from lockflight.cli.options import DURATION, RoleType, comment_option, unresolved_root_option, yes_option
 from lockflight.cli.process_names import unknown_names
 from lockflight.cli.process_options import ROLES, company_from
 from lockflight.cli.process_sources import (
@@ -39,6 +39,7 @@ from lockflight.insight.process.conflicts import Finding, find_conflicts
 from lockflight.insight.process.rehearsal import rehearse as rehearsed
 from lockflight.insight.process.rules import PendingRule, Process, Rule, name_of
 from lockflight.memory import files
+from lockflight.operations.discovery import DEFAULT_ROOT
 from lockflight.operations.errors import CliError, ForbiddenError, NotFoundError, UnreachableError
 from lockflight.operations.objects import list_all, wait_for
 from lockflight.policy.calendar.times import InvalidTime
@@ -252,7 +253,7 @@ def _cluster(app: App, *, is_needed: bool = False) -> Source | None:
 
 def _root(app: App, cluster: Source | None) -> str:
     """The operator's namespace. Without ``cluster``, no API server is asked."""
-    return app.root if cluster is not None else app.chosen_root or ROOT
+    return app.root if cluster is not None else app.chosen_root or DEFAULT_ROOT
 
 
 def _check(app: App, sources: Sequence[Source], cluster: Source | None, root: str) -> _Report:

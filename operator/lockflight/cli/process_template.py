@@ -13,8 +13,8 @@ from lockflight.admission.writers import BreakGlass
 from lockflight.api.common import Tier
 from lockflight.api.evidence import PULL_REQUEST
 from lockflight.api.releasecalendar import MovedTrain, ReleaseCalendar
-from lockflight.cli.options import ROOT
 from lockflight.cli.stack_values import starter
+from lockflight.operations.discovery import DEFAULT_ROOT
 from lockflight.policy.calendar.freezes import frozen_trains
 from lockflight.policy.calendar.times import InvalidTime, holidays, load_time_zone
 from lockflight.policy.calendar.trains import trains
@@ -98,7 +98,7 @@ class Company:
     country: str | None = None
     subdivision: str | None = None
     group_prefix: str | None = None
-    root: str = ROOT
+    root: str = DEFAULT_ROOT
     reviewed_repositories: Sequence[str] = ()
     """Where releases may come from, through reviewed pull requests. Without any, reviews are off."""
     starting_commits: Mapping[str, str] = field(default_factory=dict)
@@ -419,7 +419,7 @@ def _team(company: Company, team: str) -> str:
             environment["spec"]["target"] = {"namespace": f"{team}-{{application}}-{environment['name']}"}
         environment["spec"]["access"] = _access_of_team(environment["tier"], people)
         lines.append(_environment(environment))
-    operator = "" if company.root == ROOT else f"operator: {{namespace: {_flow(company.root)}}}\n"
+    operator = "" if company.root == DEFAULT_ROOT else f"operator: {{namespace: {_flow(company.root)}}}\n"
     waivers = f"  waivers: {_flow({'cab': _subjects(company, 'cab')})}\n" if company.reviewed_repositories else ""
     return _commented(f"""\
 # One team: values for the chart lockflight-stack. For another team, copy this file and replace the names.

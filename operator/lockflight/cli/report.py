@@ -17,7 +17,7 @@ from lockflight.cli.app import App, command_options, pass_app
 from lockflight.cli.audit.records import archive_options
 from lockflight.cli.commands import Command, Group
 from lockflight.cli.notes import note
-from lockflight.cli.options import ROOT, parse_time, root_option, unresolved_root_option
+from lockflight.cli.options import parse_time, root_option, unresolved_root_option
 from lockflight.cli.process_sources import (
     InvalidFileError,
     contradictions,
@@ -46,6 +46,7 @@ from lockflight.insight.process.rules import Process
 from lockflight.insight.pruned import with_archived
 from lockflight.insight.strategy.document import PERIOD, SIGNATURES, strategy_document
 from lockflight.insight.strategy.installation import Installation
+from lockflight.operations.discovery import DEFAULT_ROOT
 from lockflight.operations.documents import Sources
 from lockflight.operations.errors import CliError
 from lockflight.operations.objects import list_all
@@ -142,7 +143,7 @@ def _process(app: App, *, paths: Sequence[str], delivery: Delivery, helm: str) -
 
 def _draft(app: App, paths: Sequence[str], helm: str) -> tuple[Document, ZoneInfo]:
     """The strategy according to files. Raises CliError."""
-    root, stack = app.chosen_root or ROOT, app.chosen_namespace
+    root, stack = app.chosen_root or DEFAULT_ROOT, app.chosen_namespace
     sources = read_files(paths, root, helm, stack or root)
     if problems := [*contradictions(sources), *(finding for source in sources for finding in source.findings)]:
         raise InvalidFileError("\n".join(f"{each.rule}: {each.message}" for each in problems))

@@ -22,11 +22,12 @@ from lockflight.cli import output
 from lockflight.cli.app import App, command_options, pass_app
 from lockflight.cli.commands import Group
 from lockflight.cli.notes import note
-from lockflight.cli.options import DURATION, ROOT, unresolved_root_option
+from lockflight.cli.options import DURATION, unresolved_root_option
 from lockflight.cli.releasespec import read_values
 from lockflight.insight.doctor.survey import Finding, Level
 from lockflight.insight.views.wording import one_line
 from lockflight.memory import files
+from lockflight.operations.discovery import DEFAULT_ROOT
 from lockflight.operations.errors import FAILED, ForbiddenError
 lazy from lockflight.adapters.clock import SystemClock
 lazy from lockflight.adapters.tickets import open_system
@@ -122,7 +123,7 @@ def check(
     the end, the ticket is closed or canceled. NAME is a ChangeSystem; with --file and --login, no cluster is needed.
     """
     needs_cluster = path is None or folder is None
-    root = app.root if needs_cluster else app.chosen_root or ROOT
+    root = app.root if needs_cluster else app.chosen_root or DEFAULT_ROOT
     system = _system(app, name, path, root)
     secret = login_in(folder, _LOGIN_KEYS) if folder else _login_of(app, system, root)
     if needs_cluster and not approvals and not read_only:

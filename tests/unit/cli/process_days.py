@@ -5,12 +5,12 @@ from datetime import UTC, date, datetime, timedelta
 from lockflight.api.common import Tier
 from lockflight.api.release import Release
 from lockflight.api.releasecalendar import ReleaseCalendar
-from lockflight.cli.options import ROOT
 from lockflight.cli.process import manifest_of
 from lockflight.cli.process_template import Company, Freeze, default_first_release, write_setup
 from lockflight.insight.process.conflicts import find_conflicts
 from lockflight.insight.process.rehearsal import rehearse
 from lockflight.insight.process.rules import Process
+from lockflight.operations.discovery import DEFAULT_ROOT
 from lockflight.policy.calendar.boarding import assign_train
 from lockflight.policy.calendar.freezes import freezes_for_target, frozen_trains
 from lockflight.policy.calendar.trains import calendar_state, past_trains, trains
@@ -42,7 +42,9 @@ def new_calendar(now: datetime, zone: str, country: str | None, first_release: d
 
 
 def check_no_conflicts(calendar: ReleaseCalendar, now: datetime) -> None:
-    assert [each for each in find_conflicts(Process([calendar], ROOT, now), None) if each.is_conflict] == [], now
+    assert [each for each in find_conflicts(Process([calendar], DEFAULT_ROOT, now), None) if each.is_conflict] == [], (
+        now
+    )
 
 
 def check_trains_run(calendar: ReleaseCalendar, now: datetime) -> None:

@@ -20,8 +20,8 @@ from lockflight.cli.adoption.withheld import Secrecy
 from lockflight.cli.manifests.chart import GeneratedChart, generate_chart
 from lockflight.cli.manifests.checks import releasable
 from lockflight.cli.manifests.sources import SourceObject
-from lockflight.cli.options import ROOT
 from lockflight.cli.releasespec import merged
+from lockflight.operations.discovery import DEFAULT_ROOT
 from lockflight.operations.errors import CliError
 from lockflight.policy.live.facts import has_pods
 from lockflight.policy.plans.adoption import lost_hooks
@@ -54,7 +54,7 @@ class Goal:
     """Its context in the caller's kubeconfig."""
     stack_values: Sequence[str] = ()
     """The files with the values of the stack, if the caller has named them."""
-    root: str = ROOT
+    root: str = DEFAULT_ROOT
     secrecy: Secrecy = Secrecy()
 
 
