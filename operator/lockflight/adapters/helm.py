@@ -417,10 +417,12 @@ class HelmCli:
             status = await self._storage.status_before_uninstall(namespace, removed) if removed else None
         except PortError as error:
             return HelmResult(HelmOutcome.FAILED, f"Helm's storage in {namespace}: {error}")
+        # An uninstall that was interrupted leaves its revision pending, which must not lock out its repetition.
         continues_uninstall = removed is not None and removed.status is HelmStatus.UNINSTALLING
         if before is not None and before.status.pending and not continues_uninstall:
             # `helm rollback` and `helm uninstall` do not check for other running processes.
             return HelmResult(HelmOutcome.FAILED, helm_lock_message(before, namespace))
+        # The storage has just been listed, so the engine can ask for a state that is at least as new.
         if argv[0] == "upgrade":
             listed_version = self._storage.last_listed_version(namespace, helm_release)
         own = _OwnRevision(argv[0], before.revision if before else 0, (labels or {}).get(PROMOTION_LABEL, ""), status)
@@ -429,6 +431,7 @@ class HelmCli:
             """``unfinished``: the revision that an earlier attempt has left; 0 if none."""
             nonlocal own
             run = partial(self._run, namespace, limits=limits, separate_process=separate_process)
+            # Resuming keeps a running hook from starting twice. Without such a need, the action simply runs again.
             if not unfinished or resumption is None or not (options.resumes or limits.has_hooks):
                 own = replace(own, before=max(own.before, unfinished))
                 seen = "" if separate_process else listed_version
@@ -448,10 +451,12 @@ class HelmCli:
                 unfinished = await self._fail_pending_revision(namespace, helm_release, own)
                 result = await attempt(unfinished, separate_process=True)
         except asyncio.CancelledError:
+            # A revision that stayed pending would lock the Helm release for every later action.
             await finish_despite_cancellation(self._fail_pending_revision(namespace, helm_release, own))
             raise
         if result.code == 0:
             revision = revision_of(result)
+            # Helm's output does not name the revision, so it is looked up in the storage.
             if not revision and argv[0] != "uninstall":
                 revision = await self._fail_pending_revision(namespace, helm_release, own)
             return replace(limits.result(result), message=kept_message(result), revision=revision)

@@ -314,10 +314,13 @@ def attest(
 
     A scan is bound to the digest of its image, and has the type image-scan.
     """
+    # The command has four forms: a scan, a waiver of findings, the result of a step, and other evidence. Each of the
+    # first three refuses the options of the others, which it would otherwise drop without a word.
     scope = since or commits
     other = step or kind or junit or sarif or attestation or reviewers or authors or comment or ignored_reports or scope
     is_stated = bool(result or scans or allow_empty_scan or waived or until or all_releases or scope or attestation)
     to_run = _test_to_run(test, step, environment, timeout, is_stated=is_stated)
+    # A scan has no result of its own, because each environment decides which findings fail.
     if scans or allow_empty_scan:
         if not scans or other or waived or until or all_releases or result or role or reason or fail_on != "error":
             msg = "--scan FILE only takes --url and --allow-empty-scan: entry.scan of an environment decides what fails"
@@ -334,6 +337,7 @@ def attest(
         waiver = attest_scans.waiver(stated, app.now())
         attest_scans.send_waiver(app, _resolved(app, name, timeout), waiver, for_all_releases=all_releases)
         return
+    # With --run, the test gives the result. Otherwise, the caller has to state it.
     if step is not None:
         if (result not in ("Passed", "Failed") and test is None) or kind or junit or sarif or attestation or scope:
             msg = "--step needs --result Passed or Failed, or --run COMMAND, and takes no report"
@@ -347,6 +351,7 @@ def attest(
     if comment:
         msg = "--comment is only for --step: for evidence, use --reason"
         raise click.UsageError(msg)
+    # Options for reports have no effect without a report, and --fail-on has none without SARIF.
     of_reports = ("--ignore-report", *(["--fail-on"] if sarif else ())) if junit or sarif else ()
     warn_of_unused((*_OPTIONS_OF_EVIDENCE, *of_reports), "without a report that it applies to")
     options = EvidenceOptions(

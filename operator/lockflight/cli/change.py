@@ -280,11 +280,13 @@ def new(
 
     With --bulk, or a release for several environments, give --title, --reason, and --strategy, too.
     """
+    # With a release, --strategy and --step are its rollback plan, and must not be taken for signs of an activity.
     plan_of_activity = (None, ()) if release_name or bulk else (strategy, steps)
     activity_spec = ActivityOptions(activity, description, duration, applications, *plan_of_activity)
     schedule = schedule_of(app, schedule_start, schedule_end)
     _no_hotfix_by_pattern(hotfix, standard)
     has_one_subject = sum(map(bool, (release_name, bulk, activity_spec.anything))) == 1
+    # An activity has no release that a pattern could cover or a train could take, so it needs a schedule.
     if not has_one_subject or (activity_spec.anything and (standard or not (schedule_start and schedule_end))):
         msg = (
             "give --release, or --bulk once per stack, or --activity with --description, --duration, --step, and "
@@ -293,6 +295,7 @@ def new(
         raise click.UsageError(msg)
     if activity_spec.anything:
         drafted = activity_spec.spec(environments)
+    # Only for a single target can title, reason, and rollback plan be drafted from the release.
     elif release_name and len(environments) == 1:
         drafted = possible_draft(app, get(app, Release, release_name), get(app, Environment, environments[0]), standard)
     elif title and reason and strategy:
@@ -311,6 +314,7 @@ def new(
         "externalRefs": [_external(text) for text in external],
         "together": _existing_releases(app, together),
     }
+    # Without these options, the drafted rollback plan stays.
     if strategy or steps:
         statements["rollbackPlan"] = _plan(drafted, strategy, steps)
     spec = completed(drafted, {**statements, "schedule": schedule})
@@ -321,6 +325,7 @@ def new(
 
     def assessed() -> ChangeRequest | None:
         change_request = get(app, ChangeRequest, called)
+        # Plan, risk, and conflicts are only there once the operator has seen this version of the change.
         judged = change_request.status.observed_generation == change_request.metadata.generation
         return change_request if judged and change_request.status.phase is not None else None
 

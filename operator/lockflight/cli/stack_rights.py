@@ -90,15 +90,18 @@ def rights(
 
     Without --stack-values or --stack, it prints only the deployer's rules.
     """
+    # Without the stack, neither environments nor applications are known, so these options could do nothing.
     if not (stack_values or stack) and (application or component or release_name or env_values):
         msg = "--application, --component, --release-name, and --env-values need the stack: add --stack-values FILE"
         raise click.UsageError(msg)
     if bool(chart) == bool(manifests):
         msg = "give either CHART, or --manifests for Kustomize or plain manifests"
         raise click.UsageError(msg)
+    # Manifests are not rendered by Helm, and their overlays belong to the environments of a stack.
     if manifests and (files or env_values or repo or chart_version or not (stack_values or stack)):
         msg = "--manifests needs --stack-values FILE or --stack NAME, and takes neither values nor a chart's options"
         raise click.UsageError(msg)
+    # --stack stands for the values that `stack init` would print, so that no file has to exist yet.
     start = starter(stack, [application] if application else [], [Tier.INTEGRATION, Tier.PRODUCTION]) if stack else {}
     values = read_stack(stack_values, start) if stack_values or stack else None
     if values is not None and manifests:
@@ -113,6 +116,7 @@ def rights(
     options += [f"--kube-version={kube_version}"] if kube_version else []
     with downloaded(helm, chart or "", pull, in_repository=bool(repo)) as path:
         local = LocalChart(helm, path, options)
+        # All but the deployer's rules depends on the stack's namespaces and names.
         if values is None:
             _print_rules(local, files)
             return

@@ -206,6 +206,11 @@ def _changes(app: App) -> Sequence[ChangeRequest]:
 
 
 def _explain_release(app: App, release: str, root: str, *, everything: bool) -> None:
+    """Print what a release waits for, with its open promotions, or else its last one.
+
+    If its steps lead on, they are the answer, so the rest is brief, unless ``everything`` is asked for. Data for
+    programs is always complete.
+    """
     promotions = promotions_of(app, release)
     promotions.sort(key=lambda p: (str(p.metadata.creation_timestamp), str(p.status.finished_at)))
     open_promotions = [p for p in promotions if not (p.status.phase and p.status.phase.final)]
@@ -232,8 +237,10 @@ def _explain_release(app: App, release: str, root: str, *, everything: bool) -> 
     _show_migrations(migrations)
     if not steps and not migrations:
         output.heading(f"{release} waits for nothing: {next(map(describe_standstill, ends), _where_it_is(stored))}")
+    # A promotion that has a route prints that itself.
     if not any(each.status.route for each in shown) and not open_promotions and route is not None:
         output.line(f"{release} {route.message}")
+    # One open promotion is enough: that behind the first step. Without any, a failure explains the steps.
     if is_brief:
         failed = (each for each in shown if each.status.execution and each.status.phase is not Phase.SUCCEEDED)
         shown = _nearest(open_promotions, steps[0]) or list(failed)
@@ -246,9 +253,11 @@ def _explain_release(app: App, release: str, root: str, *, everything: bool) -> 
         else:
             _explain(app, each, root, everything=everything)
     explained = {each.spec.environment_ref.name for each in shown}
+    # A brief answer about an open promotion leaves this out, unless the release has a warning.
     if not (is_brief and open_promotions) or route_warnings(stored):
         _show_section("Health elsewhere", _health_elsewhere(app, release, explained))
     _show_section("Where it stops", (describe_standstill(end) for end in ends if end.environment not in explained))
+    # It is no use to bring back a release that has to end.
     if not _cannot_go_on(steps):
         _show_displaced(app, release)
     _show_section("Internal errors", errors)
@@ -256,6 +265,7 @@ def _explain_release(app: App, release: str, root: str, *, everything: bool) -> 
         note_missing_operator(app, root)
         note(f"to see all promotions with all their gates: {app.command(f'why {release} --all')}")
     elif not open_promotions:
+        # If there are steps, no advice about the last promotion may compete with them.
         note(_what_to_try(app, release, () if steps else shown))
 
 
@@ -334,6 +344,10 @@ def _health_elsewhere(app: App, release: str, explained: Collection[str]) -> Ite
 
 
 def _explain(app: App, current: Promotion, root: str, *, everything: bool) -> None:
+    """Print one promotion in full: its state, its progress, its logs and metrics, and its closed gates.
+
+    With ``everything``, the open gates, the forecast, and all measurements are printed, too.
+    """
     outcomes, zone = _outcomes_around(app, current), zone_of_stack(app, root)
     output.heading(promotion_view.title(current, outcomes.of_promotion(current)))
     gates = promotion_view.gates(current, zone, everything=everything)
@@ -346,6 +360,7 @@ def _explain(app: App, current: Promotion, root: str, *, everything: bool) -> No
     for text in route_lines(release, current):
         output.line(text, 2)
     rows = promotion_view.progress(current)
+    # Before the start, there is no progress to show.
     if current.status.execution is not None:
         click.echo()
         output.show_table(output.table(promotion_view.PROGRESS_HEADERS, rows))
@@ -353,14 +368,16 @@ def _explain(app: App, current: Promotion, root: str, *, everything: bool) -> No
         _show_section(title, lines)
     for series in measurements.series_of(current):
         _show_section(f"Metrics: {series.title}", measurements.details(series, zone, last=None if everything else 10))
-    # Gates only matter before the deployment starts.
+    # Once a promotion has ended, its gates are only of interest if one of them has denied it.
     is_denied = any(each.gate.outcome is Outcome.DENIED for each in gates)
     if everything or not has_ended(current) or is_denied:
         _show_gates(
             "Closed when it ended" if has_ended(current) else "Closed",
             [g for g in gates if g.closed],
+            # The steps of an open promotion are printed at the top already.
             with_steps=everything or has_ended(current),
         )
+    # An outage of the cluster closes many gates for one cause, so they are only listed by name.
     if not everything and (unjudged := promotion_view.waiting_for_cluster(current)):
         _show_section("Checked when the cluster is back", [", ".join(unjudged)])
     if everything:
@@ -370,6 +387,7 @@ def _explain(app: App, current: Promotion, root: str, *, everything: bool) -> No
         _show_section("Forecast", [f"earliest start: {when(start, zone)}"] if start else [])
     if release is not None:
         _show_path_ahead(current, release)
+    # Without an operator, an open promotion would never go on, whatever its gates say.
     if not (current.status.phase and current.status.phase.final):
         note_missing_operator(app, root)
 

@@ -268,9 +268,15 @@ class CommitReader:
             return self._unasked(commit).with_fields(problem=str(error)[:_MAX_PROBLEM])
 
     async def _merge(self, commit: Commit) -> Merge:
-        """The merge that ends with the commit."""
+        """Return the merge that ends with the commit: its pull request, or else a direct push.
+
+        A pull request stands for all the commits that it has put on the branch in a row, such as rebased ones. If those
+        have histories of their own, it only stands for the newest, and the others are listed and judged apart.
+        """
+        # The server cannot be asked about this one, for example because it is not merged yet.
         is_given = self._newest is not None and commit.sha == self._request.revision
         pull = self._newest if is_given else await self._server.pull_request(self._repository, commit)
+        # A pull request into another repository, or one that ends with another commit, says nothing about this one.
         if pull is None or pull.base_repository_id != self._repository.id or pull.merge_commit != commit.sha:
             return await self._pushed(commit)
         line: list[Commit] = []
@@ -289,11 +295,14 @@ class CommitReader:
         # The author of a merge that the server has made is whoever pressed the button, often the reviewer.
         is_by_server = pull.is_merged_unchanged and commit.sha != pull.head
         names_authors = not is_by_server and (is_split or has_merges or not pull.is_merged_unchanged)
+        # A clean merge has no changes of its own, which can excuse a missing review. Finding that out takes a request,
+        # so it is only asked if the merge may merely carry commits that are judged apart.
         may_only_carry = is_from_review_branch or not pull.reviews or pull.head not in self._commits
         is_clean = pull.is_clean_merge or (
             (may_only_carry or pull.head in self._to_ask) and await self._is_clean(own[-1])
         )
         self._note_pushes(pull)
+        # Whoever has first pushed the commit to another branch counts as one of its authors.
         pushers = [Author("", account) for sha, account in pull.earlier_pushers.items() if sha == commit.sha]
         authors = names_of((*(author for each in own for author in each.authors), *pushers)) if names_authors else ()
         return Merge(
@@ -302,6 +311,7 @@ class CommitReader:
             onto=onto,
             authors=_limited(authors),
             pull_request=_facts(pull),
+            # This is only needed if the pull request went into a branch where reviews do not count.
             branches=None if matches_branch(pull.base_branch, self._request.branches) else self._branches_of(commit),
             clean=is_clean or None,
         )

@@ -82,12 +82,14 @@ class EarlierOrder:
 def rolled_back_already(
     app: Session, target: Environment, application: str | None, to: Release | None = None
 ) -> EarlierOrder | None:
-    """The rollback that has changed the target last, unless it has to be repeated, or ``to`` asks for another one.
+    """Return the earlier order if the last change to the target is the rollback that is being asked for again.
 
-    Without ``application``, it is about the only one that runs, or that ran.
+    It is None if that rollback has to be repeated, or ``to`` asks for another one. Without ``application``, it is about
+    the only one that runs, or that ran.
     """
     names = {each.application for each in target.status.targets or target.status.removed_targets or ()}
     application = to.spec.application if to else application or (names.pop() if len(names) == 1 else None)
+    # No rollback may be called done while it is unknown what runs.
     if application is None or target.is_unknown(application):
         return None
     running = None
@@ -95,9 +97,11 @@ def rolled_back_already(
         running = runs_there(app, target, application)
     history = history_of(app, target, application, running)
     last = history.last_change()
+    # If nothing runs, only an uninstall can have done its work; a rollback to a release has not.
     if last is None or not last.rolls_back or (running is None and last.spec.action is Action.ROLLBACK):
         return None
     status, is_complete = last.status, running is not None and running.components is None
+    # A rollback that has failed or is being aborted may be ordered again.
     if status.phase is not Phase.SUCCEEDED and (has_ended(last) or last.spec.abort):
         # One that has only failed its checks has left nothing to roll back.
         is_applied = running is not None and running.promotion_uid == last.metadata.uid and is_in_all_clusters(status)

@@ -403,13 +403,18 @@ _MAX_MESSAGE: Final = 1024
 
 
 async def reconcile_access(deps: Deps, name: str) -> datetime | None:
-    """Create missing RoleBindings and delete our obsolete ones; returns when to reconcile again. Raises PortError."""
+    """Make the RoleBindings of a target namespace match its environment's rules, and report who has access there.
+
+    Returns when to reconcile again. Raises PortError.
+    """
     namespace = deps.store.namespace(name)
     if namespace is None or namespace.terminating or STACK_LABEL not in namespace.labels:
         return None
+    # Without an environment, nothing is declared, so the bindings that Lockflight has made are still deleted.
     environment = _environment(deps, namespace)
     objects, cluster = await read_target_rbac(deps, name), await read_cluster_rbac(deps, cluster_of(name))
     inputs = _inputs(deps, namespace, cluster)
+    # Nothing has changed since a check that found nothing to do.
     if environment is not None and inputs and are_identical(inputs, deps.checked.take_access(name)):
         deps.checked.record_access(name, inputs)
         return deps.clock.now() + _interval(environment)
@@ -419,15 +424,19 @@ async def reconcile_access(deps: Deps, name: str) -> datetime | None:
         next_check = min(filter(None, (next_check, deps.clock.now() + _interval(environment))))
         if not cluster_of(name) and await _lacks_on_call_policy(deps, environment):
             declared_bindings = tuple(grant for grant in declared_bindings if not grant.on_call)
+    # Rules that are not approved grant nothing new, but that must not lock out an approved emergency.
     widen_temporary = not widen and await _grants_emergency_access(deps, environment, declared_bindings)
     changes = grant_changes(objects, declared_bindings, widen=widen, widen_temporary=widen_temporary)
     await _apply(deps, namespace, changes, objects)
     deps.rbac.invalidate_holders(name)
     if environment is None:
         return None
+    # The status has to show the bindings as they are after these changes.
     if changes != GrantChanges():
         deps.rbac.invalidate_hub_namespaces()
         objects = await deps.target.rbac(name)
+    # Where the tier permits admins, no access is too high. There, the status only follows declared bindings, and is
+    # updated once more to remove the rows of former ones.
     watched = HIGHEST_LEVEL[environment.spec.tier] is not AccessLevel.ADMIN
     if watched or declared_bindings or any(row.namespace == name for row in environment.status.access):
         access = holdings(objects, cluster)
@@ -445,6 +454,8 @@ async def reconcile_access(deps: Deps, name: str) -> datetime | None:
         )
     if not watched and not declared_bindings:
         return None
+    # The next check may only be skipped if this one has changed nothing, and depends neither on a time nor on approvals
+    # of the rules.
     if (
         changes == GrantChanges()
         and next_check is None

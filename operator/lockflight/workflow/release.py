@@ -114,8 +114,10 @@ async def set_promotable_condition(
 ) -> Release:
     """Set condition Promotable, which reports early what later environments will reject.
 
-    It is updated when the evidence or an environment changes, and renders plans for at most two environments.
+    It is updated when the evidence or an environment changes. That renders plans for up to two environments, so most of
+    the branches avoid this work for releases whose answer is known, or that nobody waits for.
     """
+    # An adoption is for one environment, so it has no later ones.
     if release.spec.adopts is not None:
         return release
     now, stack, uid = deps.clock.now(), release.metadata.namespace, release.metadata.uid
@@ -129,6 +131,7 @@ async def set_promotable_condition(
     lacked = tuple(each for each in release.status.obstacles if each.gate == reasons.VERSION)
     is_awaited = _follow_candidate(deps, release, effective_environments) or is_moving or release.status.in_use
     is_awaited = is_awaited or _has_open_change(deps, release)
+    # A fix that it was said to lack is checked even if nobody waits, so that the obstacle can go away.
     lacks = tuple(fix_obstacles(deps, release, environments, effective_environments)) if is_awaited or lacked else ()
     of_values = await value_obstacles(deps, release, environments, effective_environments) if is_awaited else ()
     state = hash((_promotable_inputs(release, environments), skipped, lacks, of_values))
@@ -137,6 +140,8 @@ async def set_promotable_condition(
     if previous is not None and not changed and previous.reason != reasons.CHART_UNUSABLE:
         deps.checked.record_promotable(uid, state)
         return release
+    # A release that has stopped moving is only planned again if the fixes that it lacks have changed, or if somebody
+    # waits for it and gate Binding objects.
     is_bound = not (of_values or any(each.gate == reasons.BINDING for each in release.status.obstacles))
     if release.status.digest is None or not (is_moving or lacks != lacked or (is_awaited and not is_bound)):
         return release
@@ -145,6 +150,7 @@ async def set_promotable_condition(
     targets = [e for name in environments_to_plan(effective_environments) for e in environments[name].by_cluster()]
     for environment in targets:
         name, target = environment.metadata.name, environment.target_namespace(release.spec.application)
+        # The plan of another cluster must not hide the problem that was found in this environment.
         if isinstance(plans.get(name), PlanProblem):
             continue
         try:
@@ -158,6 +164,7 @@ async def set_promotable_condition(
         plans[name] = planned if isinstance(planned, PlanProblem) else planned.plan
         if not isinstance(planned, PlanProblem):
             of_plans += await data_obstacles(deps, release, environment, planned)
+            # Signatures are only looked up ahead for an environment that the release has yet to pass.
             if not any(row.name == name and row.signed for row in release.status.environments):
                 effective = effective_environments[name]
                 of_plans += await look_up_ahead(deps, _latest(deps, release), environment, effective, planned.plan)
@@ -183,7 +190,9 @@ async def set_promotable_condition(
     )
     status = release.status.with_fields(obstacles=obstacles, conditions=merge(release.status.conditions, [promotable]))
     written = await write_status(deps, release, status, guarded=True)
+    # Planning adds to the status, which must not count as a reason to plan again.
     deps.checked.record_promotable(uid, hash((_promotable_inputs(written, environments), skipped, lacks, of_values)))
+    # Each warning is emitted once, and not at every pass.
     if text and (previous is None or previous.message != promotable.message):
         deps.events.emit(written, Severity.WARNING, promotable.reason, promotable.message)
     return written

@@ -330,12 +330,17 @@ def _is_test_data(file: Path, source: Path) -> bool:
 
 
 def _is_report(path: Path, formats: Collection[Format], *, is_test_data: bool) -> bool:
-    """Whether a file in a folder has to be read. Raises ReportError if it may be a report, and cannot be read."""
+    """Return whether a file in a folder has to be read. Raises ReportError if it may be a report, and cannot be read.
+
+    A report that is left out could hide a failed run, so a doubtful file is read or refused, and never skipped. A file
+    that ``is_test_data`` lies where projects keep their fixtures, so it raises no such doubt.
+    """
     name = path.name.lower()
     if name.startswith("._"):  # macOS keeps the attributes of a file under such a name.
         return False
     has_the_name = any(name.endswith(_ONLY_REPORTS[each]) for each in formats)
     is_xml = name.endswith(".xml") and Format.TESTS in formats
+    # A broken link with a report's name counts as a report, so that reading it fails.
     if not path.is_file():
         if path.exists() and (has_the_name or is_xml):
             msg = "it is not a regular file"
@@ -345,12 +350,15 @@ def _is_report(path: Path, formats: Collection[Format], *, is_test_data: bool) -
         msg = "it is compressed, and may be a report: unpack it"
         raise _SuspectError(msg)
     if name == "simulation.log" and Format.TESTS in formats:
+        # An aborted run of Gatling leaves nothing but this log.
         gatling.check_log(path)
     head = _head(path)
     kind = _kind_of_file(path, head)
+    # An XML file that does not even begin like XML may be a damaged report.
     if has_the_name or (is_xml and kind is None and root_of(head) is None):
         return True
     if kind is not None:
+        # What a test prints into its log is no report, even if it looks like one of a kind that is not read.
         return kind.family in formats and not (kind.advice and name.endswith(_LOGS))
     if not head and not is_test_data and not _NO_RESULTS.fullmatch(path.stem.lower()):
         # Tools create their report when they start, and write it when they end.

@@ -571,20 +571,26 @@ def _is_overtaken(train: TrainStatus, content: StackContent, place: Place) -> bo
 
 
 def _with_progress(train: TrainStatus, content: StackContent, place: Place, environment: str) -> Passenger:
+    """Return the row of a release with what a go/no-go meeting asks about: its stages, its change, and its group."""
     row, release, now = _passenger(train, content, place, environment), place.release, place.now
     environments, last = content.gates.effective_environments, row.promotion
     promotions = {each.spec.environment_ref.name: each for each in _into(content, row.release, [*environments])}
+    # A release that has gone live has started, even if its promotion was deleted since.
     is_past = row.standing is Standing.LIVE or row.standing in _AFTERWARDS.values()
     has_started = is_past or (last is not None and last.status.execution is not None)
     changes = [each for each in content.changes_by_release.get(row.release, ()) if not each.spec.removes]
     change = last_change([each for each in changes if environment in each.spec.environments], row.change)
+    # After the start, the change has recorded which fixes it undoes. Before, only the gates' input tells, which also
+    # has the bulk change, if there is one.
     undone = change.status.undoes if change is not None and has_started else None
     if row.path is not None and row.path.release == row.release:
         s = (row.path.stages[-1].outlook or content.gates.outlook(release, environment)).snapshot
         change, undone = s.objects.bulk_change or change, undone_fixes(s, now)
     state = row.standing.headline if is_past else state_of_promotion(last, now)
     is_controlled = environments[environment].spec.change_control is not None
+    # Without `row.change`, the change is only the last one that has ended, whose list binds nobody.
     own_list = (change.spec.together if change is not None and row.change else None) or ()
+    # A late fix joins the group of its candidate, and takes the candidate's place in it.
     group = group_of([row.release, *filter(None, [row.replaces])], own_list, content.changes) - {row.replaces}
     progress = Progress(
         stages=(
@@ -750,6 +756,12 @@ def _into(content: StackContent, release: str, environments: Sequence[str]) -> l
 
 
 def _passenger(train: TrainStatus, content: StackContent, place: Place, environment: str) -> Passenger:
+    """Return the row of a release for one production environment: how it stands with this train, and why.
+
+    The first case that applies decides. What has happened comes first: a deployment, a drop, or a missed train. A
+    release that still waits is at risk if it has lost its place, has failed, cannot start in time, or is stopped.
+    Otherwise, its steps say whether it is on track or ready.
+    """
     release, calendar, now, row = place.release, place.calendar, place.now, place.recorded or place.train
     spec, promotions = release.spec, _into(content, release.metadata.name, [environment])
     target = content.name, release.metadata.name, environment
@@ -761,6 +773,7 @@ def _passenger(train: TrainStatus, content: StackContent, place: Place, environm
         for each in content.changes_by_release.get(release.metadata.name, ())
         if _covers(each, release, environment)
     ]
+    # Once its deployment has begun, no late fix can take its place.
     challengers = [] if has_started else _challengers(content, release)
     viable = [each for each in challengers if each.rejection is None]
     rejections = (*_rejections(content, release), *filter(None, (each.rejection for each in challengers)))
@@ -784,6 +797,7 @@ def _passenger(train: TrainStatus, content: StackContent, place: Place, environm
             **more,
         )
 
+    # A release that went live with a later train has still missed this one.
     if status.phase in _DEPLOYED:
         deployed_at = status.deployed_at
         if deployed_at is None or (is_on_later_train and deployed_at >= train.production_until):
@@ -792,6 +806,7 @@ def _passenger(train: TrainStatus, content: StackContent, place: Place, environm
     if status.phase is not None and status.phase.executing:
         return passenger(Standing.DEPLOYING, f"is being deployed to {environment}")
     has_missed, drop = is_on_later_train or now >= train.production_until, place.drop_from(train)
+    # The caller only asks who is on the train, so a forecast is spared unless the release may leave it.
     if not (content.needs_forecasts or has_missed or drop or _may_go_before(release, changes)):
         return passenger(Standing.ON_TRACK, "", stops=place.holds)
     way = _way(train, content, place, environment, release, changes)
@@ -807,6 +822,7 @@ def _passenger(train: TrainStatus, content: StackContent, place: Place, environm
     if has_missed:
         # Its steps are for the later train, which shows them.
         later_train = f"; it is on train {place.train_name} now" if is_on_later_train else ""
+        # A deployment that has begun with this train and failed must not be said not to have started.
         has_failed = _started_with(train, content, release, environment)
         return (
             passenger(*_since_failure(calendar, outcome, later_train))
@@ -816,6 +832,7 @@ def _passenger(train: TrainStatus, content: StackContent, place: Place, environm
     steps = way.placed(content.steps_of(release))
     forecast = partial(forecast, overtakes=_overtaken_by(content, release, environment))
     late = _way_of_late_fix(train, content, place, environment, viable)
+    # The candidate's change was canceled when the fix took its place, so the way on is that of the fix.
     if late is not None and not changes and _was_replaced(content, release, promotions):
         why = f"its late fix {late.release.metadata.name} has lost this place, and gets it back with these steps"
         steps, start = _after_late_fix(content, late, ()), late.path.start if late.path else None
@@ -824,6 +841,7 @@ def _passenger(train: TrainStatus, content: StackContent, place: Place, environm
         )
     steps = _after_late_fix(content, late, steps) if late is not None else steps
     if status.phase in _UNSUCCESSFUL and (failed := find(status.conditions, SUCCEEDED)) is not None:
+        # The outcome is only told with this failure if the same promotion has caused it.
         told = outcome if outcome is not None and outcome.ended_by is last_promotion else None
         # After a denial, the condition has the advice of that time.
         cause = steps[0].step.why if steps and status.execution is None else None

@@ -95,7 +95,14 @@ def _names_of(member: Member) -> frozenset[str]:
 
 
 def _drop(member: Member, dependents: Sequence[str], is_reviewer: Callable[[str], bool]) -> Item:
+    """Return the item that takes a service off the train, with the effects that people confirm and the action itself.
+
+    Besides the drop, it aborts the waiting promotions to production, cancels the unused changes, and takes the release
+    out of its group, which would otherwise wait for it forever. Only what is still to be done is listed, so the command
+    can be repeated.
+    """
     app = member.app
+    # A deployment that has begun is left to end, and a change that was used stays as its record.
     promotions = [
         each.metadata.name
         for each in member.promotions
@@ -109,6 +116,7 @@ def _drop(member: Member, dependents: Sequence[str], is_reviewer: Callable[[str]
         if _takes_the_place(each, names) and not (each.status.phase in ENDED or each.spec.cancel or each.status.used_by)
     ]
     edited = [each.metadata.name for each, _ in others]
+    # A large group would otherwise fill each row of the list with names.
     named = ", ".join(edited) if len(edited) <= _MAX_NAMED else f"{len(edited)} other changes"
     application, is_dropped = member.release.spec.application, member.passenger.standing is Standing.DROPPED
     effects = [
@@ -133,17 +141,20 @@ def _drop(member: Member, dependents: Sequence[str], is_reviewer: Callable[[str]
         for shown, group in others:
             # Another release may just have been taken off.
             current = get(app, ChangeRequest, shown.metadata.name)
+            # A change that has ended or was canceled meanwhile waits for nobody.
             if is_open(current):
                 left = {current.spec.release, *(current.spec.together or group)} - names
                 # Only an approval that the person has not seen stops this edit, since it keeps that other edit.
                 edit_change(app, shown.with_fields(spec=current.spec), {"together": sorted(left)})
         return "dropped; it is offered for the next train"
 
+    # The rights are checked beforehand, so that nobody is refused after half of a drop.
     edited_kinds = ((PROMOTION, promotions), (CHANGE_REQUEST, changes or others))
     rights = tuple(("patch", kind.plural) for kind, objects in edited_kinds if objects)
     basis = (member.release.metadata.uid, *edited)
     warnings = (
         *(f"{name} requires it, and cannot leave without it" for name in dependents),
+        # Whoever edits a change cannot review it afterward.
         *([_NO_REVIEW] if others and is_reviewer(app.namespace) else ()),
     )
     return replace(member.item(", ".join(effects), candidate), act=act, rights=rights, basis=basis, warnings=warnings)

@@ -80,7 +80,11 @@ def _topics(change: ChangeRequest, concern: Concern, zone: tzinfo | None) -> lis
 def checklist(
     change: ChangeRequest, stages: Sequence[StageResult], story: Story, zone: tzinfo | None, *, by_author: bool
 ) -> Iterator[Statement]:
-    """One line for each stage on the way to the change's environments. ``by_author``: an author has built it."""
+    """Yield one line for each stage on the way to the change's environments, and one for each waiver or failure.
+
+    A stage without an environment is the build. ``by_author`` says that an author of the release has built it. The
+    stages on which a decision rests are key statements, and other times in the same environment are details.
+    """
     uses = {use.promotion_uid for use in change.status.used_by}
     deciding = _deciding(change, [each for each in stages if each.promotion_uid not in uses])
     for stage in stages:
@@ -93,11 +97,13 @@ def checklist(
         if stage.environment is None and (failed := [each for each in stage.checks if each.result == "Failed"]):
             topic = f"{', '.join(dict.fromkeys(each.name for each in failed))} failed"
             yield unusual(Part.WAY, _label(change, stage, "Failed evidence"), describe_checks(failed), topic)
+        # The change's own deployment is no stage on its way, unless it has had tests or sign-offs.
         if stage.promotion_uid in uses and not stage.checks:
             continue
         is_key = stage in deciding or stage.promotion_uid in uses
         place = f"{'In' if is_key else 'Another time in'} {stage.environment}" if stage.environment else "Evidence"
         text = _describe_build(stage, by_author=by_author) if stage.environment is None else describe_stage(stage)
+        # The date keeps readers from taking another or a later deployment for the one that the approvers saw.
         if stage.promotion_uid not in uses and stage.environment and (not is_key or _is_afterward(change, stage)):
             when = f"deployed {moment(stage.at, zone)}" if stage.at else "deployed"
             text += f" ({when}{', after this change was carried out' if _is_afterward(change, stage) else ''})"
@@ -106,6 +112,7 @@ def checklist(
     if story.sign_offs and not any(check.result == SIGNED_OFF for each in stages for check in each.checks):
         # An older operator has written the status, and the reader does not have the promotions.
         yield key(Part.WAY, "Sign-offs", ". ".join(story.sign_offs))
+    # An adoption needs no tests. For others, a missing stage only becomes unusual once the change is used.
     if (not_passed := change.status.not_passed) and not only_adopts(change):
         statement = (unusual if change.status.used_by else key)(Part.WAY, "Not passed", not_passed)
         yield replace(statement, topics=(f"has not passed {not_passed}",), result="NotPassed")

@@ -66,7 +66,11 @@ class TrainWindow:
 
 
 def train_window_of_target(s: PartialInput, change: ChangeRequest, now: datetime) -> TrainWindow | None:
-    """The first train that the change can take to the environment of a promotion; None if it takes none."""
+    """Return the first train that the change can take to the request's environment; None if it takes none.
+
+    Only a normal change for a deployment to tier UAT or Production takes a train. The window decides which approvals
+    count, so it must not give a change more time than its approvers have meant.
+    """
     release, effective, calendar = s.release, s.effective, s.objects.calendar
     if release is None or s.environment is None or effective is None or s.request.action is not Action.DEPLOY:
         return None
@@ -81,6 +85,7 @@ def train_window_of_target(s: PartialInput, change: ChangeRequest, now: datetime
     schedule = change.spec.schedule
     try:
         late = _as_replacement(change, release, calendar, now)
+        # A late fix needs no lead time.
         earliest = end_of_lead_time(calendar, change) if late is None else None
         ready_at = max(now, earliest or now, schedule.start if schedule else now)
         row = place_of(late or release, calendar, ready_at).train
@@ -90,6 +95,8 @@ def train_window_of_target(s: PartialInput, change: ChangeRequest, now: datetime
     # A release that is created again gets a new train.
     boarded_at = (release.metadata.creation_timestamp or now) - CLOCK_SKEW
     missed_at = (row.missed_at or row.cut_off) if row.missed else None
+    # Approvals for a missed train do not count for the next. But if the lead time was too long for the missed train,
+    # they were for a later one all along.
     if missed_at is not None and (earliest is None or earliest < missed_at):
         if any(use.environment == effective.name and use.at < missed_at for use in change.status.used_by):
             # It went with its train, and the next one gives it no more time.

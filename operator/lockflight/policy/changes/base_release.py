@@ -16,7 +16,8 @@ from lockflight.policy.terms.versions import is_version, version_order
 def wrong_base(s: PartialInput) -> str | None:
     """Return why the release is not based on what production runs, or on its failed migration; None if it is.
 
-    For a promotion to production, Helm's storage says what runs; otherwise, the status of the releases.
+    For a promotion to production, Helm's storage says what runs; otherwise, the status of the releases does. The
+    release itself counts as well as its base, so that it can be deployed again once it is live.
     """
     release = s.release
     if release is None or release.spec.based_on is None:
@@ -34,6 +35,7 @@ def wrong_base(s: PartialInput) -> str | None:
     # A fix that has failed as well may be tried again.
     if any(each.release in (name, release.metadata.name) for each in failed.values()):
         return None
+    # The base may still run, but its code is older than the data that the failed migration has left.
     if (
         failed
         and len(failed) == len(places)
@@ -41,8 +43,10 @@ def wrong_base(s: PartialInput) -> str | None:
     ):
         return describe_return(release, base, failed[places[0]].release, places[0])
     productions = s.objects.productions
+    # After the loss of a hub, the hotfix that ran last may return, although its base does not run.
     was_lost = any(lost_fixes(each).get(release.spec.application) == release.spec.version for each in productions)
     if s.effective is not None and is_production:
+        # With a plan, Helm's storage has been read as well.
         if s.observed.plan is not None:
             running = _what_runs_instead(s, base, release)
             if running is None or (was_lost and not running_revisions(s.observed.revisions)):

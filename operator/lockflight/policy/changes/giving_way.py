@@ -68,7 +68,12 @@ def waits_for_incident(s: GateInput, now: datetime) -> Verdict | None:
 
 
 def gives_way(s: GateInput, now: datetime) -> Verdict | None:
-    """Return a verdict while the promotion would cut short what others test, and no person has asked for it."""
+    """Return a verdict while an automatic promotion would cut short what others test; otherwise None.
+
+    Displacing a test is a person's decision, so a promotion that somebody has created or confirmed never gives way. One
+    that follows its route (``spec.follows``) waits for confirmation before it displaces a higher version, and for the
+    tests of releases of at least its own rank. Other automatic ones also wait for protected verifications.
+    """
     promotion, release = s.request.promotion, s.release
     if promotion is None or s.effective.spec.tier is Tier.PRODUCTION:
         return None
@@ -77,6 +82,7 @@ def gives_way(s: GateInput, now: datetime) -> Verdict | None:
         return None
     command = promote_command(s.stack, release.metadata.name, s.effective.name)
     higher = displaced_release(s) if spec.follows is not None else None
+    # A release that was given up delays no other.
     if higher is not None and higher.metadata.name not in s.objects.given_up:
         request, name = s.request, higher.metadata.name
         what = f"confirm that {request.release} enters {request.environment}"
@@ -92,6 +98,7 @@ def gives_way(s: GateInput, now: datetime) -> Verdict | None:
     if is_ranked:
         own = rank_of(s, s.request, now)
         tests = [*(each for each in tests_for_changes(s, now) if rank_of(s, each[0], now) <= own), *tests]
+    # An approved release does not wait for the candidate whose place it gets by that approval.
     if is_approved(s, release.metadata.name):
         tests = [each for each in tests if not yields_to_approval(s, each[0])]
     for other, until in tests:
@@ -100,6 +107,7 @@ def gives_way(s: GateInput, now: datetime) -> Verdict | None:
         under_test = (each for each in tests_under_way(s) if each.spec.release_ref.name == other)
         wait = in_progress(s.request, f"the test of {other} in {s.effective.name}").with_fields(at=until)
         return waiting(reasons.TEST_IN_PROGRESS, message, wait, retry_at=until).behind(*under_test)
+    # Nothing is being tested, but another release has the first claim to the environment.
     if is_ranked and (ahead := next_to_be_tested(s, now) or place_kept(s, now)) is not None:
         message = f"{ahead.spec.release_ref.name} is next to be tested here: wait, or go ahead with {command}"
         wait = in_progress(s.request, f"the test of {ahead.spec.release_ref.name} in {s.effective.name}")

@@ -35,16 +35,18 @@ def components_of(base: Release) -> tuple[Component, ...]:
 
 
 def with_inherited_values(given: ReleaseSpec, base: ReleaseSpec, others: Mapping[str, ReleaseSpec]) -> ReleaseSpec:
-    """``given`` with each layer of values that it leaves out.
+    """Return the spec of a fix, ``given``, with each layer of values that it leaves out taken from its ``base``.
 
     ``others`` has, by environment, the release whose values count there in place of those of ``base``.
     """
+    # Components with manifests take no values.
     before, parts = counterparts(given, base), [part for part in given.parts() if not part.manifests]
     # The values of an adopted release are those of one environment, although its components hold them.
     common = {} if base.adopts else {part.name: before[part.name].values for part in parts if part.name in before}
     inherited = {name: _of_base(given, base, own) for name, own in (base.environments or {}).items()}
     sources = {**others, base.adopts: base} if base.adopts else others
     inherited |= {name: _as_it_runs(given, each, name) for name, each in sources.items()}
+    # An environment's values override those of a component, so an inherited one would undo what the fix changes.
     for part in parts:
         old = by_path(common.get(part.name) or {})
         changed = {path: value for path, value in by_path(part.values or {}).items() if old.get(path, ...) != value}
@@ -53,6 +55,8 @@ def with_inherited_values(given: ReleaseSpec, base: ReleaseSpec, others: Mapping
         }
     environments = {name: own for name, own in inherited.items() if parts and (own.values or own.components)}
     for name, own in (given.environments or {}).items():
+        # Values that the fix gives for a whole environment replace the inherited ones. Those for single components only
+        # replace the layers of these components.
         if own.values is None and (kept := environments.get(name)):
             environments[name] = from_layers(kept.values, component_layers(kept) | component_layers(own))
         else:
@@ -64,6 +68,7 @@ def with_inherited_values(given: ReleaseSpec, base: ReleaseSpec, others: Mapping
 
     names = {name: old.name for name, old in before.items()}
     components = tuple(map(filled, given.components or given.parts()))
+    # The short form with one chart stays, unless its component has inherited something.
     if given.components or components != given.parts():
         given = given.with_fields(chart=None, components=components)
     return given.with_fields(environments=dict(sorted(environments.items())) or None)

@@ -33,7 +33,11 @@ def merge_repositories(own: Entry, base: Entry, refuse: Refuse) -> tuple[str, ..
 
 
 def merge_reviews(own: Reviews | None, base: Reviews | None, refuse: Refuse) -> Reviews | None:
-    """The stricter of both. A stack can name the starting commits that its baseline does not."""
+    """Return the stricter of an environment's and its baseline's rules for reviews.
+
+    Each attempt to loosen the baseline is passed to ``refuse``, and the baseline's value then applies, so the result is
+    never weaker than that. A stack can name the starting commits that its baseline does not.
+    """
     if own is None or base is None:
         return own or base
     if own.count and base.count and own.count < base.count:
@@ -49,6 +53,7 @@ def merge_reviews(own: Reviews | None, base: Reviews | None, refuse: Refuse) -> 
         refuse("entry.reviews.acceptSuggestions", "true", "false, as the baseline says")
     if files := [path for path in own.version_files or () if path not in (base.version_files or ())]:
         refuse("entry.reviews.versionFiles", ", ".join(files), "files that the baseline lists")
+    # The baseline's entries come last, so they win where both name an application.
     starts = {each.application: each for each in (*(own.starting_commits or ()), *(base.starting_commits or ()))}
     for each in own.starting_commits or ():
         if each != starts[each.application]:
@@ -56,8 +61,10 @@ def merge_reviews(own: Reviews | None, base: Reviews | None, refuse: Refuse) -> 
             refuse(name, each.commit, f"{starts[each.application].commit}, as the baseline says")
     return Reviews(
         count=max(filter(None, (own.count, base.count)), default=None),
+        # A stack's own list only counts if it is a part of the baseline's. The same goes for the version files.
         exempt=base.exempt if own.exempt is None or others else own.exempt,
         branches=base.branches,
+        # A stack can turn this off, but not on.
         accept_suggestions=None if own.accept_suggestions is False else base.accept_suggestions,
         version_files=base.version_files if own.version_files is None or files else own.version_files,
         starting_commits=tuple(starts.values()) or None,

@@ -100,25 +100,29 @@ class _Search:
     """Whether the change is assumed to be replaced. Its final verdict has said how."""
 
     def resolve(self, rows: Iterable[NamedVerdict]) -> NamedVerdict | bool | None:
-        """Return True if all gates are open, a verdict that nobody can resolve, or None to evaluate the gates again.
+        """Take one round of the search: assume that people open what they can, or else move on to a later time.
 
+        Returns True if all gates are open, a verdict that nobody can resolve, or None to evaluate the gates again.
         People act before time passes. A gate that is only closed because of another one is left until that is open.
         """
         closed = [row for row in rows if not row.verdict.open and row.gate not in self.resolved_gates]
         if not closed:
             return True
         final = next((row for row in closed if is_final(row.verdict)), None)
+        # Nobody can open this gate, so only a schedule or another change lets the search go on.
         if final is not None:
             return None if self._avoids(final) else final
         timed: list[tuple[NamedVerdict, datetime]] = []
         stuck: list[NamedVerdict] = []
         has_changed = False
         for row in closed:
+            # A gate that waits for other applications opens when their own forecast says so.
             followed = self.follow(row.verdict) if self.follow else None
             self.steps += followed.steps if followed else ()
             until = followed.until if followed else _opens_at(row)
             if until is not None and self.at < until < FOREVER:
                 timed.append((row, until))
+            # Those releases are far enough by now, although the gate's input does not show that.
             elif followed is not None and until is not None:
                 self.resolved_gates.add(row.gate)
                 has_changed = True
@@ -126,9 +130,11 @@ class _Search:
                 has_changed = True
             else:
                 stuck.append(row)
+        # An assumption may open other gates, too, so they are asked again before any time passes.
         if has_changed:
             return None
         causes = [row for row in stuck if not _is_consequence(row, closed)]
+        # No wait helps a gate that is stuck for a reason of its own.
         if causes or not timed:
             return (causes or stuck)[0]
         # A wait can end early if it is behind a decision, such as on an override.

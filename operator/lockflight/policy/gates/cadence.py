@@ -69,6 +69,12 @@ def evaluate(inputs: GateInput, now: datetime) -> Verdict:
 
 
 def _evaluate(inputs: GateInput, calendar: ReleaseCalendar, schedule: Trains, route: Route, now: datetime) -> Verdict:
+    """Judge the gate's two conditions: the lead time of the change, and the time of the release's train.
+
+    The lead time also applies to what takes no train, so each exemption from trains still returns ``too_early``. If
+    both conditions fail, one verdict names both, and lasts until the later of their times.
+    """
+    # A hotfix that still needs its lead time is exempted from the train further down.
     if route.is_confirmed_hotfix and not route.needs_lead_time:
         message = f"calendar {calendar_key(calendar)} exempts hotfixes from trains: {route.authority}"
         return passed(message, retry_at=route.until)
@@ -85,6 +91,7 @@ def _evaluate(inputs: GateInput, calendar: ReleaseCalendar, schedule: Trains, ro
         return too_early or not_applicable(f"calendar {calendar_key(calendar)} has no release trains")
     if not route.needs_train:
         return too_early or not_applicable(f"{inputs.release.metadata.name} {route}")
+    # A replaced candidate never takes its train, so its times are of no interest.
     if (replaced := _replaced(inputs, route)) is not None:
         return replaced
     place = place_in(inputs, inputs.release, calendar, route.replaces, now)

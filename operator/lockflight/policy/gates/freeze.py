@@ -159,9 +159,11 @@ def _reopening(
 def _with_steps(
     inputs: GateInput, verdict: Verdict, closing: Sequence[ActiveFreeze | InvalidFreeze], now: datetime
 ) -> Verdict:
-    """Add the way past the freezes: their end, or else lifting them, unless people have asked for a shorter one.
+    """Return the verdict with the way past the freezes: wait for their end, or lift those that have none.
 
-    An emergency should not wait for the end of a freeze that it can override. For others, that is a way around a lift.
+    An emergency should not wait for the end of a freeze that it can override. For other changes, an override voids the
+    approvals, so it is only mentioned where waiting is no answer. If a pending decision on a freeze, the calendar, or
+    the change would open the gate, that object becomes the verdict's blocker, so that its steps are shown.
     """
     change, request = inputs.change, inputs.request
     rows = [
@@ -173,20 +175,24 @@ def _with_steps(
     else:
         steps = [_lifting(each, row.lift, verdict.message) for each, row in rows if row.end is None]
     uids = {each.freeze.metadata.uid for each in closing}
+    # The other freezes are critical dates of the calendar, which cannot be lifted.
     declared = [each for each in inputs.objects.freezes if each.metadata.uid in uids]
     train = train_gone_by(inputs.release, verdict.retry_at) if verdict.retry_at else None
     costs_train = train is not None and now < train.production_until
+    # Waiting would cost the release its train, so people learn how to ask for a lift, if all can be lifted.
     if costs_train and len(declared) == len(uids):
         lifting = " and ".join(map(lift_command, declared))
         steps = [each.with_fields(why=f"{verdict.message}; to ask for lifting it, run {lifting}") for each in steps]
     is_exempt = change is not None and all(change_is_exempt(change, inputs.effective, each.freeze) for each in closing)
     if change is not None and not is_exempt:
+        # One freeze that cannot be overridden makes it useless to override the others.
         firm = next((row for _, row in rows if not row.override), None)
         is_done = any(use.finished and use.environment == request.environment for use in change.status.used_by)
         if firm is None and inputs.effective.spec.change_control is not None and not is_done:
             override = _override_step(change, [row for _, row in rows if not row.override_requested])
             if is_emergency(change):
                 steps = [override]
+            # A change that has been used cannot be edited anymore.
             elif not change.status.used_by and (verdict.retry_at is None or costs_train):
                 instead = f"to let only this change pass, with new approvals, run {override.command}"
                 steps = [each.with_fields(why=f"{each.why or verdict.message}; {instead}") for each in steps]
@@ -201,11 +207,13 @@ def _with_steps(
     if widened := [each for each in widened if not _holds(inputs, as_approved(each), now)]:
         message = f"{verdict.message}; if the edit that waits is rejected, the freeze does not apply"
         return replace(verdict, message=message).behind(*widened)
+    # A critical date that an edit of the calendar adds holds at once, too.
     if (calendar := inputs.objects.calendar) is not None and has_open_edit(calendar) and not is_exempt:
         added = [each.freeze for each in critical_days(calendar, range(now.year - 1, now.year + 2)) if each.is_edit]
         if any(each.freeze in added for each in closing):
             message = f"{verdict.message}; if that edit is rejected, its dates do not count"
             return replace(verdict, message=message).behind(calendar)
+    # The change will be exempt once it is approved, so its approvals are what opens the gate.
     return verdict.behind(change) if change is not None and is_exempt else verdict
 
 

@@ -81,6 +81,10 @@ def _stops(gate: GateStatus | Verdict) -> bool:
 
 
 def _obstacle(s: PartialInput, companion: Companion, now: datetime) -> Verdict | None:
+    """Return the verdict by which another release of the group keeps this one from starting; None if it does not.
+
+    The message names a way to go without that release wherever waiting for it may not help.
+    """
     release, promotion, request = companion.release, companion.promotion, s.request
     name = release.metadata.name
 
@@ -96,22 +100,26 @@ def _obstacle(s: PartialInput, companion: Companion, now: datetime) -> Verdict |
         else "take it out of spec.together in the changes of the others, and cancel its own"
     )
     if companion.progress is Progress.FAILED:
-        fate = f"has failed in {request.environment} or was taken back"
-        fix = fixed_version(release, f"because {name} {fate}")
-        return behind(f"which {fate}: promote a fix; {way_out}", fix, reasons.COMPANION_FAILED)
+        setback = f"has failed in {request.environment} or was taken back"
+        fix = fixed_version(release, f"because {name} {setback}")
+        return behind(f"which {setback}: promote a fix; {way_out}", fix, reasons.COMPANION_FAILED)
     if companion.progress is Progress.NOT_PROMOTED and promotion is None:
         return behind("which is not promoted yet", promote_other(request, release))
     has_begun = companion.progress in (Progress.UNDER_WAY, Progress.DONE)
+    # Its own gate Hold is behind it, so only this verdict lets the hold stop the rest of the group.
     if has_begun and release.spec.hold is not None:
         message = f"it belongs together with {name}, which was put on hold after it began"
         unhold = unhold_step(release).with_fields(why=None)
         return _polled(reasons.COMPANION_NOT_READY, message, unhold, now).because_of(release)
+    # It has passed its gates. Whose turn it is, `_turn` decides.
     if promotion is None or has_begun:
         return None
     why = f"lockflight -n {s.stack} why {promotion.metadata.name}"
     if companion.progress is Progress.NOT_PROMOTED:
+        # A promotion that is no longer wanted, but has not ended yet, is being aborted.
         ending = promotion.status.phase if has_ended(promotion) else Phase.ABORTED
         return behind(f"whose promotion is {ending}: see {why}; {way_out}", promote_other(request, release))
+    # After an internal error, the stored verdicts may be out of date, so they do not count as open.
     stored = () if internal_error_of(promotion) else promotion.status.gates
     gates = stored if companion.checked_gates is None else companion.checked_gates
     if not gates:
@@ -130,6 +138,7 @@ def _obstacle(s: PartialInput, companion: Companion, now: datetime) -> Verdict |
         which += f"; {way_out}"
     times = [time for each in closed if (time := opening_time(each)) is not None and time > now]
     what = f"{name}, with which it belongs together"
+    # A time is only promised if each of its closed gates opens by itself.
     if len(times) == len(closed):
         return replace(behind(which, wait_until(request, what, max(times))), opens_at=max(times))
     return behind(which, in_progress(request, what))

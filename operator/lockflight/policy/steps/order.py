@@ -14,10 +14,10 @@ _MAX_WHAT, _MAX_WHY, _MAX_COMMAND, _MAX_KUBECTL, _MAX_NAME = 512, 1024, 2048, 40
 
 
 def in_order(steps: Iterable[NextStep], now: datetime) -> tuple[NextStep, ...]:
-    """Each step once, with its earliest deadline: what people can do now, then the present wait, then what comes later.
+    """Return each step once, with its earliest deadline, in the order in which people should read them.
 
-    Within each group, causes stay before their consequences. What would be void after another step comes later,
-    and nothing comes after an end.
+    What people can do now comes first, then the present wait, then what comes later. Within each group, causes stay
+    before their consequences, because the sort is stable. What would be void after another step comes later.
     """
     unique: dict[object, NextStep] = {}
     for each in steps:
@@ -26,6 +26,7 @@ def in_order(steps: Iterable[NextStep], now: datetime) -> tuple[NextStep, ...]:
         key = each.action, each.who, each.what, each.instead_of or subject
         known = unique.setdefault(key, each)
         by = min(filter(None, (known.by, each.by)), default=None)
+        # A step that one cause needs now must not be put off because another one only needs it later.
         chosen = each if known.later and not each.later else known
         unique[key] = (
             chosen if chosen.by == by else chosen.with_fields(by=by, time_zone=known.time_zone or each.time_zone)
@@ -36,6 +37,7 @@ def in_order(steps: Iterable[NextStep], now: datetime) -> tuple[NextStep, ...]:
     )
 
     def marked(each: NextStep) -> NextStep:
+        # Ending a train's hold comes later, or the train would leave on its old day if its move is rejected.
         if is_time_unsettled and bearing_of(each) is Bearing.OUTLASTS_UNSETTLED_TRAIN:
             return each.with_fields(later=True)
         is_void = any((action, each.object.kind, each.object.name) in taken for action in _voided_by(each.action))
@@ -49,6 +51,7 @@ def in_order(steps: Iterable[NextStep], now: datetime) -> tuple[NextStep, ...]:
         return False, place, not is_due, now if is_due else each.at or now
 
     ordered = sorted(map(marked, unique.values()), key=rank)
+    # The release cannot go on, so it waits for nothing, and has no later steps.
     if ordered and ordered[0].action is StepAction.END and not ordered[0].later:
         return tuple(each for each in ordered if each.action.needs_people and not each.later)
     return tuple(ordered)

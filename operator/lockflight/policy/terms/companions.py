@@ -99,10 +99,11 @@ def find_companion(
     targets: Sequence[TargetStatus],
     stands_in: Callable[[Release, Release, Mapping[str, Release]], bool],
 ) -> Companion:
-    """How far an application is. A release that ``stands_in`` for the ``named`` one, such as a late fix, counts as it.
+    """Return how far another application of the group has got in the environment, and with which release.
 
-    ``promotions`` and ``targets`` are those of the application in the environment. ``stands_in`` is
-    ``stands_in_for`` of policy.changes.fixes.undoing, which this module cannot import.
+    A release that ``stands_in`` for the ``named`` one, such as a late fix, counts as it. ``promotions`` and ``targets``
+    are those of the application in the environment. ``stands_in`` is ``stands_in_for`` of policy.changes.fixes.undoing,
+    which this module cannot import.
     """
 
     def counts(name: str) -> bool:
@@ -116,17 +117,23 @@ def find_companion(
         and counts(release.metadata.name)
     ]
     begun = [(p.status.execution.started_at, p, release) for p, release in deployments if p.status.execution]
+    # Of two that began in the same second, the promotion that was created later counts.
     _, last, deployed = max(reversed(begun), key=lambda each: each[0], default=(None, None, named))
+    # A rollback or a removal stops the rest of the group as soon as it is ordered.
     if last is not None and any(each.spec.action is not Action.DEPLOY and _is_wanted(each) for each in promotions):
         return Companion(release=deployed, promotion=last, progress=Progress.FAILED)
     if last is not None and not has_ended(last) and last.status.phase not in _VERIFIED:
         return Companion(release=deployed, promotion=last, progress=Progress.UNDER_WAY)
+    # What runs decides, because the promotion may have been deleted, or a later attempt may have backed out to a
+    # release that counts as well.
     is_in_place = bool(targets) and all(each.verified_at and counts(each.release) for each in targets)
     if is_in_place and (last is None or last.status.phase is Phase.ROLLED_BACK or _has_passed(last)):
         return Companion(release=deployed, promotion=last, progress=Progress.DONE)
+    # A new attempt takes the place of a failed one. Of several, the one that is closest to its start counts.
     if waiting := [(p, release) for p, release in deployments if _is_wanted(p) and not p.status.execution]:
         promotion, release = min(waiting, key=lambda each: len(closed_gates(each[0].status.gates)))
         return Companion(release=release, promotion=promotion, progress=Progress.WAITING, is_retry=last is not None)
+    # A deployment has begun and has not stayed, and nobody is trying again.
     if last is not None:
         return Companion(release=deployed, promotion=last, progress=Progress.FAILED)
     ended, release = deployments[-1] if deployments else (None, named)

@@ -356,7 +356,11 @@ async def _read_bound_target(
     *,
     read_again: bool,
 ) -> Gathered:
-    """The snapshot with what runs in a namespace that belongs to the stack, and with the plan for it."""
+    """Add to the gates' input what runs in a namespace that belongs to the stack, and the plan for it.
+
+    Whatever cannot be read or planned becomes a problem in the input, which closes a gate. What only some promotions
+    need is only read for those, because it takes requests or renderings.
+    """
     stack, target = snapshot.stack, environment.target_namespace(release.spec.application)
     # Neither the access ladder nor the classes of data stop what has begun.
     is_starting = read_again and not ((phase := snapshot.request.status.phase) is not None and phase.executing)
@@ -381,10 +385,13 @@ async def _read_bound_target(
         running_releases=releases_in_production(snapshot, replaced, effective),
         helm_release_owners=helm_releases_of_others(deps, release, environment, revisions),
     )
+    # A rollback from Helm's history can only be planned now that the revisions have been read.
     if (order := order_of_promotion(snapshot)) is not None:
         allowed = _may_read_secrets(deps, snapshot, release, effective)
         order = with_recorded_contents(deps, order, environment, target)
         plan = await plan_rollback(deps, order, release, environment, effective, secrets=allowed)
+    # The objects that run are needed to compare them with the plan: for a change's risk and pattern, and for the images
+    # in custom resources.
     is_under_change = effective.spec.change_control is not None and snapshot.change is not None
     if is_under_change or (isinstance(plan, Planned) and plan.plan.other_images):
         async with deps.working_on(target):
@@ -393,6 +400,7 @@ async def _read_bound_target(
             is_rollback = snapshot.request.action is Action.ROLLBACK
             running = await running_with_definitions(deps, running, plan.plan, rollback=is_rollback)
             is_standard = snapshot.change is not None and snapshot.change.spec.standard_change_ref is not None
+            # A pattern limits what a new chart changes, so the running chart is rendered with the new values.
             if is_standard and not is_rollback and not isinstance(running, PlanProblem):
                 releases = snapshot.objects.releases_by_name
                 running = await with_running_charts(deps, running, revisions, plan, releases, effective.name)
@@ -400,17 +408,21 @@ async def _read_bound_target(
     labels: _Labels = {}
     drift = await _compare_with_live(deps, snapshot, release, revisions, labels, fresh=read_again)
     snapshot = with_observed(snapshot, drift=drift)
+    # A removal renders no chart. Its plan follows from the revisions.
     if plan is None:
         plan = plan_removal(deps, release, environment, effective, revisions, snapshot.request.removal)
+    # An upgrade of Lockflight must not void approvals (ADR 0189). The plan of a rollback has seen to that.
     if isinstance(plan, Planned) and order is None and not environment.cluster:
         stored = _stored_digest(snapshot)
         plan = await with_kept_digest(deps, plan, release, effective, stored)
+    # An adoption, or a rollback to an adopted release, also depends on what is installed in the target.
     if isinstance(plan, Planned) and release.spec.adopts is not None:
         plan = await _starting_point_problem(deps, snapshot, release, effective, plan) or plan
     if isinstance(plan, PlanProblem):
         return Gathered(with_observed(snapshot, plan=plan))
     data_labels = await read_data_classes(deps, target, plan.plan, fresh=is_starting, known=labels)
     snapshot = with_observed(snapshot, plan=plan.plan, data_labels=data_labels)
+    # An adoption applies nothing, and a deployment that has begun has passed these checks.
     if snapshot.adopts or snapshot.request.has_begun:
         snapshot = replace(snapshot, observed=snapshot.observed.with_nothing_in_the_way())
     if not snapshot.adopts:

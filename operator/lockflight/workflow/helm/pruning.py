@@ -395,21 +395,28 @@ async def _read_account(run: Run, leaving: str = "") -> _Account:
 
 
 async def _settle(run: Run, account: _Account, may_delete: Collection[str], *, deletes: bool) -> dict[Ref, str]:
-    """Returns the objects that are kept for their data, with their names."""
+    """Hand each object that a component has given up to the one that has it now, or else delete it, if ``deletes``.
+
+    Objects with data are only deleted if ``may_delete`` names them. Returns those that are kept for their data, with
+    their names.
+    """
     namespace, own = namespace_in(run.namespace), {*own_helm_releases(run), account.leaving} - {""}
     held, kept, gone = dict[Ref, Sequence[str]](), dict[Ref, str](), dict[Identity, Manifest]()
     unsettled = {key: account.versions[key] for key in sorted(account.unsettled)}
     for key, (ref, live) in (await _read_live(run, unsettled)).items():
         owner, name = owner_of(live, namespace), object_name(unsettled[key][-1], run.namespace)
-        # Lockflight has applied such a CRD from the folder crds since.
+        # Others' objects are left alone, and so is a CRD that Lockflight has applied from the folder crds since.
         if owner not in own or (is_definition(live) and at(live, "metadata", "labels", DIGEST_LABEL)):
             continue
         if key in account.holders:
+            # It stays, and only needs an edit if it is still marked, or does not yet belong to a component that has it.
             if is_spared(live) or owner not in account.holders[key] or _was_left_behind(live, namespace):
                 held[ref] = account.holders[key]
+        # Lockflight only deletes what it has kept the deployer from deleting, or what is being uninstalled.
         elif deletes and key not in account.hooks and (is_spared(live) or owner == account.leaving):
             if name not in may_delete and await _holds_data(run, unsettled[key], live, account.generated):
                 kept[ref] = name
+            # The uninstall deletes its own objects, and what the chart itself marks as kept stays.
             elif key not in account.left_to_helm and (is_spared(live) or not is_kept(live)):
                 gone[key] = live
 
@@ -420,6 +427,7 @@ async def _settle(run: Run, account: _Account, may_delete: Collection[str], *, d
         metadata = metadata_to_hand_over(owner if owner in held[ref] else held[ref][0])
         return {**metadata, "annotations": {**metadata["annotations"], **annotations_to_unspare(live)}}
 
+    # Before an uninstall, the objects with data have to be marked, or Helm would delete them.
     edited = [*held, *(kept if account.leaving else ())]
     if edited or gone:
         await run.fence()

@@ -428,6 +428,12 @@ async def _watching(run: Run, watch: _PodWatch) -> AsyncIterator[None]:
 
 
 async def _watch_pods(run: Run, watch: _PodWatch, ended: asyncio.Event) -> None:
+    """Show in ``waitsFor`` why pods do not start, until the deployer's action has ``ended``.
+
+    The status is only written when the problems change, and at most one warning is emitted. A check that cannot
+    read the pods is simply repeated.
+    """
+    # None means that the status has some other text, so that the next check rewrites it in any case.
     reported = frozenset[tuple[str, str]]() if run.status.waits_for == run.usual_wait else None
     checks, has_warned = 0, False
     nearly_over_at = run.deps.clock.now() + run.timeout - 2 * SLOW_CHECK_INTERVAL
@@ -437,6 +443,7 @@ async def _watch_pods(run: Run, watch: _PodWatch, ended: asyncio.Event) -> None:
     ):
         checks += 1
         try:
+            # No pod can be read during an outage, and people should see its cause instead.
             if outage := _outage(run):
                 if run.status.waits_for != outage:
                     await run.save(run.status.with_fields(waits_for=outage))
@@ -444,9 +451,11 @@ async def _watch_pods(run: Run, watch: _PodWatch, ended: asyncio.Event) -> None:
                 continue
             problems = await read_start_problems(run.deps, watch.awaited)
             tool_subject, tool = _tool_progress(run)
+            # The action has ended during the read, so what was found is out of date.
             if ended.is_set():
                 break
             watch.last_seen = problems
+            # Helm may delete a hook that hangs when its time is up, and the log with it.
             if run.deps.clock.now() >= nearly_over_at:
                 await _remember_log_of_job(run, watch.awaited, problems, may_hang=True)
             # What a healthy pod passes through changes its text, but not its kind.
@@ -455,6 +464,7 @@ async def _watch_pods(run: Run, watch: _PodWatch, ended: asyncio.Event) -> None:
             if now == reported:
                 continue
             text = tool or run.usual_wait or ""
+            # Helm may also delete a Job that has failed.
             if any(each.kind != STARTING for each in problems):
                 await _remember_log_of_job(run, watch.awaited, problems, may_hang=False)
             if problems:
@@ -469,6 +479,7 @@ async def _watch_pods(run: Run, watch: _PodWatch, ended: asyncio.Event) -> None:
             run.deps.events.emit(run.promotion, Severity.WARNING, reasons.PODS_NOT_READY, text)
             has_warned = True
         reported = now
+    # The next write of the status must not keep a problem that is over.
     if reported:
         run.status = run.status.with_fields(waits_for=run.usual_wait)
 

@@ -430,24 +430,33 @@ class _Planner:
     async def _with_former_digest(
         self, planned: Planned | PlanProblem, components: Sequence[_Component]
     ) -> Planned | PlanProblem:
-        """The plan with the digest under which it was begun or approved, where that is known to mean the same."""
+        """Return the plan with the digest under which it was begun or approved, where that is known to mean the same.
+
+        Otherwise, an upgrade of Lockflight would void the approvals of a rollback, or fail one that is under way. In
+        case of doubt, the plan keeps today's digest.
+        """
         order, environment = self._order, self._environment
         if isinstance(planned, PlanProblem):
             return planned
+        # A begun rollback that only restores revisions keeps its digest if it is over in this cluster, or if an earlier
+        # version of Lockflight has begun it.
         if not planned.charts and order.begun_with is not None:
             is_over_here = order.wave is not None and order.wave.state in DONE_WAVE_STATES
             if is_over_here or self._began_as is None:
                 return replace(planned, plan=replace(planned.plan, digest=order.begun_with))
+        # If secret values have changed since, the former digest does not say what happens to them.
         if environment.cluster or any(each.changed for each in components):
             return planned
         if order.promotion is not None:
             stored = order.promotion.stored_digest(order.change)
         else:
             stored = order.change.stored_digest(self._effective.name) if order.change is not None else None
+        # With no revision to return to, it is planned like a deployment, and keeps its digest in the same way.
         if all(each.stored is None for each in components):
             return await with_kept_digest(self._deps, planned, self._release, self._effective, stored)
         plans = order.change.status.plans if order.change is not None and order.change.status.approvals else ()
         approved = order.begun_with or next((p.digest for p in plans if p.environment == self._effective.name), None)
+        # No former digest is needed if nobody relies on another one, and none fits a plan that renders a chart.
         if planned.charts or approved in (None, planned.plan.digest):
             return planned
         # Earlier versions of Lockflight computed it from the labels or, if they had the chart, with today's values.
@@ -460,6 +469,7 @@ class _Planner:
             )
             if isinstance(today, Planned):
                 today = await with_kept_digest(self._deps, today, self._release, self._effective, stored)
+            # That approval only counts if today's values and images are those that the revisions restore.
             if isinstance(today, PlanProblem) or today.plan.digest != approved or not _has_same_values(today, planned):
                 return planned
             former = today.plan

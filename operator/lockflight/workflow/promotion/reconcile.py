@@ -437,7 +437,10 @@ async def _write_intent(
     fencing: int,
     permit: Authorization,
 ) -> Promotion:
-    """Write what is about to happen. Raises ConflictError if the promotion changed since the gates were evaluated."""
+    """Enter phase Deploying, and store all that another operator needs to continue after a crash.
+
+    This happens before Helm starts. Raises ConflictError if the promotion has changed since the gates were evaluated.
+    """
     promotion, now = snapshot.request.actual_promotion, deps.clock.now()
     deployed = snapshot.release if promotion.spec.action is Action.DEPLOY else None
     removes = promotion.spec.action is Action.REMOVE
@@ -456,6 +459,8 @@ async def _write_intent(
     to = "to " if promotion.spec.action is Action.ROLLBACK else ""
     message = f"{verb} {to}{promotion.spec.release_ref.name} {where} {plan.namespace}"
     generation = promotion.metadata.generation
+    # The fix of a failed migration has no way back either. For both, the approved rollback plan is kept, because people
+    # need it after a failure.
     is_irreversible = deployed is not None and bool(deployed.spec.irreversible() or fixes_failed_migration(snapshot))
     # The people of a stack may not read a bulk change.
     change = snapshot.change if is_irreversible and snapshot.objects.bulk_change is None else None
@@ -474,19 +479,22 @@ async def _write_intent(
         release_digest=snapshot.release.status.digest if snapshot.release else None,
         covers=covered_by_sign_offs(deps, snapshot),
         authorization=permit,
+        # An adoption applies nothing, so it deploys no artifacts.
         artifacts=None if snapshot.adopts else deployed_artifacts(snapshot, now) or None,
         irreversible=is_irreversible or None,
         rollback_plan=ApprovedRollback(strategy=agreed.strategy.value, steps=agreed.steps) if agreed else None,
         forecast=None,
-        # That of the cluster before.
+        # A watch period in the status is that of the cluster before.
         watch=None,
         waits_for=waits_for_deployer(snapshot.effective, plan.namespace),
     )
     try:
         promotion = await write_status(deps, promotion, status, guarded=True)
     except GoneError as gone:
+        # A promotion that was deleted meanwhile must not start either.
         raise ConflictError(str(gone)) from gone
     deps.events.emit(promotion, Severity.NORMAL, reason, message)
+    # Some gates pass with a warning, which people should see when the deployment starts.
     for row in verdicts:
         if row.verdict.reason in _WARNING_REASONS:
             deps.events.emit(promotion, Severity.WARNING, row.verdict.reason, row.verdict.message)
