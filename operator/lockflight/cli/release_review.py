@@ -101,7 +101,7 @@ def _missing_secrets(release: Release, runs: WhatRuns) -> Iterator[str]:
 
 
 def _surprises(spec: ReleaseSpec, base: ReleaseSpec, production: str, runs: WhatRuns) -> Iterator[str]:
-    """Values of production that give way to those for all, and images that are not the new or the tested ones."""
+    """Yield warnings about a fix whose values may not do in production what its author expects."""
     before = counterparts(spec, base, production)
     for part in (each for each in spec.parts() if each.name in before):
         old = before[part.name]
@@ -109,14 +109,17 @@ def _surprises(spec: ReleaseSpec, base: ReleaseSpec, production: str, runs: What
         was_common, common = {} if base.adopts else by_path(old.values or {}), by_path(part.values or {})
         images = [path for path in has if selects_image(path) and has[path]]
         for path in (each for each in common if each in had and not selects_image(each)):
+            # Production had a value of its own, which gives way to the new one for all environments.
             if has.get(path) == common[path] and had[path] not in (common[path], was_common.get(path)):
                 yield f"{production} had its own {'.'.join(path)}, and now gets the value for all environments"
         changed = {path[:-1] for path in images if has[path] != had.get(path)}
         has_new_chart = part.chart.version != old.chart.version and spec.type is not ReleaseType.CONFIG
+        # Only an adopted service has a release for each environment, whose images may differ.
         elsewhere = {name: by_path(values_in(spec, part, name)) for name in runs.running if base.adopts}
         for path in images:
             name, advice = ".".join(path), f"create another version with --set /{part.name}:{'.'.join(path)}=VALUE"
             outranks_new_chart = has_new_chart and not changed and path[-1] not in ("repository", "name")
+            # An inherited tag overrides that of the new chart, so the fix may not be deployed at all.
             if has[path] == had.get(path) and outranks_new_chart:
                 yield f"{name} is still {has[path]}: if the fix is in that image, {advice}"
             if others := [place for place, values in sorted(elsewhere.items()) if values.get(path) != has[path]]:

@@ -67,7 +67,11 @@ def _came_after(peer: Promotion, promotion: Promotion, application: str) -> bool
 def why_deploy_again(
     app: Session, promotion: Promotion, application: str, environment: Environment, release: Release | None
 ) -> str | None:
-    """Why the running release has to be deployed again; None if that would change nothing."""
+    """Return why the running release has to be deployed again; None if that would change nothing.
+
+    Either the target is no longer as the promotion has left it, or the release lacks a result there that only a new
+    promotion can give it. The values are compared last, because the operator has to be asked for that.
+    """
     if any(map(environment.has_moved, environment.targets_of(application))):
         return "its target has moved"
     drifts = [drift for drift in environment.status.drift if drift.application == application and drift.digest]
@@ -91,6 +95,7 @@ def why_deploy_again(
     if release is not None and _has_lost_sign_off(promotion, release):
         return "its sign-off no longer counts, and only a new promotion can be signed off"
     is_deployment = promotion.spec.action is Action.DEPLOY
+    # Only a deployment is compared with today's values, since a rollback may have restored earlier ones.
     return configuration_change(app, promotion, application, environment) if is_deployment else None
 
 

@@ -110,8 +110,9 @@ def _place(cluster: str, namespace: str, environments: Sequence[StackEnvironment
 def services_in(
     place: Place, reader: Reader, managed: Mapping[str, str], unfinished: Collection[str] = ()
 ) -> list[Service]:
-    """Everything that runs there. Raises CliError.
+    """Return everything that runs in the namespace, by service and by who deploys it. Raises CliError.
 
+    Helm's storage is read first, and then the workloads, which show what a tool deploys or no Helm release has.
     ``managed`` has the applications of known Helm releases. The adoption of ``unfinished`` ones can be repeated.
     """
     histories: dict[str, list[Manifest]] = defaultdict(list)
@@ -121,10 +122,12 @@ def services_in(
     tools: list[tuple[str, str, str] | None] = []
     for name, history in sorted(histories.items()):
         history.sort(key=lambda each: text_at(each, "labels", "version").zfill(12))
+        # Helm may keep the history of a release that no longer runs.
         if text_at(history[-1], "labels", "status") == "uninstalled":
             continue
         is_managed = name not in unfinished and any(at(each, "labels", PROMOTION_LABEL) for each in history)
         record = None if is_managed else _running(reader, place.namespace, history)
+        # Flux stores Helm releases, too, but what has to be adopted is its own object.
         if isinstance(record, HelmRecord) and (tool := next(filter(None, map(_flux_object, record.objects)), None)):
             tools.append(tool)
             continue
@@ -133,6 +136,7 @@ def services_in(
         service = services.setdefault(key, Service(place, *key))
         service.helm_releases.append(name)
         service.records += [record] if isinstance(record, HelmRecord) else []
+        # In place of a record, there may be the reason why it cannot be adopted.
         service.refusals += [record] if isinstance(record, str) else []
     for resource, obj in _workloads(reader, place.namespace):
         name, owner = obj["metadata"]["name"], owner_of(obj, place.namespace)
@@ -141,6 +145,7 @@ def services_in(
         if own is None and tool is None:
             refusal = f"no Helm release here has {resource}/{name}: see docs/manifests.md#objects-that-already-run"
             services[name, resource] = Service(place, name, "other", refusals=[refusal])
+        # A tool that also applies a Helm release's objects would go on changing them after its adoption.
         elif tool is not None and (own is None or own.deployer == "Helm"):
             tools.append(tool)
             if own is not None:

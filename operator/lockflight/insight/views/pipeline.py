@@ -199,6 +199,7 @@ class Pipeline:
         return headline(promotion, self.now, self.zone, self.changes, outcome)
 
     def _notes(self, application: str, environment: Environment, cell: Cell) -> Iterator[Note]:
+        """Yield what the board says about an application in an environment, besides the version that runs."""
         running = {target.promotion_uid for target in cell.targets}
         promotions = [part.promotion for part in cell.parts if part.promotion]
         explained = {each.promotion.metadata.uid for each in promotions}
@@ -215,15 +216,18 @@ class Pipeline:
         for unknown in environment.status.unknown_targets or ():
             if unknown.application == application:
                 yield Note(Headline(f"What runs is {describe_unknown(unknown)}", Tone.PEOPLE))
+        # A target whose promotion has a note already needs none for its verification.
         states = (_verification(target) for target in cell.targets if target.promotion_uid not in explained)
         yield from map(Note, dict.fromkeys(state for state in states if state.tone is not Tone.GOOD))
         yield from map(Note, dict.fromkeys(each for target in cell.targets for each in _trouble(environment, target)))
         if cell.drifted:
             yield Note(Headline("Drift: changed by hand", Tone.DRIFT))
+        # A live emergency must not look finished while it owes something. One note is enough for all clusters.
         for target in [each for each in cell.targets if each.promotion_uid in self._owing][:1]:
             due = min(debt.due_by for debt in open_debts(self._owing[target.promotion_uid]))
             owed = Headline(f"Follow-up due {day_or_time(due, self.now, self.zone)}", Tone.PEOPLE)
             yield Note(owed if due > self.now else Headline("Follow-up overdue", Tone.BAD), release=target.release)
+        # A setback has its own note below, which tells of the rollback.
         for ended in (*(() if cell.setback else self.stack.rollbacks), *self.stack.watched):
             if ended.promotion.metadata.uid in running:
                 yield Note(self.headline(ended.promotion), ended)
@@ -237,6 +241,7 @@ class Pipeline:
             yield Note(told, is_incoming=each.state != "Skipped", release=release, version=version)
         held = {name for name, settings in (environment.spec.applications or {}).items() if settings.hold}
         is_held = not held.isdisjoint(service_of(environment, application).names)
+        # A promotion that is on hold has said that already.
         if is_held and all(note.headline.tone is not Tone.HELD for note in notes):
             yield Note(Headline("Application on hold", Tone.HELD))
 

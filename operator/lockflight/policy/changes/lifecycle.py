@@ -414,7 +414,11 @@ def _used(  # noqa: PLR0913
     zone_name: str | None,
     persons: Persons,
 ) -> ChangeState:
-    """Return the state of a change that was used: Implement, Review, or Closed."""
+    """Return the state of a change that was used: Implement, Review, or Closed.
+
+    It stays in Implement while it may still be carried out somewhere, or a promotion delays its review. Then it waits
+    for that review, except for a standard change that has succeeded.
+    """
     uses = uses_with_setbacks(change, promotions)
     until = back_out_until(change, {use.promotion_uid for use in uses if use.rollback})
     remaining = _remaining(change)
@@ -422,12 +426,14 @@ def _used(  # noqa: PLR0913
     # A canceled, rejected, or expired change cannot be used again, but what was deployed still needs a review.
     has_expired = count.expired and change.spec.type is not ChangeType.STANDARD
     is_spent = bool(change.spec.cancel or count.rejected_by or has_expired or change.debts_only)
+    # Without all its approvals, it only waits for them as long as it covers its rollback.
     continues = bool(remaining) and not is_spent and (count.complete or not is_over)
     if continues or any(map(_delays_review, promotions)):
         return _in_implementation(
             change, count, _describe_remaining(remaining, promotions), until, now, continues=continues
         )
     setbacks = "; ".join((*_setbacks(uses), *_doubts(change, uses)))
+    # Closing it earlier would end the cover for its rollback.
     if is_over and needs_no_review(change, uses):
         message = "the standard change succeeded"
         return ChangeState(ChangePhase.CLOSED, reasons.CLOSED, message, approved=True, outcome=ReviewOutcome.SUCCESSFUL)
@@ -440,6 +446,7 @@ def _used(  # noqa: PLR0913
         # The gates of its other environments, and pipelines, take this condition for a permission.
         return replace(state, approved=None)
     actual = outcome_of_uses(uses, is_complete=not remaining)
+    # No review can make a success of a release that did not stay, or did not get everywhere.
     if state.outcome is ReviewOutcome.SUCCESSFUL and actual is not ReviewOutcome.SUCCESSFUL:
         return replace(state, message=f"closed as {actual} ({outcome}), although {state.message}", outcome=actual)
     return state

@@ -92,7 +92,11 @@ def as_one_container(evictions: Iterable[Eviction]) -> CrashedContainer:
 def continued_series(
     previous: TargetHealth | None, crashed: Sequence[CrashedContainer], restarts: int, start: datetime, now: datetime
 ) -> CrashSeries | None:
-    """The series of ``previous`` with the crashes since, or a new one. It begins at ``start`` at the earliest."""
+    """Return the series of crashes of ``previous`` with those since, or a new one.
+
+    It begins at ``start`` at the earliest. ``restarts`` is the number of all restarts, from which the crashes between
+    two checks are estimated.
+    """
     series = previous.crashes if previous is not None else None
     seen_until = previous.last_crash.at if previous is not None and previous.last_crash else start
     was_lasting = series is not None and series.is_lasting
@@ -103,19 +107,23 @@ def continued_series(
             # Replacing the pods does not end it.
             return True
         is_recent = container.restarted_at is None or now < container.recovers_at(is_lasting=False)
+        # A single crash is no series, and neither is an old one from which the container has recovered.
         return container.repeats and (is_new or is_recent)
 
     members = [each for each in crashed if belongs(each)]
     if not members:
         return series
+    # It is not known which container has had the restarts since the last check, so they are shared evenly.
     unseen = max(0, restarts - (previous.restarts if previous is not None else 0)) // len(members)
     counts = {each: min(each.count, max(2, unseen + (each.restarted_at is None))) for each in members}
     first = max(start, min(each.first_of(count) for each, count in counts.items()))
+    # A few crashes from which it had recovered do not add to the new ones.
     if series is None or (not was_lasting and first > series.ends_at + _RECOVERY):
         since, count = first, sum(counts.values())
     else:
         new = (each for each in members if each.crash.at > seen_until)
         since, count = series.since, series.count + sum(min(each.count, max(1, unseen)) for each in new)
+    # Once a series is lasting, it stays so, and takes longer to end.
     is_lasting = was_lasting or (count >= _MIN_CRASHES and any(_keeps_crashing(each, since) for each in members))
     ends = [each.recovers_at(is_lasting=is_lasting) for each in members]
     ends_at = max(*ends, series.ends_at if series is not None else since)

@@ -223,7 +223,13 @@ class Transition:
         return _removal(name, Effect.DELETED if name in self.allowed else Effect.NOT_ALLOWED, detail)
 
     def _of_dropped(self, obj: Manifest, source: InPlace, live: LiveData) -> Iterator[Removal]:
+        """Yield what happens to an object that the plan no longer has, and to its data.
+
+        It stays if it asks for that, or if Lockflight keeps it. Otherwise it goes, but a deployment only deletes data
+        that the release names in ``deleteData``.
+        """
         name, current = object_name(obj, self.target), self._live(obj, live) if self._may_hold_data(obj) else obj
+        # An object that is gone already has nothing to lose.
         if current is None:
             return
         data, is_named = self._data_in(obj, current, live), name in self.allowed
@@ -236,6 +242,7 @@ class Transition:
         is_kept = all(asks_to_keep) if is_named else any(asks_to_keep) or (source.is_leftover and data is not None)
         if is_kept or (not is_named and (is_spare_copy or (source.by_tool and is_definition(obj)))):
             found = None if data is None else _removal(name, Effect.KEPT, data)
+            # It holds no data, but approvers must not read that it is removed.
             if found is None and asks_to_keep[0 if self.action is Action.REMOVE else 1]:
                 yield _removal(name, Effect.STAYS, _ASKS_TO_STAY)
         elif data is not None:
@@ -247,6 +254,7 @@ class Transition:
             return
         if found is not None:
             yield found
+            # Its volumes can only be kept by leaving the StatefulSet itself in place.
             if found.effect is Effect.KEPT and claim_templates(obj):
                 yield _removal(name, Effect.STAYS, "deleting it would delete its volumes")
 

@@ -44,7 +44,10 @@ _HEALTH_WARNINGS: Final = {
 
 
 async def show(visit: Visit, refused: str = "", status: int = 200, unsent: Unsent | None = None) -> web.Response:
-    """``/sign-off/{stack}/{name}``. ``refused`` is why the answer was not accepted."""
+    """Render ``/sign-off/{stack}/{name}``: what there is to try, what speaks against it, and the visitor's answer.
+
+    ``refused`` says why an answer was not accepted, and ``unsent`` is what the visitor had typed.
+    """
     stack, name = visit.request.match_info["stack"], visit.request.match_info["name"]
     promotion = await visit.person.get(Promotion, stack, name)
     release = await visit.person.get(Release, stack, promotion.spec.release_ref.name) if promotion else None
@@ -59,6 +62,7 @@ async def show(visit: Visit, refused: str = "", status: int = 200, unsent: Unsen
     own = {
         n: e for n, e in enumerate(promotion.status.sign_offs) if objects.persons.same(e.by or "", visit.person.name)
     }
+    # If the visitor's last answer does not count, the page says why, and does not show it as given.
     not_counted = uncounted.get(max(own, default=-1))
     own_entries = [] if not_counted else list(own.values())
     panel = await decisions.panel(visit, stack, requests, matter)
@@ -77,6 +81,7 @@ async def show(visit: Visit, refused: str = "", status: int = 200, unsent: Unsen
         release=release,
         url=environment.url(release.spec.application) if environment else None,
         already_live=live,
+        # A release that is live already has no way ahead, so neither its route nor its next steps are shown.
         route="" if live else describe_route(release, promotion),
         warnings=(
             *route_warnings(release, promotion),
@@ -89,6 +94,7 @@ async def show(visit: Visit, refused: str = "", status: int = 200, unsent: Unsen
         next_steps=[*_following(visit, objects, promotion, release)] if waits and not live else [],
         waits=waits,
         panel=panel,
+        # The visitor only sees the deadline of a role in which they can answer.
         by=min((each.by for each in steps if each.by and each.who in panel.roles), default=None),
         withdrawal=await decisions.withdrawal(visit, matter) if waits else None,
         rejections=[each for each in standing_rejections(release) if each.environment == here],

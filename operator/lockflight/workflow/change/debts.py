@@ -142,22 +142,29 @@ async def _read_progress(deps: Deps, change: ChangeRequest, now: datetime) -> _P
 async def _add_progress(
     deps: Deps, progress: _Progress, change: ChangeRequest, debts: Sequence[Debt], s: PartialInput, now: datetime
 ) -> None:
-    """Judge the debts of one release in one environment."""
+    """Judge the debts of one release in one environment, and note in ``progress`` what has become of each.
+
+    A debt has passed once its gate is open, has lapsed if the release has left without the test, or else gets the step
+    that makes up for it. One that no later verdict can settle is left to people's decisions.
+    """
     departure = lapses.departure_of(s, change)
     successor = departure.successor if departure is not None else None
     promotion = await _read_successor(deps, s.request.release, s) if successor else None
     later = _changes_of(deps, s.stack, successor) if successor else ()
     for debt in debts:
         verdict, lapse = _evaluate_debt(debt, s, now), None
+        # A test is only owed for what runs, or else it would stop the tested release that replaces this one.
         if departure is not None and debt.gate in lapses.TESTS and not (verdict is not None and verdict.open):
             # The reviews of its commits stay owed, unless the next release will be asked for them.
             owes_reviews = debt.replaced_commits is not None and not departure.is_undone
             verdict = _evaluate_debt(debt, s, now, only_reviews=True) if owes_reviews else None
             if verdict is None or verdict.open:
                 lapse = lapses.why_lapsed(debt, departure, promotion, later)
+                # It does not lapse yet, for example because the successor owes the same test.
                 if lapse is None:
                     progress.steps[debt.key] = how_successor_settles(debt, departure, later)
                     continue
+        # The readings of the reviews that settle the debt have to be on record.
         if verdict is not None and verdict.open and debt.replaced_commits is not None:
             for entry in joined_entries(_as_owed(debt, s)):
                 await deps.audit.seal(s.stack, entry)

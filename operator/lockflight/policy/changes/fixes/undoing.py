@@ -128,7 +128,13 @@ def _loss(
     environment: str,
     rules: EnvironmentSpec,
 ) -> Loss:
+    """Return what the build would undo of one fix: all of it, some of its values, or nothing.
+
+    A build has the fix's code if it declares that, is based on the code that runs, or has the commit in its history.
+    Without such proof, an ordinary fix only counts as lost if the build may be older than it.
+    """
     later = record.fixes[record.fixes.index(fix) + 1 :]
+    # Later fixes and the release that runs have this fix, too, so naming any of them is enough.
     carriers = {fix.release, record.release, *(each.release for each in later)}
     is_declared = not carriers.isdisjoint(build.names)
     has_code = is_declared or build.has_code_of(record.version)
@@ -136,8 +142,10 @@ def _loss(
     commits = (fix.commit, running and commit_of(running, build.releases)) if fix.commit else ()
     is_shown = has_code or any(build.has_commit(each) for each in commits if each)
     is_merged = build.follows(fix.merged_by)
+    # A hotfix is made beside the main line, so a later build lacks it until some release has included it.
     if fix.is_hotfix and not (has_code or build.follows(fix.included_by) or (fix.included_by and is_shown)):
         return Loss(fix=fix, lacks_fix=True, is_undeclared_hotfix=True)
+    # It is not known which values this fix has changed, so they cannot be compared.
     if fix.is_opaque and not (is_declared or is_merged):
         return Loss(fix=fix, lacks_fix=True)
     is_unaware = not is_shown and build.precedes(fix.created_at, fix.committed_at)
