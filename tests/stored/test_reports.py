@@ -17,6 +17,7 @@ from lockflight.insight.population import (
     recorded_changes,
 )
 from lockflight.policy.audit.deliveries import DeliveryRecords
+from lockflight.policy.audit.events import Applied, Overridden
 from lockflight.policy.delivery import recent_figures
 from tests.stored.fixtures import EVERYTHING, FORMATS, Stored
 
@@ -59,10 +60,11 @@ def old_record(action: str, sequence: int, /, **facts: object) -> AuditRecordSpe
     return AuditRecordSpec.model_validate(raw["spec"] | {"action": action, "sequence": sequence, "facts": facts})
 
 
-def old_start(sequence: int, action: str, **verdict: str) -> AuditRecordSpec:
+def old_start(sequence: int, action: str, **verdict: str) -> Applied:
     approvals = [{"role": "cab", "by": name, "decision": "Approved"} for name in ("alice", "bob")]
     change, verdicts = {"uid": "chg", "approvals": approvals}, [{"gate": "ChangeControl", **verdict}]
-    return old_record("Applied", sequence, action=action, change=change, verdicts=verdicts)
+    facts = {"action": action, "environment": "production", "change": change, "verdicts": verdicts}
+    return Applied.of(old_record("Applied", sequence, **facts))
 
 
 def test_the_approvers_of_an_old_covered_rollback_are_inferred_from_its_deployment() -> None:
@@ -74,8 +76,8 @@ def test_the_approvers_of_an_old_covered_rollback_are_inferred_from_its_deployme
 
 def test_who_overrode_a_freeze_is_inferred_for_an_old_record_also_if_its_start_is_in_the_archive() -> None:
     start = old_start(1, "Deploy", message="change chg is approved by alice")
-    old = old_record("Overridden", 2, approvals=[{"role": "cab", "by": "alice"}])
-    new = old_record("Overridden", 2, approvals=[{"index": 0, "role": "cab", "by": "alice"}])
+    old = Overridden.of(old_record("Overridden", 2, approvals=[{"role": "cab", "by": "alice"}]))
+    new = Overridden.of(old_record("Overridden", 2, approvals=[{"index": 0, "role": "cab", "by": "alice"}]))
     for starts in ([start], []):
         assert [*map(describe_approval, approvals_of_override(old, starts))] == ["alice (cab, inferred)"]
     assert [*map(describe_approval, approvals_of_override(new, []))] == ["alice (cab)"]

@@ -8,6 +8,7 @@ from pathlib import Path
 import lockflight
 
 SOURCE = Path(lockflight.__file__).parent
+REPLAYS = {"formats/records.py", "insight/recorded_fates.py", "policy/audit/deliveries.py"}
 
 
 @cache
@@ -54,19 +55,14 @@ def test_whoever_looks_up_the_settings_of_an_application_is_known():
     assert _files_with(".applications or {}", looks_up) <= read_values | edit_one_entry
 
 
-def test_what_gates_rely_on_reads_no_facts_by_hand():
-    def is_of_record(expression: str) -> bool:
-        return expression.rpartition(".")[2] == "facts" and expression != "entry.facts"
+def test_only_the_types_of_events_look_into_the_facts_of_a_record():
+    def touches_them(node: ast.AST) -> bool:
+        """A function may have that name, too."""
+        used = (each for each in ast.iter_child_nodes(node) if each is not getattr(node, "func", None))
+        return any(isinstance(each, ast.Attribute) and each.attr == "facts" for each in used)
 
-    def picks_a_fact(node: ast.AST) -> bool:
-        is_lookup = isinstance(node, ast.Subscript) or (isinstance(node, ast.Attribute) and node.attr == "get")
-        return is_lookup and is_of_record(ast.unparse(node.value))
-
-    deciding = ("policy/gates/", "policy/approvals/", "policy/changes/", "policy/environments/", "policy/fixes/")
-    deciding += ("policy/scans/keeping", "policy/audit/release_records", "workflow/gather/", "workflow/release")
-    # It only tells the history, on which no gate relies.
-    exempt = {"policy/changes/past.py"}
-    assert {name for name in _files_with("facts", picks_a_fact) if name.startswith(deciding)} <= exempt
+    # The chain seals and hashes them, whatever they say.
+    assert _files_with(".facts", touches_them) == {"policy/audit/events.py", "policy/audit/chain.py"} | REPLAYS
 
 
 def test_what_people_write_has_one_reader():
@@ -116,7 +112,8 @@ def test_only_the_account_describes_a_change():
     keep_released_keys = {"insight/documents/change.py", "insight/views/agenda.py", "insight/views/change.py"}
     fills_a_form = {"web/pages/promote.py"}
     searches = {"web/pages/board.py"}
-    assert readers <= keep_released_keys | fills_a_form | searches
+    reads_a_record = {"insight/views/exceptions.py"}
+    assert readers <= keep_released_keys | fills_a_form | searches | reads_a_record
 
     lists = ("route_rows", "undone_rows", "data_losses", "scan_rows", "custody_rows", "describe_replacements")
     callers = {

@@ -4,8 +4,7 @@ Only the gates know who counts, so the start states it, and nothing works it out
 only in the audit record, so that an operator that resumes after a crash seals what the gates saw.
 """
 
-from collections.abc import Iterable, Mapping
-from typing import Annotated, Any, Literal
+from typing import Annotated, Literal
 
 from pydantic import Field
 
@@ -69,8 +68,3 @@ class Authorization(Schema):
         None, description="true: an approved emergency whose rules let it continue if metrics have no value."
     )
     undoes: UndoneFixes | None = Field(None, description="The fixes that it undoes, and who has accepted that.")
-
-
-def as_inferred(approvals: Iterable[Mapping[str, Any]]) -> list[Mapping[str, Any]]:
-    """These approvals with the mark that nothing says that they counted. Only for showing, never for a record."""
-    return [{**each, "inferred": True} for each in approvals]

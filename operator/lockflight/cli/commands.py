@@ -11,6 +11,7 @@ from click.shell_completion import get_completion_class
 
 from lockflight.operations.errors import FAILED, NOT_FOUND, OK, TIMED_OUT, UNREACHABLE, USAGE, CliError
 lazy from lockflight.cli.guide import advise_on_command, advise_on_extra_argument, advise_on_option
+lazy from lockflight.policy.audit.facts import USE_NEWER, UnreadableRecordError
 
 EXIT_CODES = (
     (OK, "done"),
@@ -99,6 +100,15 @@ class Command(click.Command):
             msg = f"Got unexpected extra argument ({extra[0]}). {self.advise_on_extra(extra, args)}"
             raise click.UsageError(msg.rstrip(), ctx)
         return extra
+
+    def invoke(self, ctx: click.Context) -> Any:
+        """Run it. Any report can come upon a damaged audit record."""
+        try:
+            return super().invoke(ctx)
+        except ValueError as error:
+            if isinstance(error, UnreadableRecordError):
+                raise CliError(str(error), advice=USE_NEWER) from error
+            raise
 
     def advise_on_extra(self, extra: Sequence[str], args: Sequence[str]) -> str:
         """What to type instead of the ``extra`` words among ``args``; empty if nothing is known."""

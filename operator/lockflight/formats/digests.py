@@ -19,6 +19,7 @@ from lockflight.api.auditrecord import AuditRecordSpec
 from lockflight.api.environment import Environment, EnvironmentSpec
 from lockflight.formats import spellings
 from lockflight.policy.approvals.context import RULES_IN_CONTEXT
+from lockflight.policy.audit.events import RuleEvent
 from lockflight.policy.environments.effective import merge_baseline
 from lockflight.policy.terms.digests import canonical_digest
 from lockflight.policy.terms.plan import Plan, PlannedComponent
@@ -135,9 +136,9 @@ def rules_when_approved(
 ) -> EnvironmentSpec:
     """The effective rules at the time of that record, as far as the records of their ``edits`` show them."""
     earlier = {
-        spec.subject.uid: spec.facts["spec"]
+        spec.subject.uid: recorded
         for spec in edits
-        if "spec" in spec.facts
+        if (recorded := RuleEvent.of(spec).spec)
         and (spec.sequence < approval.sequence if spec.stack == approval.stack else spec.at <= approval.at)
     }
 

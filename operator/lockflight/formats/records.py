@@ -5,9 +5,9 @@ from collections.abc import Callable, Iterable, Mapping, Sequence
 from typing import Any, Final
 
 from lockflight.api import reasons
-from lockflight.api.auditrecord import AuditAction, AuditRecordSpec
-from lockflight.api.authorization import as_inferred
+from lockflight.api.auditrecord import AuditRecordSpec
 from lockflight.api.promotion import Action, Phase
+from lockflight.policy.audit.events import Applied, ChangeEnded, Overridden, RecordedDecision, Start
 
 _Facts = Mapping[str, Any]
 
@@ -20,50 +20,53 @@ _AFTER_VERIFICATION: Final = (Phase.AWAITING_SIGN_OFF, Phase.SUCCEEDED)
 
 
 def approvals(
-    start: AuditRecordSpec, earlier: Sequence[AuditRecordSpec], standing_in: Callable[[_Facts], Sequence[_Facts]]
-) -> Sequence[_Facts]:
+    start: Start, earlier: Sequence[Start], standing_in: Callable[..., Sequence[RecordedDecision]]
+) -> Sequence[RecordedDecision]:
     """The approvals that counted. Without the fact: the standing ones of the people whom gate ChangeControl named.
 
     Where it named nobody, they are marked as inferred. ``earlier`` are other starts, oldest first.
     """
-    if (recorded := (start.facts.get("authorization") or {}).get("approvals")) is not None:
-        return tuple(recorded)
-    standing = standing_in(start.facts if start.action is AuditAction.STARTED else start.facts.get("change") or {})
-    verdict = next(iter(_verdicts(start, reasons.CHANGE_CONTROL)), {})
-    if verdict.get("outcome") == "NotApplicable":
+    if start.authorization is not None and start.authorization.approvals is not None:
+        return RecordedDecision.like_each(start.authorization.approvals)
+    change, verdict = start.under, start.verdict_of(reasons.CHANGE_CONTROL)
+    standing = standing_in(change.approvals, change.generation, change.plan_digest)
+    if verdict.outcome == "NotApplicable":
         return ()
-    if verdict.get("reason") == reasons.BACK_OUT:
+    if verdict.reason == reasons.BACK_OUT:
         reverted = [each for each in earlier if _is_reverted_by(each, start)]
-        return as_inferred(approvals(reverted[-1], (), standing_in) if reverted else standing)
-    if (named := _APPROVERS.search(verdict.get("message", ""))) is None:
-        return as_inferred(standing)
-    return [each for each in standing if f", {each.get('onBehalfOf') or each.get('by')}, " in f", {named[1]}, "]
+        return _inferred(approvals(reverted[-1], (), standing_in) if reverted else standing)
+    if (named := _APPROVERS.search(verdict.message)) is None:
+        return _inferred(standing)
+    return [each for each in standing if f", {each.on_behalf_of or each.by}, " in f", {named[1]}, "]
 
 
-def _is_reverted_by(start: AuditRecordSpec, back_out: AuditRecordSpec) -> bool:
-    uses = {(s.stack, s.facts.get("environment"), (s.facts.get("change") or {}).get("uid")) for s in (start, back_out)}
-    is_deployment = start.facts.get("action") not in (Action.ROLLBACK, Action.REMOVE)
-    return len(uses) == 1 and is_deployment and start.sequence < back_out.sequence
+def _inferred(decisions: Iterable[RecordedDecision]) -> list[RecordedDecision]:
+    return [each.as_inferred() for each in decisions]
 
 
-def overriding_approvals(override: AuditRecordSpec, counted: Iterable[_Facts]) -> Sequence[_Facts]:
+def _is_reverted_by(start: Start, back_out: Start) -> bool:
+    uses = {(each.record.stack, each.environment, each.under.uid) for each in (start, back_out)}
+    is_deployment = isinstance(start, Applied) and start.action is Action.DEPLOY
+    return len(uses) == 1 and is_deployment and start.record.sequence < back_out.record.sequence
+
+
+def overriding_approvals(override: Overridden, counted: Iterable[RecordedDecision]) -> Sequence[RecordedDecision]:
     """A guess at who let a start pass a freeze. A record Overridden listed all approvals, not only theirs."""
-    listed = {(each.get("role"), each.get("by")) for each in override.facts.get("approvals") or ()}
-    return as_inferred(each for each in counted if (each.get("role"), each.get("by")) in listed)
+    listed = {(each.role, each.by) for each in override.approvals}
+    return _inferred(each for each in counted if (each.role, each.by) in listed)
 
 
-def listed_approvals(override: AuditRecordSpec) -> Sequence[_Facts]:
+def listed_approvals(override: Overridden) -> Sequence[RecordedDecision]:
     """Those in a record Overridden. They are a guess if they have no index, because then it listed all."""
-    listed: Sequence[_Facts] = override.facts.get("approvals") or ()
-    return listed if all("index" in each for each in listed) else as_inferred(listed)
+    listed = override.approvals
+    return listed if all(each.index is not None for each in listed) else _inferred(listed)
 
 
-def freezes(start: AuditRecordSpec) -> tuple[str, ...]:
+def freezes(start: Start) -> tuple[str, ...]:
     """The active freezes that it passed, as namespace/name."""
-    if "authorization" in start.facts:
-        return tuple(passed["freeze"] for passed in start.facts["authorization"].get("freezes") or ())
-    verdicts = _verdicts(start, reasons.FREEZE)
-    return tuple(name for each in verdicts for name in _EXEMPTION.findall(each.get("message", "")))
+    if start.authorization is not None:
+        return tuple(passed.freeze for passed in start.authorization.freezes)
+    return tuple(_EXEMPTION.findall(start.verdict_of(reasons.FREEZE).message))
 
 
 def authorization(start: AuditRecordSpec) -> _Facts:
@@ -71,10 +74,6 @@ def authorization(start: AuditRecordSpec) -> _Facts:
     change = start.facts.get("change") or {}
     is_back_out = any(each.get("reason") == reasons.BACK_OUT for each in start.facts.get("verdicts") or ())
     return {"changeType": change.get("type"), "incident": change.get("incident"), "backOut": is_back_out or None}
-
-
-def _verdicts(start: AuditRecordSpec, gate: str) -> list[_Facts]:
-    return [each for each in start.facts.get("verdicts") or () if each.get("gate") == gate]
 
 
 # Other records
@@ -107,12 +106,11 @@ def course(status: _Facts, end: AuditRecordSpec) -> dict[str, Any]:
     return found | {name: value for name, value in known.items() if value is not None}
 
 
-def decisions_behind(end: _Facts, decided: Sequence[_Facts]) -> Sequence[_Facts]:
-    """The decisions that the uses of a change name in the facts of its end. Uses that name none leave a guess."""
-    uses = end.get("usedBy") or ()
-    if counted := {index for use in uses for index in use.get("approvals") or ()}:
-        return [each for each in decided if each.get("index") in counted]
-    return as_inferred(decided) if any("approvals" not in use for use in uses) else decided
+def decisions_behind(end: ChangeEnded, decided: Sequence[RecordedDecision]) -> Sequence[RecordedDecision]:
+    """The decisions that the uses of a change name in the record of its end. Uses that name none leave a guess."""
+    if counted := {index for use in end.used_by for index in use.approvals or ()}:
+        return [each for each in decided if each.index in counted]
+    return _inferred(decided) if any(use.approvals is None for use in end.used_by) else decided
 
 
 def target_of_record(name: str, targets: Iterable[tuple[str, str]]) -> tuple[str, str]:

@@ -9,6 +9,7 @@ from dataclasses import dataclass, field
 from lockflight.api.auditrecord import AuditAction, AuditRecord, AuditRecordSpec
 from lockflight.api.common import ChangeType
 from lockflight.policy.audit.chain import DELETED_RULE_KEY
+from lockflight.policy.audit.events import ChangeEnded, Event, Start
 
 
 @dataclass(slots=True)
@@ -36,7 +37,7 @@ def abandoned_debts(records: Iterable[AuditRecord]) -> Iterator[tuple[AuditRecor
         elif spec.action is AuditAction.REVIEWED and uid in owing:
             owing[uid].is_reviewed = True
         elif spec.action is AuditAction.FINISHED and uid in owing:
-            if all(debt.get("settledBy") for debt in spec.facts.get("debts") or ()):
+            if all(debt.settled_by for debt in ChangeEnded.of(spec).debts):
                 settled.add(uid)
         elif (spec.subject.kind, spec.key) == ("Environment", DELETED_RULE_KEY):
             for each in [each for each in owing.values() if each.uid not in settled]:
@@ -46,13 +47,12 @@ def abandoned_debts(records: Iterable[AuditRecord]) -> Iterator[tuple[AuditRecor
 
 
 def _add_debts(owing: dict[str, OwingChange], spec: AuditRecordSpec) -> None:
-    facts, uid, name = spec.facts, spec.subject.uid, spec.subject.name
-    if spec.action is not AuditAction.UNAUTHORIZED:
-        change = facts.get("change") or facts
+    event, uid, name = Event.of(spec), spec.subject.uid, spec.subject.name
+    if start := Start.at(spec):
         # A bulk change is in the operator's namespace, where it stays and goes on owing.
-        if change.get("type") != ChangeType.EMERGENCY or "/" in facts.get("changeName", ""):
+        if start.under.type is not ChangeType.EMERGENCY or "/" in (start.change_name or ""):
             return
-        uid, name = str(change.get("uid")), str(change.get("name"))
+        uid, name = start.under.uid, start.under.name
     each = owing.setdefault(uid, OwingChange(uid, name, spec))
-    each.environments.update(facts.get("environments") or [str(facts.get("environment"))])
-    each.skipped.update((facts.get("authorization") or {}).get("skipped") or ())
+    each.environments.update(event.environments or [event.environment])
+    each.skipped.update(start.skipped if start else ())

@@ -10,7 +10,7 @@ from typing import Any, Final
 
 import rfc8785
 
-from lockflight.api.auditrecord import AuditAction, AuditRecord, AuditRecordSpec, record_name
+from lockflight.api.auditrecord import AuditAction, AuditRecord, record_name
 from lockflight.api.common import Meta
 from lockflight.api.freezewindow import FreezeWindow, FreezeWindowSpec
 from lockflight.insight.chain_survey import ChainSurvey
@@ -19,7 +19,6 @@ from lockflight.insight.views.rule import replaced_spec, without_edit
 from lockflight.policy.audit.chain import (
     CHART_VALUES_KINDS,
     DELETED_RULE_KEY,
-    STAYS_IN_FORCE,
     ChainVerifier,
     Finding,
     Flaw,
@@ -27,9 +26,10 @@ from lockflight.policy.audit.chain import (
     head_of,
     json_differences,
 )
+from lockflight.policy.audit.events import DECISION_WORDS, Decided, Difference, Event, RulesChanged, TookEffect
 from lockflight.policy.audit.losses import Loss, describe_losses, losses_after, losses_in, without_losses
 from lockflight.policy.calendar.windows import freeze_occurrences
-from lockflight.policy.changes.counted import decider
+from lockflight.policy.changes.counted import standing_approvals
 from lockflight.policy.gates.rules import field_changes
 from lockflight.policy.terms.digests import canonical_json
 from lockflight.policy.terms.secrecy import mask_secrets, numbered_mask
@@ -290,7 +290,7 @@ def records_of_change(records: Iterable[AuditRecord], namespace: str, change: st
     uids = {
         r.spec.subject.uid
         for r in ordered
-        if r.spec.facts.get("changeName") == (change if r.spec.stack == namespace else f"{namespace}/{change}")
+        if Event.of(r.spec).change_name == (change if r.spec.stack == namespace else f"{namespace}/{change}")
         or (r.spec.subject.kind, r.spec.subject.namespace, r.spec.subject.name) == ("ChangeRequest", namespace, change)
     }
     own = tuple(r for r in ordered if r.spec.subject.uid in uids)
@@ -314,7 +314,7 @@ def versions_that_took_effect(records: Iterable[AuditRecord], instant: datetime)
         r
         for r in sorted(known, key=lambda r: (r.spec.stack, r.spec.sequence))
         if r.spec.action is AuditAction.RULES_CHANGED
-        and (STAYS_IN_FORCE not in r.spec.facts or (r.spec.subject.uid, r.spec.key) in approved)
+        and (RulesChanged.of(r.spec).stays_in_force is None or (r.spec.subject.uid, r.spec.key) in approved)
     ]
 
 
@@ -323,12 +323,6 @@ _ENDED: Final = "ended"
 _LIFTED: Final = "lifted"
 _GOVERNED: Final = ("ChangeSystem", "Environment", "FreezeWindow", "ReleaseCalendar")
 """Kinds for which governance requires approvals."""
-_DECISIONS: Final = {
-    AuditAction.APPROVED: "Approved",
-    AuditAction.REFUSED: "Rejected",
-    AuditAction.WITHDRAWN: "Withdrawn",
-    AuditAction.DEFERRED: "Withdrawn",
-}
 
 
 @dataclass(frozen=True, slots=True)
@@ -357,8 +351,7 @@ class RuleVersion:
     @property
     def generation(self) -> int | None:
         """Number of the version."""
-        recorded = self.record.spec.facts.get("generation")
-        return int(recorded) if recorded is not None else None
+        return RulesChanged.of(self.record.spec).generation
 
     @property
     def is_in_force(self) -> bool:
@@ -377,42 +370,40 @@ class RuleVersion:
 
 def rule_version(record: AuditRecord, records: Sequence[AuditRecord], instant: datetime) -> RuleVersion:
     """The version in ``record`` as of ``instant``; ``records`` are those of the stack and of the operator."""
-    spec = record.spec
-    edits = _unapproved_edits(record, records, instant)
+    spec, version = record.spec, RulesChanged.of(record.spec)
+    own = [each for each in records if each.spec.subject.uid == spec.subject.uid]
+    edits = _unapproved_edits(version, own, instant)
     # An edit that undoes another one is the same version.
-    generations = {each.get("generation") for each in (spec.facts, *edits) if _has_same_spec(each, spec.facts)}
-    digest = _digest_with_identities(record, records, instant)
+    generations = {each.generation for each in (version, *edits) if _has_same_spec(each, version)}
+    digest = _digest_with_identities(version, records, instant)
     decisions = [
-        {**r.spec.facts, "by": r.spec.by, "decision": _DECISIONS[r.spec.action]}
-        for r in records
-        if r.spec.subject.uid == spec.subject.uid
-        and r.spec.action in _DECISIONS
-        and r.spec.facts.get("generation") in generations
-        and digest in (None, r.spec.facts.get("planDigest"))
-        and r.spec.instant <= instant
+        each
+        for each in Decided.among(own)
+        if each.record.action in DECISION_WORDS
+        and each.generation in generations
+        and digest in (None, each.plan_digest)
+        and each.record.instant <= instant
     ]
-    people = approvers({"approvals": decisions})
-    own = [r.spec for r in records if r.spec.subject.uid == spec.subject.uid]
-    effect = next((each for each in own if each.action is AuditAction.TOOK_EFFECT and each.key == spec.key), None)
+    effect = next((each for each in TookEffect.among(own) if each.record.key == spec.key), None)
     changes = tuple(
         str(change)
-        for row in _differences(spec, effect, own)
-        for change in field_changes(str(row["path"]), row.get("from"), row.get("to"))
+        for row in _differences(version, effect, own)
+        for change in field_changes(row["path"], row.get("from"), row.get("to"))
     )
-    state = _state(record, decisions, _required(record, records, instant))
+    state = _state(version, decisions, _required(version, records, instant))
     if state == _IN_FORCE and spec.subject.kind == "FreezeWindow":
-        state = _state_of_freeze(spec.facts.get("spec") or {}, decisions, instant)
-    if edits and (latest := edits[-1].get("generation")) not in generations:
+        state = _state_of_freeze(version.spec, decisions, instant)
+    if edits and (latest := edits[-1].generation) not in generations:
         state += f"; version {latest} was not approved"
-    return RuleVersion(record, people, state, changes, effect.instant if effect is not None else None)
+    return RuleVersion(record, approvers(decisions), state, changes, effect.record.instant if effect else None)
 
 
-def _has_same_spec(one: Mapping[str, Any], other: Mapping[str, Any]) -> bool:
+def _has_same_spec(one: RulesChanged, other: RulesChanged) -> bool:
     """Only the digests tell if one record has a secret, and the other its mask."""
-    return one.get("spec") == other.get("spec") or ("digest" in one and one["digest"] == other.get("digest"))
+    return one.spec == other.spec or (one.digest is not None and one.digest == other.digest)
 
 
-def _state_of_freeze(recorded: Mapping[str, Any], decisions: Sequence[Mapping[str, Any]], instant: datetime) -> str:
+def _state_of_freeze(recorded: Mapping[str, Any], decisions: Sequence[Decided], instant: datetime) -> str:
     """Whether a freeze that had its approvals still applied, or would."""
     try:
         spec = FreezeWindowSpec.model_validate(recorded, extra="ignore")
@@ -423,77 +414,56 @@ def _state_of_freeze(recorded: Mapping[str, Any], decisions: Sequence[Mapping[st
         return _IN_FORCE
     if spec.train is not None and spec.lift is None:
         return f"{_IN_FORCE} for train {spec.train.name}"
-    latest = {(str(row.get("role")), decider(row)): row["decision"] for row in decisions}
-    approved = Counter(role for (role, _), decision in latest.items() if decision == "Approved")
+    approved = Counter(each.role for each in standing_approvals(decisions))
     needs = spec.override.approvals if spec.override else ()
     if spec.lift is not None and all(approved[need.role] >= need.count for need in needs):
         return _LIFTED
     return _IN_FORCE if nearest.current or nearest.next else _ENDED
 
 
-def _differences(
-    version: AuditRecordSpec, effect: AuditRecordSpec | None, own: Sequence[AuditRecordSpec]
-) -> Iterable[Mapping[str, Any]]:
+def _differences(version: RulesChanged, effect: TookEffect | None, own: Sequence[AuditRecord]) -> Iterable[Difference]:
     """A record has those from the edit before it, which may never have been in force."""
-    new = version.facts.get("spec") or {}
-    old = without_edit(new, version.facts.get("diff") or ())
-    for each in own:
-        is_replaced = effect is not None and each.facts.get("generation") == effect.facts.get("replaces")
-        if each.action is AuditAction.RULES_CHANGED and is_replaced:
-            old = replaced_spec(each, version, own)
-            break
-    return json_differences(*mask_secrets([old, new], numbered_mask()))
+    replaced = next((each for each in RulesChanged.among(own) if effect and each.generation == effect.replaces), None)
+    old = replaced_spec(replaced, version, own) if replaced else without_edit(version.spec, version.diff or ())
+    return json_differences(*mask_secrets([old, version.spec], numbered_mask()))
 
 
-def _unapproved_edits(
-    record: AuditRecord, records: Iterable[AuditRecord], instant: datetime
-) -> list[Mapping[str, Any]]:
-    """The facts of the edits that left the version in ``record`` in force, oldest first."""
-    version = record.spec.subject.uid, record.spec.facts.get("generation")
-    edits = (r.spec for r in records if STAYS_IN_FORCE in r.spec.facts and r.spec.instant <= instant)
-    own = (each.facts for each in edits if (each.subject.uid, each.facts[STAYS_IN_FORCE]) == version)
-    return sorted(own, key=lambda facts: facts["generation"])
+def _unapproved_edits(version: RulesChanged, own: Iterable[AuditRecord], instant: datetime) -> list[RulesChanged]:
+    """The edits that left a version in force, oldest first."""
+    edits = (each for each in RulesChanged.among(own) if each.stays_in_force and each.record.instant <= instant)
+    return sorted((e for e in edits if e.stays_in_force == version.generation), key=lambda each: each.generation or 0)
 
 
-def _digest_with_identities(record: AuditRecord, records: Sequence[AuditRecord], instant: datetime) -> str | None:
+def _digest_with_identities(version: RulesChanged, records: Sequence[AuditRecord], instant: datetime) -> str | None:
     """The digest that approvals of a baseline need, if values of the chart changed during this version of it."""
-    uid, generation = record.spec.subject.uid, record.spec.facts.get("generation", 0)
     in_force = rules_on((r for r in records if r.spec.subject.kind in CHART_VALUES_KINDS), instant)
-    for values in sorted(in_force, key=lambda each: -each.spec.sequence):
-        for baseline in values.spec.facts.get("baselines") or ():
-            if baseline["uid"] == uid and baseline["generation"] >= generation:
-                return str(baseline["planDigest"])
+    for values in RulesChanged.among(sorted(in_force, key=lambda each: -each.spec.sequence)):
+        for baseline in values.baselines:
+            if baseline.uid == version.record.subject.uid and baseline.generation >= (version.generation or 0):
+                return baseline.plan_digest
     return None
 
 
-def _state(record: AuditRecord, decisions: Sequence[Mapping[str, Any]], needs: Mapping[str, int]) -> str:
+def _state(version: RulesChanged, decisions: Sequence[Decided], needs: Mapping[str, int]) -> str:
     """Whether the version was in force. New freezes are in force at once."""
-    kind, new = record.spec.subject.kind, record.spec.facts.get("generation") == 1
-    holds_train = "train" in (record.spec.facts.get("spec") or {})
+    kind, new, holds_train = version.record.subject.kind, version.generation == 1, "train" in version.spec
     if kind in CHART_VALUES_KINDS and needs:
         return f"{_IN_FORCE} where the baseline is approved"
     if kind not in _GOVERNED or not needs or (kind == "FreezeWindow" and (new or holds_train)):
         return _IN_FORCE
-    decisions_by_person = {(decider(row), str(row.get("role"))): row["decision"] for row in decisions}
-    if any(row["decision"] == "Rejected" for row in decisions):
+    if any(each.decision == "Rejected" for each in decisions):
         return "rejected: nothing could be promoted under it"
-    counts = {
-        role: sum(r == role and decision == "Approved" for (_, r), decision in decisions_by_person.items())
-        for role in needs
-    }
+    counts = Counter(each.role for each in standing_approvals(decisions))
     missing = [f"{count - counts[role]} of {role}" for role, count in needs.items() if counts[role] < count]
     return f"not approved: lacked {', '.join(missing)}" if missing else _IN_FORCE
 
 
-def _required(record: AuditRecord, records: Iterable[AuditRecord], instant: datetime) -> dict[str, int]:
+def _required(version: RulesChanged, records: Iterable[AuditRecord], instant: datetime) -> dict[str, int]:
     """The approvals that rules needed at that time, by role, from the governance of baselines and environments."""
     environments = rules_on((each for each in records if each.spec.subject.kind == "Environment"), instant)
-    tier = (record.spec.facts.get("spec") or {}).get("tier")
     needs: dict[str, int] = {}
-    for spec in (each.spec.facts.get("spec") or {} for each in environments):
-        if tier is not None and spec.get("tier") != tier:
-            continue
-        for need in (spec.get("governance") or {}).get("approvals") or ():
+    for environment in (each for each in RulesChanged.among(environments) if version.tier in (None, each.tier)):
+        for need in (environment.spec.get("governance") or {}).get("approvals") or ():
             role = str(need.get("role"))
             needs[role] = max(needs.get(role, 0), int(need.get("count") or 1))
     return needs

@@ -7,6 +7,7 @@ from typing import NamedTuple, Self
 from lockflight.api.auditrecord import AuditAction, AuditRecord, record_name
 from lockflight.policy.audit.archive import start_of
 from lockflight.policy.audit.chain import ChainVerifier, Finding, Flaw, Head, genesis
+from lockflight.policy.audit.events import Event
 from lockflight.policy.audit.losses import Loss, losses_after
 from lockflight.policy.record_comparison import (
     ActualState,
@@ -97,7 +98,7 @@ class ChainSurvey:
                 [each for each in self.helm_actions if each.sequence > sealed.up_to],
             )
         elif helm_actions_after([record], self.sealed.up_to if self.sealed else 0):
-            namespace = str(spec.facts.get("namespace", ""))
+            namespace = Event.of(spec).namespace
             self.helm_actions.append(HelmAction(spec.sequence, record.metadata.name, spec.instant, namespace))
 
     def flaws(self) -> tuple[Finding, ...]:

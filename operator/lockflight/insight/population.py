@@ -8,32 +8,41 @@ from itertools import chain
 from typing import Any, Final
 
 from lockflight.api import reasons
-from lockflight.api.address import cluster_of
 from lockflight.api.analysis import AnalysisState, WatchStatus
 from lockflight.api.auditrecord import AuditAction, AuditRecord, AuditRecordSpec
 from lockflight.api.change_records import ReviewOutcome
 from lockflight.api.changerequest import ChangeRequest
 from lockflight.api.promotion import Action, Phase, Promotion
 from lockflight.api.reasons import STANDARD_PATTERN
-from lockflight.api.removals import recorded_options
 from lockflight.formats import records as older
 from lockflight.insight.recorded_fates import RecordedFates
 from lockflight.policy.analysis.watch import is_inconclusive
-from lockflight.policy.audit.deliveries import is_uninstall_rollback
-from lockflight.policy.audit.events import LOCKFLIGHT, name_in
+from lockflight.policy.audit.events import (
+    LOCKFLIGHT,
+    Applied,
+    ChangeEnded,
+    Decided,
+    DriftCorrected,
+    Event,
+    Finished,
+    Measured,
+    Overridden,
+    RecordedDecision,
+    Reviewed,
+    RulesChanged,
+    Start,
+    Started,
+    Ticket,
+    TicketUpdated,
+    Unauthorized,
+    name_in,
+)
 from lockflight.policy.changes.counted import approvals_in_status, standing_approvals
 from lockflight.policy.changes.removal_words import removal_noun
 from lockflight.policy.history.outcome import Outcome
 
 HEADERS: Final = ("Raised by", "Approved by", "Released by", "Reviewed by")
 """The columns of ``people`` and ``people_in``."""
-
-_DECISIONS: Final = {
-    AuditAction.APPROVED: "Approved",
-    AuditAction.REFUSED: "Rejected",
-    AuditAction.WITHDRAWN: "Withdrawn",
-    AuditAction.DEFERRED: "Withdrawn",
-}
 
 
 def people(change: ChangeRequest, promotions: Iterable[Promotion], records: Iterable[AuditRecord]) -> tuple[str, ...]:
@@ -50,38 +59,31 @@ def people_in(
 
     A start says whose approvals counted for it. Without one, only the change says which have expired or did not count.
     """
-    specs = [r.spec for r in records]
-    applied = [spec for spec in specs if spec.action is AuditAction.APPLIED]
-    starts = [spec for spec in specs if spec.action in (AuditAction.APPLIED, AuditAction.STARTED)]
-    own = [spec for spec in specs if spec.subject.kind == "ChangeRequest"]
-    ended = [spec.facts for spec in own if spec.action is AuditAction.FINISHED]
-    raised = [facts.get("creator") for facts in (*ended, *(spec.facts.get("change") or {} for spec in applied))]
-    raised += (spec.by for spec in own if spec.action is AuditAction.SUBMITTED)
-    reviewed = [f"{spec.by} ({spec.facts.get('role')})" for spec in own if spec.action is AuditAction.REVIEWED]
+    applied, starts = list(Applied.among(records)), list(Start.among(records))
+    own = [each for each in records if each.spec.subject.kind == "ChangeRequest"]
+    raised = [each.creator for each in (*ChangeEnded.among(own), *(start.under for start in applied))]
+    raised += (each.spec.by for each in own if each.spec.action is AuditAction.SUBMITTED)
+    reviewed = [f"{each.by} ({each.role})" for each in Reviewed.among(own)]
     if change is not None:
         status = change.status
         raised = [LOCKFLIGHT] if change.spec.unauthorized else [change.metadata.creator, *raised]
         raised += (each.by for each in status.submissions)
         reviewed += (f"{each.by} ({each.role})" for each in status.review)
     if starts:
-        approved = _names(_approvals_of_starts(starts))
+        approved = _names(approval for start in starts for approval in approvals_of_start(start, starts))
     else:
-        approved = _names(approvals_in_status(change)) if change else approvers(_last_version(own, ended))
-    released = [*(spec.facts.get("creator") for spec in applied), *(each.metadata.creator for each in promotions)]
+        approved = _names(approvals_in_status(change) if change else _last_approvals(own))
+    released = [*(each.creator for each in applied), *(each.metadata.creator for each in promotions)]
     return _distinct_names(raised, approved, released, reviewed)
 
 
-def _last_version(specs: Sequence[AuditRecordSpec], ended: Sequence[Mapping[str, Any]]) -> dict[str, Any]:
-    """The facts of a change as it ended, or else as it was last decided on, with its recorded decisions."""
-    decided = [
-        {**spec.facts, "by": spec.by, "decision": _DECISIONS[spec.action]}
-        for spec in specs
-        if spec.action in _DECISIONS
-    ]
-    versions = ended or decided
-    last = versions[-1] if versions else {}
-    # If the starts are in the archive, the end of the change still says which approvals they had.
-    return {**last, "approvals": older.decisions_behind(last, decided)}
+def _last_approvals(records: Sequence[AuditRecord]) -> Sequence[RecordedDecision]:
+    """The approvals of a change as it ended, or else as it was last decided on."""
+    decided, ends = list(Decided.among(records)), list(ChangeEnded.among(records))
+    if ends:
+        # If the starts are in the archive, the end of the change still says which approvals they had.
+        return standing_approvals(older.decisions_behind(ends[-1], decided), ends[-1].generation, ends[-1].plan_digest)
+    return standing_approvals(decided, decided[-1].generation, decided[-1].plan_digest) if decided else ()
 
 
 def describe_taken_back(outcomes: Iterable[Outcome | None], zone: tzinfo, now: datetime) -> list[str]:
@@ -90,56 +92,45 @@ def describe_taken_back(outcomes: Iterable[Outcome | None], zone: tzinfo, now: d
     return [*dict.fromkeys(f"{each.version} in {each.environment}: {each.describe(zone, now)}" for each in taken_back)]
 
 
-def approvers(change: Mapping[str, Any]) -> tuple[str, ...]:
-    """Who approved the current version and plan of a change and did not withdraw the approval."""
-    return _names(standing_approvals(change))
+def approvers(decisions: Iterable[RecordedDecision]) -> tuple[str, ...]:
+    """Who has approved, and did not withdraw the approval."""
+    return _names(standing_approvals(decisions))
 
 
-def describe_approval(entry: Mapping[str, Any]) -> str:
+def describe_approval(entry: RecordedDecision) -> str:
     """Who gave an approval, in which role, under which condition, and whether it is only inferred that it counted."""
-    person = " for ".join(
-        filter(None, (None if entry.get("ticket") else str(entry.get("by")), entry.get("onBehalfOf")))
-    )
-    notes = [str(entry.get("role")), "relayed from the ticket" if entry.get("ticket") else None]
-    if entry.get("condition"):
-        confirmed = f", confirmed by {entry['confirmedBy']}" if entry.get("confirmedBy") else ""
-        notes.append(f"condition: {entry['condition']}{confirmed}")
-    if entry.get("inferred"):
+    person = " for ".join(filter(None, (None if entry.ticket else str(entry.by), entry.on_behalf_of)))
+    notes = [entry.role, "relayed from the ticket" if entry.ticket else None]
+    if entry.condition:
+        confirmed = f", confirmed by {entry.confirmed_by}" if entry.confirmed_by else ""
+        notes.append(f"condition: {entry.condition}{confirmed}")
+    if entry.inferred:
         notes.append("inferred")
     return f"{person} ({', '.join(filter(None, notes))})"
 
 
-def _names(approvals: Iterable[Mapping[str, Any]]) -> tuple[str, ...]:
+def _names(approvals: Iterable[RecordedDecision]) -> tuple[str, ...]:
     return tuple(map(describe_approval, approvals))
 
 
-def approvals_of_start(start: AuditRecordSpec, earlier: Sequence[AuditRecordSpec] = ()) -> Sequence[Mapping[str, Any]]:
-    """The approvals that counted, from an Applied or Started record. ``earlier`` are other starts, oldest first."""
+def approvals_of_start(start: Start, earlier: Sequence[Start] = ()) -> Sequence[RecordedDecision]:
+    """The approvals that counted. ``earlier`` are other starts, oldest first."""
     return older.approvals(start, earlier, standing_approvals)
 
 
-def approvals_of_override(override: AuditRecordSpec, starts: Sequence[AuditRecordSpec]) -> Sequence[Mapping[str, Any]]:
+def approvals_of_override(override: Overridden, starts: Sequence[Start]) -> Sequence[RecordedDecision]:
     """The approvals that let a promotion pass a freeze, by the records of its ``starts`` if there are any."""
     if not starts:
         return older.listed_approvals(override)
-    freeze = f"{override.subject.namespace}/{override.subject.name}"
+    freeze = f"{override.record.subject.namespace}/{override.record.subject.name}"
     sealed = [
         approval
         for start in starts
-        for passed in (start.facts.get("authorization") or {}).get("freezes") or ()
+        for passed in (start.authorization.freezes if start.authorization else ())
         for approval in approvals_of_start(start)
-        if passed["freeze"] == freeze and approval["index"] in passed["overriddenBy"]
+        if passed.freeze == freeze and approval.index in passed.overridden_by
     ]
     return sealed or older.overriding_approvals(override, (a for start in starts for a in approvals_of_start(start)))
-
-
-def _change_of(start: AuditRecordSpec) -> tuple[str, str]:
-    """The UID of the change, and where it was used."""
-    return str((start.facts.get("change") or {}).get("uid")), f"{start.stack}/{start.facts.get('environment')}"
-
-
-def _approvals_of_starts(starts: Sequence[AuditRecordSpec]) -> list[Mapping[str, Any]]:
-    return [approval for start in starts for approval in approvals_of_start(start, starts)]
 
 
 def _distinct_names(*columns: Iterable[str | None]) -> tuple[str, ...]:
@@ -166,7 +157,7 @@ class RecordedKind(StrEnum):
 UNWATCHED: Final = "Unwatched"
 """The outcome of a deployment whose watch period has no result."""
 
-_ACTIONS: Final = {Action.ROLLBACK.value: RecordedKind.ROLLBACK, Action.REMOVE.value: RecordedKind.REMOVAL}
+_ACTIONS: Final = {Action.ROLLBACK: RecordedKind.ROLLBACK, Action.REMOVE: RecordedKind.REMOVAL}
 
 
 @dataclass(frozen=True, slots=True)
@@ -204,8 +195,8 @@ def hands_in(findings: Iterable[AuditRecordSpec]) -> Hands:
     found. A writer's name is marked on the object, so it stands for the other differences of that object, too.
     """
     by_object: dict[str, list[str]] = {}
-    for spec in findings:
-        by_object.setdefault(str(spec.facts.get("object")), []).extend(filter(None, [spec.facts.get("changedBy")]))
+    for finding in map(Unauthorized.of, findings):
+        by_object.setdefault(finding.object, []).extend(filter(None, [finding.changed_by]))
     of_guard = {name: found for name, found in by_object.items() if found and name.startswith("Namespace/")}
     openers = tuple(dict.fromkeys(chain.from_iterable(of_guard.values())))
     writers = [found or [_UNKNOWN] for name, found in by_object.items() if name not in of_guard]
@@ -254,15 +245,25 @@ class RecordedChange:
         return _happened_at(self.record)
 
     @property
+    def start(self) -> Applied | None:
+        """What its record says, if it is about a promotion."""
+        return Applied.at(self.record.spec)
+
+    @property
+    def version(self) -> str | None:
+        """That of its promotion."""
+        return start.version or None if (start := self.start) else None
+
+    @property
     def title(self) -> str:
         """What was done, such as "Rollback to payments 2.3.1"."""
-        release = f"{self.application} {self.record.spec.facts.get('version')}"
-        if is_uninstall_rollback(self.record.spec):
+        release, start = f"{self.application} {self.version}", self.start
+        if start and start.is_uninstall_rollback:
             return f"Rollback of {release}, by uninstalling it"
         return {
             RecordedKind.DEPLOYMENT: f"Deployment of {release}",
             RecordedKind.ROLLBACK: f"Rollback to {release}",
-            RecordedKind.REMOVAL: f"{removal_noun(recorded_options(self.record.spec.facts)).capitalize()} of {release}",
+            RecordedKind.REMOVAL: f"{removal_noun(start.removal if start else None).capitalize()} of {release}",
             RecordedKind.HANDOVER: f"Handover of {release}, which kept running",
             RecordedKind.ADOPTION: f"Adoption of {release}",
             RecordedKind.ACTIVITY: self.what,
@@ -273,8 +274,8 @@ class RecordedChange:
     @property
     def started_by(self) -> tuple[str, ...]:
         """``by``, with "Lockflight" for the operator."""
-        if self.record.spec.action is AuditAction.APPLIED:
-            return (name_in(self.record, self.record.spec.facts.get("creator")),)
+        if start := self.start:
+            return (name_in(self.record, start.creator),)
         return (LOCKFLIGHT,) if self.kind is RecordedKind.REVERT else self.by
 
     @property
@@ -285,14 +286,13 @@ class RecordedChange:
     @property
     def reason(self) -> str | None:
         """Why it was asked for, in the words of whoever did."""
-        return self.record.spec.facts.get("statedReason")
+        return start.stated_reason if (start := self.start) else None
 
     @property
     def pre_approval(self) -> str | None:
         """For a standard change: what gate StandardPattern said about its pattern at the start."""
-        verdicts = self.record.spec.facts.get("verdicts") or ()
-        passed = (each for each in verdicts if (each.get("gate"), each.get("outcome")) == (STANDARD_PATTERN, "Passed"))
-        return next((each.get("message") for each in passed), None)
+        verdict = start.verdict_of(STANDARD_PATTERN) if (start := self.start) else None
+        return verdict.message if verdict and verdict.outcome == "Passed" else None
 
     @property
     def approved_by(self) -> str:
@@ -309,7 +309,9 @@ class RecordedChange:
     def change_uid(self) -> str | None:
         """The UID of its change, if the record has it."""
         spec = self.record.spec
-        return spec.subject.uid if spec.subject.kind == "ChangeRequest" else (spec.facts.get("change") or {}).get("uid")
+        if spec.subject.kind == "ChangeRequest":
+            return spec.subject.uid
+        return start.under.uid or None if (start := self.start) else None
 
     @property
     def place(self) -> str:
@@ -319,7 +321,6 @@ class RecordedChange:
     def row(self) -> dict[str, Any]:
         """The change for tables and programs."""
         spec = self.record.spec
-        is_promotion = spec.action is AuditAction.APPLIED
         return {
             "at": f"{self.at:%Y-%m-%dT%H:%M:%SZ}",
             "kind": self.kind.value,
@@ -328,8 +329,8 @@ class RecordedChange:
             "tier": self.tier,
             "application": self.application,
             "what": self.what,
-            "version": spec.facts.get("version") if is_promotion else None,
-            "promotion": spec.subject.name if is_promotion else None,
+            "version": self.version,
+            "promotion": spec.subject.name if self.start else None,
             "change": self.change,
             "type": self.type,
             "by": list(self.by),
@@ -372,48 +373,46 @@ def unused_tickets(
     context, tickets = _Context(ordered), _Tickets(ordered)
     used = {ticket.key for record in ordered if (ticket := tickets.of(record)) is not None}
     # The deployments of a bulk change are in other chains, which may not have been read.
-    ended = (r.spec.facts for r in ordered if r.spec.action is AuditAction.FINISHED and r.spec.facts.get("usedBy"))
-    used |= {facts["ticket"]["key"] for facts in ended if facts.get("ticket")}
+    used |= {end.ticket.key for end in ChangeEnded.among(ordered) if end.used_by and end.ticket}
     return tuple(
-        (record, tickets.described(record.spec.facts))
+        (record, tickets.described(TicketUpdated.of(record.spec)))
         for record in ordered
         if _approves_ticket(record)
         and start <= record.spec.instant < end
-        and record.spec.facts["key"] not in used
+        and TicketUpdated.of(record.spec).key not in used
         and (tier is None or context.may_concern(record, tier))
     )
 
 
 def _approves_ticket(record: AuditRecord) -> bool:
-    return record.spec.action is AuditAction.TICKET_UPDATED and record.spec.facts.get("event") == "Approved"
+    return record.spec.action is AuditAction.TICKET_UPDATED and TicketUpdated.of(record.spec).event == "Approved"
 
 
 class _Tickets:
     """Finds the ticket of what was carried out, also if it was opened afterwards."""
 
     def __init__(self, records: Sequence[AuditRecord]) -> None:
-        self._approved = {record.spec.facts["key"] for record in records if _approves_ticket(record)}
-        self._latest: dict[str, Mapping[str, Any]] = {}
+        updates = list(TicketUpdated.among(records))
+        self._approved = {each.key for each in updates if each.event == "Approved"}
+        self._latest = {each.record.subject.uid: each for each in updates if each.event in ("Opened", "Approved")}
         self._required_since: dict[tuple[str, str], datetime] = {}
-        for spec in (record.spec for record in records):
-            if spec.action is AuditAction.TICKET_UPDATED and spec.facts.get("event") in ("Opened", "Approved"):
-                self._latest[spec.subject.uid] = spec.facts
-            gates = spec.facts.get("verdicts") or () if spec.action is AuditAction.APPLIED else ()
-            if any(each.get("gate") == reasons.TICKET and each.get("outcome") == "Passed" for each in gates):
-                self._required_since.setdefault((spec.stack, str(spec.facts.get("environment"))), spec.instant)
+        for start in Applied.among(records):
+            if start.verdict_of(reasons.TICKET).outcome == "Passed":
+                self._required_since.setdefault((start.record.stack, start.environment), start.record.instant)
 
-    def described(self, facts: Mapping[str, Any]) -> RecordedTicket:
-        """The ticket that these facts are about."""
-        approved = facts["key"] in self._approved or (facts.get("reading") or {}).get("approval") == "Approved"
-        return RecordedTicket(facts["key"], facts["system"], facts["number"], facts.get("url"), approved)
+    def described(self, ticket: Ticket) -> RecordedTicket:
+        """The ticket, with all that the records say about its approval."""
+        approved = ticket.key in self._approved or (
+            ticket.reading is not None and ticket.reading.approval == "Approved"
+        )
+        return RecordedTicket(ticket.key, ticket.system, ticket.number or "", ticket.url, approved)
 
     def of(self, record: AuditRecord) -> RecordedTicket | None:
         """The ticket, if the record is about a deployment, an activity, or a modification by hand."""
-        spec = record.spec
-        if spec.action not in (AuditAction.APPLIED, AuditAction.STARTED, AuditAction.UNAUTHORIZED):
+        spec, start = record.spec, Start.at(record.spec)
+        if start is None and spec.action is not AuditAction.UNAUTHORIZED:
             return None
-        change = spec.facts.get("change") or {} if spec.action is AuditAction.APPLIED else spec.facts
-        then, later = change.get("ticket"), self._latest.get(change.get("uid") or spec.subject.uid)
+        then, later = start and start.under.ticket, self._latest.get((start and start.under.uid) or spec.subject.uid)
         if then and (self.described(then).approved or not later):
             return self.described(then)
         return self.described(later) if later else None
@@ -423,16 +422,17 @@ class _Tickets:
         spec = change.record.spec
         since = self._required_since.get((spec.stack, change.environment))
         is_planned = change.kind not in (RecordedKind.BY_HAND, RecordedKind.REVERT)
-        is_required = "changeSystem" in spec.facts or (since is not None and since <= spec.instant)
+        activity = Started.at(spec)
+        is_required = bool(activity and activity.change_system) or (since is not None and since <= spec.instant)
         return replace(change, ticket=self.of(change.record), needs_ticket=is_planned and is_required)
 
 
 def _happened_at(record: AuditRecord) -> datetime:
     """When it was recorded. An activity that was recorded only after its schedule, as by an upgrade, has its start."""
     spec = record.spec
-    schedule = spec.facts.get("schedule") if spec.action is AuditAction.STARTED else None
-    if schedule and datetime.fromisoformat(schedule["end"]) < spec.instant:
-        return datetime.fromisoformat(schedule["start"])
+    schedule = Started.of(spec).schedule if spec.action is AuditAction.STARTED else None
+    if schedule and schedule.end < spec.instant:
+        return schedule.start
     return spec.instant
 
 
@@ -466,12 +466,12 @@ class RecordedTiers:
         self._versions: dict[tuple[str, str], list[tuple[datetime, str]]] = {}
         for spec in (record.spec for record in records):
             is_version = spec.action is AuditAction.RULES_CHANGED and spec.subject.kind == "Environment"
-            if is_version and (tier := (spec.facts.get("spec") or {}).get("tier")):
-                self._versions.setdefault((spec.stack, spec.subject.name), []).append((spec.instant, str(tier)))
+            if is_version and (tier := RulesChanged.of(spec).tier):
+                self._versions.setdefault((spec.stack, spec.subject.name), []).append((spec.instant, tier))
 
-    def at(self, record: AuditRecordSpec, environment: object) -> str | None:
+    def at(self, record: AuditRecordSpec, environment: str) -> str | None:
         """The tier that an environment of the record's stack had at its time, or else the first that is known."""
-        versions = self._versions.get((record.stack, str(environment)))
+        versions = self._versions.get((record.stack, environment))
         if not versions:
             return None
         return next((tier for since, tier in reversed(versions) if since <= record.instant), versions[0][1])
@@ -485,23 +485,25 @@ class _Context:
         self._ends: dict[tuple[str, str], AuditRecord] = {}
         self._reviews: dict[tuple[str, str], AuditRecord] = {}
         self._watched: dict[tuple[str, str, str], str] = {}
-        self._starts: dict[tuple[str, str], list[AuditRecordSpec]] = {}
-        self._under_change: dict[tuple[str, str], list[AuditRecordSpec]] = {}
+        self._last_starts: dict[tuple[str, str], AuditRecordSpec] = {}
+        self._under_change: dict[tuple[str, str, str], list[AuditRecordSpec]] = {}
         self._targets: set[tuple[str, str, str]] = set()
         self._outcomes = RecordedFates(records)
         for record in records:
             spec = record.spec
             change_key = spec.stack, spec.subject.uid
             if spec.action is AuditAction.APPLIED:
-                self._targets.add((spec.stack, str(spec.facts.get("environment")), str(spec.facts.get("application"))))
-                self._starts.setdefault(change_key, []).append(spec)
-                self._under_change.setdefault(_change_of(spec), []).append(spec)
+                start = Applied.of(spec)
+                self._targets.add((spec.stack, start.environment, start.application))
+                self._last_starts[change_key] = spec
+                self._under_change.setdefault(_use_of(start), []).append(spec)
             elif spec.action is AuditAction.FINISHED:
                 self._ends[change_key] = record
             elif spec.action is AuditAction.REVIEWED:
                 self._reviews[change_key] = record
             elif spec.action is AuditAction.MEASURED:
-                self._watched |= {(*change_key, cluster): result for cluster, result in _bad_watch(spec.facts).items()}
+                results = _bad_watch(Measured.of(spec))
+                self._watched |= {(*change_key, cluster): result for cluster, result in results.items()}
 
     def rows(self, record: AuditRecord) -> Iterator[RecordedChange]:
         """The changes that the record is about; usually none."""
@@ -513,15 +515,16 @@ class _Context:
         elif spec.action is AuditAction.UNAUTHORIZED:
             yield self._by_hand(record)
         elif spec.action is AuditAction.DRIFT_CORRECTED:
-            facts = spec.facts
+            revert = DriftCorrected.of(spec)
+            asker, _, change = revert.asked.partition(" ")
             yield RecordedChange(
                 record=record,
                 kind=RecordedKind.REVERT,
                 environment=spec.subject.name,
                 tier=self._tiers.at(spec, spec.subject.name),
-                application=str(facts.get("application", "")),
-                what=f"restored to the release of {facts.get('promotion')}",
-                change=_requested(facts),
+                application=revert.application,
+                what=f"restored to the release of {revert.promotion}",
+                change=change if asker == "change" else None,
                 type=None,
                 by=("operator",),
                 approvers=(),
@@ -529,69 +532,69 @@ class _Context:
             )
 
     def _deployment(self, record: AuditRecord) -> RecordedChange:
-        spec, facts = record.spec, record.spec.facts
-        change, end = facts.get("change") or {}, self._ends.get((spec.stack, spec.subject.uid))
-        environment, cluster = str(facts.get("environment", "")), cluster_of(str(facts.get("namespace", "")))
-        key, ended = (spec.stack, spec.subject.uid), end.spec.facts if end else {}
-        outcome = self._watched.get((*key, cluster)) or self._watched.get((*key, "")) or _outcome_in(cluster, ended)
-        states = ended.get("clusters") or {} if spec is self._starts[key][-1] else {}
-        kind = _ACTIONS.get(str(facts.get("action")), RecordedKind.DEPLOYMENT)
-        if facts.get("adoption"):
+        spec, start = record.spec, Applied.of(record.spec)
+        key, cluster = (spec.stack, spec.subject.uid), start.cluster
+        end = Finished.at(self._ends[key].spec) if key in self._ends else None
+        outcome = self._watched.get((*key, cluster)) or self._watched.get((*key, "")) or _outcome_in(cluster, end)
+        states = end.clusters if end and spec is self._last_starts[key] else {}
+        kind = _ACTIONS.get(start.action, RecordedKind.DEPLOYMENT)
+        if start.adoption:
             kind = RecordedKind.ADOPTION
-        elif is_uninstall_rollback(spec):
+        elif start.is_uninstall_rollback:
             kind = RecordedKind.ROLLBACK
+        same_change = self._under_change[_use_of(start)] if start.change else ()
         return RecordedChange(
             record=record,
-            kind=RecordedKind.HANDOVER if recorded_options(facts).keep_running else kind,
-            environment=environment,
-            tier=facts.get("tier") or self._tiers.at(spec, environment),
-            application=str(facts.get("application", "")),
-            what=self._describe_version(record),
-            change=facts.get("changeName"),
-            type=change.get("type"),
-            by=(str(facts["creator"]),) if facts.get("creator") else ("operator",),
-            approvers=_names(approvals_of_start(spec, self._under_change[_change_of(spec)])),
+            kind=RecordedKind.HANDOVER if start.hands_over else kind,
+            environment=start.environment,
+            tier=start.tier.value if start.tier else self._tiers.at(spec, start.environment),
+            application=start.application,
+            what=self._describe_version(record, start),
+            change=start.change_name,
+            type=start.under.type and start.under.type.value,
+            by=(start.creator or "operator",),
+            approvers=_names(approvals_of_start(start, [*map(Applied.of, same_change)])),
             outcome=outcome,
             cluster=cluster or None,
             not_started=tuple(name for name, state in states.items() if state == "NotStarted"),
-            promotion_phase=ended.get("phase"),
+            promotion_phase=end.phase.value if end else None,
             went_wrong=outcome not in ("", Phase.SUCCEEDED),
             afterward=self._outcomes.of(record),
-            freezes=older.freezes(spec),
+            freezes=older.freezes(start),
         )
 
-    def _describe_version(self, start: AuditRecord) -> str:
+    def _describe_version(self, record: AuditRecord, start: Applied) -> str:
         """It always ends with the version of the promotion, which for a rollback is the one that it returns to."""
-        version = start.spec.facts.get("version")
-        if is_uninstall_rollback(start.spec):
+        version = start.version or None
+        if start.is_uninstall_rollback:
             return f"uninstall version {version}"
-        if start.spec.facts.get("action") != Action.ROLLBACK:
+        if start.action is not Action.ROLLBACK:
             return f"version {version}"
-        before = self._outcomes.version_before(start)
+        before = self._outcomes.version_before(record)
         return f"back to version {version}" if before in (None, version) else f"back from {before} to version {version}"
 
     def _activity(self, record: AuditRecord) -> Iterator[RecordedChange]:
-        spec, facts = record.spec, record.spec.facts
-        activity, review = facts.get("activity") or {}, self._reviews.get((spec.stack, spec.subject.uid))
-        for environment in facts.get("environments") or ():
+        spec, start = record.spec, Started.of(record.spec)
+        activity, review = start.activity, self._reviews.get((spec.stack, spec.subject.uid))
+        for environment in start.environments:
             yield RecordedChange(
                 record=record,
                 kind=RecordedKind.ACTIVITY,
-                environment=str(environment),
+                environment=environment,
                 tier=self._tiers.at(spec, environment),
-                application=", ".join(activity.get("applications") or ()),
-                what=f"{activity.get('kind')}: {facts.get('title')}",
+                application=", ".join(activity.applications if activity else ()),
+                what=f"{activity and activity.kind}: {start.title}",
                 change=spec.subject.name,
-                type=facts.get("type"),
-                by=(str(facts["creator"]),) if facts.get("creator") else (),
-                approvers=_names(approvals_of_start(spec)),
+                type=start.type and start.type.value,
+                by=(start.creator,) if start.creator else (),
+                approvers=_names(approvals_of_start(start)),
                 outcome=self._outcome(spec.stack, spec.subject.uid),
-                went_wrong=review is not None and review.spec.facts.get("outcome") != ReviewOutcome.SUCCESSFUL,
+                went_wrong=review is not None and Reviewed.of(review.spec).outcome != ReviewOutcome.SUCCESSFUL,
             )
 
     def _by_hand(self, record: AuditRecord) -> RecordedChange:
-        spec, facts = record.spec, record.spec.facts
-        environment, application = str(facts.get("environment", "")), str(facts.get("application", ""))
+        spec, finding = record.spec, Unauthorized.of(record.spec)
+        environment, application = finding.environment, finding.application
         if not environment:
             targets = ((name, deployed) for stack, name, deployed in self._targets if stack == spec.stack)
             environment, application = older.target_of_record(spec.subject.name, targets)
@@ -601,7 +604,7 @@ class _Context:
             environment=environment,
             tier=self._tiers.at(spec, environment),
             application=application,
-            what=f"{facts.get('object')}: {facts.get('what')}",
+            what=f"{finding.object}: {finding.what}",
             change=spec.subject.name,
             type=None,
             by=(),
@@ -612,39 +615,37 @@ class _Context:
     def _outcome(self, stack: str, uid: str) -> str:
         review, end = self._reviews.get((stack, uid)), self._ends.get((stack, uid))
         if review is not None:
-            return f"{review.spec.facts.get('outcome')}, reviewed by {review.spec.by}"
-        return str(end.spec.facts.get("phase", "")) if end else "not reviewed yet"
+            return f"{Reviewed.of(review.spec).outcome}, reviewed by {review.spec.by}"
+        return ChangeEnded.of(end.spec).phase if end else "not reviewed yet"
 
     def may_concern(self, record: AuditRecord, tier: str) -> bool:
         """Whether one of the environments that the record lists has that tier, or an unknown one."""
-        names = record.spec.facts.get("environments") or ()
-        return any(self._tiers.at(record.spec, name) in (None, tier) for name in names)
+        return any(self._tiers.at(record.spec, name) in (None, tier) for name in Event.of(record.spec).environments)
 
 
-def _outcome_in(cluster: str, end: Mapping[str, Any]) -> str:
-    """How a promotion has ended in one of its clusters, given the facts of its end. Empty if it has not ended."""
-    phase, states = str(end.get("phase", "")), end.get("clusters") or {}
+def _use_of(start: Applied) -> tuple[str, str, str]:
+    """The UID of the change, and where it was used."""
+    return start.under.uid, start.record.stack, start.environment
+
+
+def _outcome_in(cluster: str, end: Finished | None) -> str:
+    """How a promotion has ended in one of its clusters. Empty if it has not ended."""
+    phase, states = (end.phase.value, end.clusters) if end else ("", {})
     has_stopped_elsewhere = not {"Deployed", "Unchanged"}.issuperset(states.values())
     if states.get(cluster) == "Deployed" and has_stopped_elsewhere:
         return Phase.SUCCEEDED.value
     return Phase.ROLLED_BACK.value if (phase, states.get(cluster)) == (Phase.FAILED, "RolledBack") else phase
 
 
-def _bad_watch(facts: Mapping[str, Any]) -> Mapping[str, str]:
+def _bad_watch(result: Measured) -> Mapping[str, str]:
     """By cluster: the outcome after a watch period that has failed, or has no result."""
-    if facts.get("period") != "Watch" or "rollbackBlocked" in facts:
+    if result.period != "Watch" or result.rollback_blocked:
         return {}
-    watch = WatchStatus.model_validate(facts, extra="ignore")
+    watch = result.as_model(WatchStatus)
     if watch.state is not AnalysisState.FAILED and not is_inconclusive(watch):
         return {}
     clusters = [each.cluster or "" for each in watch.analyses if each.state is not AnalysisState.PASSED] or [""]
     return dict.fromkeys(clusters, reasons.UNHEALTHY if watch.state is AnalysisState.FAILED else UNWATCHED)
-
-
-def _requested(facts: Mapping[str, Any]) -> str | None:
-    """The change that requested a revert."""
-    action, _, name = str(facts.get("asked", "")).partition(" ")
-    return name if action == "change" else None
 
 
 def count_by_kind(rows: Iterable[RecordedChange]) -> str:

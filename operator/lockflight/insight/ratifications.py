@@ -11,7 +11,14 @@ from lockflight.api.common import ChangeType, RoleCount
 from lockflight.api.environment_rules import RATIFICATION
 from lockflight.insight.population import approvals_of_start, describe_approval
 from lockflight.policy.approvals.required import has_quorum, merge_role_counts
-from lockflight.policy.audit.events import RecordedDebt, ratification_debt
+from lockflight.policy.audit.events import (
+    Decided,
+    RecordedDebt,
+    RecordedDecision,
+    RulesChanged,
+    Start,
+    ratification_debt,
+)
 from lockflight.policy.changes.counted import decider
 from lockflight.policy.changes.ratifications import RATIFIED, REFUSED, UsedEmergency, decision_words
 
@@ -21,8 +28,6 @@ _CHOICES: Final = {
     AuditAction.WITHDRAWN: "Withdrawn",
     AuditAction.DEFERRED: "Deferred",
 }
-
-_Entry = Mapping[str, Any]
 
 
 class State(StrEnum):
@@ -74,17 +79,17 @@ class Ratification:
 
 
 def _ratification(
-    decisions: Sequence[tuple[_Entry, str]], needs: Sequence[RoleCount], *, is_settled: bool | None
+    decisions: Sequence[tuple[RecordedDecision, str]], needs: Sequence[RoleCount], *, is_settled: bool | None
 ) -> Ratification:
     """Sum up decisions, each with its word.
 
     ``is_settled`` is what the operator says of the debt. It knows whose decisions count, so they are only counted here
     if it has said nothing. A refusal is final.
     """
-    last = {(decider(entry), entry.get("role")): (entry, word) for entry, word in decisions}
+    last = {(decider(entry), entry.role): (entry, word) for entry, word in decisions}
     in_favor = [entry for entry, word in last.values() if word == RATIFIED]
     refusers = tuple(dict.fromkeys(describe_approval(entry) for entry, word in decisions if word == REFUSED))
-    by_role = {need.role: [decider(each) for each in in_favor if each.get("role") == need.role] for need in needs}
+    by_role = {need.role: [decider(each) for each in in_favor if each.role == need.role] for need in needs}
     is_enough = bool(needs) and has_quorum(by_role, needs)
     if refusers:
         state = State.REFUSED
@@ -102,7 +107,7 @@ def ratification_of(change: ChangeRequest) -> Ratification | None:
     debt = next((each for each in change.status.debts if each.gate == RATIFICATION), None)
     if debt is None:
         return None
-    decisions = list(zip((entry.dump() for entry in change.status.approvals), decision_words(change), strict=True))
+    decisions = list(zip(RecordedDecision.like_each(change.status.approvals), decision_words(change), strict=True))
     return _ratification(decisions, debt.approvals or (), is_settled=debt.settled_by is not None)
 
 
@@ -114,23 +119,23 @@ class Ratifications:
 
     def __init__(self, records: Iterable[AuditRecord] = ()) -> None:
         self._decisions: dict[str, list[AuditRecordSpec]] = {}
-        self._rules: dict[tuple[object, object], _Entry] = {}
+        self._rules: dict[tuple[object, object], Mapping[str, Any]] = {}
         self._debts: dict[str, RecordedDebt] = {}
-        starts: dict[str, list[AuditRecordSpec]] = {}
+        starts: dict[str, list[Start]] = {}
         for spec in sorted((record.spec for record in records), key=lambda each: (each.at, each.sequence)):
             if spec.action in _CHOICES and spec.subject.kind == "ChangeRequest":
                 self._decisions.setdefault(spec.subject.uid, []).append(spec)
             elif spec.action is AuditAction.RULES_CHANGED and spec.subject.kind == "Environment":
-                self._rules[spec.subject.uid, spec.facts.get("generation")] = spec.facts.get("spec") or {}
+                version = RulesChanged.of(spec)
+                self._rules[spec.subject.uid, version.generation] = version.spec
             elif debt := ratification_debt(spec):
                 self._debts[spec.subject.uid] = debt
-            elif spec.action in (AuditAction.APPLIED, AuditAction.STARTED):
-                starts.setdefault(str(_change_of(spec).get("uid")), []).append(spec)
-        used = {uid: found for uid, found in starts.items() if _change_of(found[0]).get("type") == ChangeType.EMERGENCY}
-        self._needs = {uid: self._needs_of(uid, found) for uid, found in used.items()}
-        self._emergencies = {uid: self._emergency(uid, found) for uid, found in used.items()}
+            elif (start := Start.at(spec)) and start.under.type is ChangeType.EMERGENCY:
+                starts.setdefault(start.under.uid, []).append(start)
+        self._needs = {uid: self._needs_of(uid, found) for uid, found in starts.items()}
+        self._emergencies = {uid: self._emergency(uid, found) for uid, found in starts.items()}
 
-    def word(self, change_uid: str, entry: _Entry, index: int, choice: str) -> str:
+    def word(self, change_uid: str, entry: RecordedDecision, index: int, choice: str) -> str:
         """What the entry at ``index`` in the approvals of a change is called."""
         emergency = self._emergencies.get(change_uid)
         return emergency.word(entry, index, choice) if emergency and choice in _CHOICES.values() else choice
@@ -138,35 +143,36 @@ class Ratifications:
     def word_for(self, spec: AuditRecordSpec) -> str | None:
         """What a record is called if it is about a ratification; otherwise None."""
         choice = _CHOICES.get(spec.action)
-        if choice is None:
+        if choice is None or spec.subject.uid not in self._emergencies:
             return None
-        word = self.word(spec.subject.uid, _entry_of(spec), int(spec.facts.get("index", 0)), choice)
+        entry = Decided.of(spec)
+        word = self.word(spec.subject.uid, entry, entry.index or 0, choice)
         return word if word != choice else None
 
     def of(self, change_uid: str | None) -> Ratification | None:
         """The ratification of a change; None unless it is an emergency with a start among the records."""
         if change_uid not in self._emergencies:
             return None
-        decisions = [(_entry_of(spec), self.word_for(spec) or "") for spec in self._decisions.get(change_uid, ())]
+        decisions = [(Decided.of(spec), self.word_for(spec) or "") for spec in self._decisions.get(change_uid, ())]
         debt = self._debts.get(change_uid)
         return _ratification(decisions, self._needs[change_uid], is_settled=bool(debt.settled_by) if debt else None)
 
-    def _emergency(self, uid: str, starts: Sequence[AuditRecordSpec]) -> UsedEmergency:
-        first = _change_of(starts[0])
+    def _emergency(self, uid: str, starts: Sequence[Start]) -> UsedEmergency:
+        first = starts[0].under
         return UsedEmergency(
             counted=[approval for start in starts for approval in approvals_of_start(start, starts)],
-            first_later=len(first.get("approvals") or ()),
+            first_later=len(first.approvals),
             roles=frozenset(need.role for need in self._needs[uid]),
-            generation=first.get("generation"),
+            generation=first.generation,
         )
 
-    def _needs_of(self, uid: str, starts: Sequence[AuditRecordSpec]) -> Sequence[RoleCount]:
+    def _needs_of(self, uid: str, starts: Sequence[Start]) -> Sequence[RoleCount]:
         debt = self._debts.get(uid)
         return (debt and debt.approvals) or merge_role_counts([*self._needs_at(start)] for start in starts)
 
-    def _needs_at(self, start: AuditRecordSpec) -> Iterator[RoleCount]:
+    def _needs_at(self, start: Start) -> Iterator[RoleCount]:
         """Who ratifies in the environment and the baselines of a start. By default, who approves normal changes."""
-        versions = (self._rules.get((rule.get("uid"), rule.get("generation"))) for rule in start.facts.get("rules", ()))
+        versions = (self._rules.get((rule.uid, rule.generation)) for rule in start.rules)
         controls = [version.get("changeControl") or {} for version in versions if version]
         named = [
             need
@@ -175,11 +181,3 @@ class Ratifications:
         ]
         usual = (need for control in controls for need in (control.get("normal") or {}).get("approvals") or ())
         return (RoleCount.model_validate(need, extra="ignore") for need in named or usual)
-
-
-def _change_of(start: AuditRecordSpec) -> _Entry:
-    return start.facts if start.action is AuditAction.STARTED else start.facts.get("change") or {}
-
-
-def _entry_of(decision: AuditRecordSpec) -> _Entry:
-    return {**decision.facts, "by": decision.by}

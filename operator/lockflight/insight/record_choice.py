@@ -7,7 +7,9 @@ packs are checked offline from whole records.
 from collections.abc import Callable, Iterable
 
 from lockflight.api.auditrecord import AuditAction, AuditRecord, AuditRecordSpec
-from lockflight.policy.audit.events import ratification_debt
+from lockflight.policy.audit.chain import Finding, Flaw
+from lockflight.policy.audit.events import Applied, Compared, Decided, Event, Unreadable, ratification_debt, read
+from lockflight.policy.audit.facts import USE_NEWER, UnreadableRecordError
 
 Choice = Callable[[AuditRecordSpec], bool]
 """Whether a record is needed. It is asked in the order of the chain. One record of a promotion stands for all."""
@@ -16,9 +18,18 @@ Choice = Callable[[AuditRecordSpec], bool]
 class ChosenRecords:
     """Collects the needed records of one chain. Its first record is always among them, to tell where it begins."""
 
-    def __init__(self, choice: Choice, hold: Callable[[AuditRecord], AuditRecord] = lambda record: record) -> None:
-        """``hold`` gives what is kept instead of a record."""
-        self._choice, self._hold = choice, hold
+    def __init__(
+        self,
+        choice: Choice,
+        hold: Callable[[AuditRecord], AuditRecord] = lambda record: record,
+        unreadable: list[Finding] | None = None,
+    ) -> None:
+        """``hold`` gives what is kept instead of a record.
+
+        A list that says whether it is complete passes ``unreadable``, which gets a finding in place of each needed
+        record that cannot be read. Any other report fails if it uses a damaged fact.
+        """
+        self._choice, self._hold, self._unreadable = choice, hold, unreadable
         self._count = 0
         self._chosen: dict[int, AuditRecord] = {}
         self._promotions: set[str] = set()
@@ -34,24 +45,37 @@ class ChosenRecords:
         """Take in the next record."""
         spec, uid = record.spec, record.spec.subject.uid
         position, self._count = self._count, self._count + 1
-        is_needed = self._choice(spec) or uid in self._promotions
+        try:
+            is_needed = self._choice(spec) or uid in self._promotions
+        except UnreadableRecordError:
+            is_needed = True
         if is_needed or position == 0:
-            self._chosen[position] = self._hold(record)
+            self._keep(position, record)
         if spec.subject.kind != "Promotion":
             return
         if is_needed:
             self._promotions.add(uid)
-            self._chosen |= {place: self._hold(each) for place, each in self._undecided.pop(uid, {}).items()}
+            for place, each in self._undecided.pop(uid, {}).items():
+                self._keep(place, each)
         elif spec.action is AuditAction.FINISHED:
             self._undecided.pop(uid, None)
         # A watch period is measured after the end.
         elif spec.action is not AuditAction.MEASURED or uid in self._undecided:
             self._undecided.setdefault(uid, {})[position] = record
 
+    def _keep(self, position: int, record: AuditRecord) -> None:
+        if self._unreadable is not None and isinstance(event := read(record.spec), Unreadable):
+            self._unreadable.append(Finding(Flaw.UNREADABLE, record.metadata.name, f"{event.problem}: {USE_NEWER}"))
+            if position:
+                return
+        self._chosen[position] = self._hold(record)
 
-def chosen(records: Iterable[AuditRecord], choice: Choice) -> list[AuditRecord]:
+
+def chosen(
+    records: Iterable[AuditRecord], choice: Choice, unreadable: list[Finding] | None = None
+) -> list[AuditRecord]:
     """The needed records of one chain."""
-    collected = ChosenRecords(choice)
+    collected = ChosenRecords(choice, unreadable=unreadable)
     for record in records:
         collected.add(record)
     return collected.records
@@ -70,19 +94,19 @@ def about_rules(spec: AuditRecordSpec) -> bool:
 
 def about_tier(tier: str | None) -> Choice:
     """For the changes, exceptions, and custody of a tier, or of all for None."""
-    return _about_deployments(lambda start: tier is None or start.facts.get("tier") in (None, tier))
+    return _about_deployments(lambda start: tier is None or Applied.of(start).tier in (None, tier))
 
 
 def about_environment(name: str) -> Choice:
     """For the history of an environment, which also lists the promotions that never started."""
     of_others = _about_deployments(lambda _: False)
-    return lambda spec: of_others(spec) or spec.facts.get("environment") == name
+    return lambda spec: of_others(spec) or Event.of(spec).environment == name
 
 
 def about_release(name: str) -> Choice:
     """For a release note."""
     of_others = _about_deployments(lambda _: False)
-    return lambda spec: of_others(spec) or spec.facts.get("release") == name
+    return lambda spec: of_others(spec) or Event.of(spec).release == name
 
 
 def about_change(namespace: str, name: str, *, with_outcomes: bool = False) -> Choice:
@@ -92,7 +116,7 @@ def about_change(namespace: str, name: str, *, with_outcomes: bool = False) -> C
     return lambda spec: (
         of_others(spec)
         or (spec.subject.kind, spec.subject.namespace, spec.subject.name) == own
-        or spec.facts.get("changeName") in names
+        or Event.of(spec).change_name in names
     )
 
 
@@ -103,21 +127,21 @@ def _about_deployments(is_in_scope: Choice) -> Choice:
     def is_needed(spec: AuditRecordSpec) -> bool:
         if spec.subject.kind != "Promotion":
             return _is_shown(spec)
-        facts = spec.facts
         if spec.action is not AuditAction.APPLIED:
-            return facts.get("list") == "signOffs"
+            return (decision := Decided.at(spec)) is not None and decision.list == "signOffs"
         # Older records of modifications by hand are matched with the known targets.
-        target = spec.stack, str(facts.get("environment")), str(facts.get("application"))
+        start = Applied.of(spec)
+        target = spec.stack, start.environment, start.application
         is_first = target not in targets
         targets.add(target)
-        return is_first or "change" in facts or is_in_scope(spec)
+        return is_first or start.change is not None or is_in_scope(spec)
 
     return is_needed
 
 
 def _is_shown(spec: AuditRecordSpec) -> bool:
     if spec.action is AuditAction.COMPARED:
-        return "findings" in spec.facts
+        return bool(Compared.of(spec).findings)
     if spec.action is AuditAction.DESCRIBED:
         return ratification_debt(spec) is not None
     return spec.action is not AuditAction.SCANNED

@@ -43,6 +43,7 @@ from lockflight.operations.session import Session
 from lockflight.operations.stacks import calendars_of_stack
 from lockflight.operations.trail import findings_about, from_archive, read_trail
 from lockflight.policy.audit.chain import RULE_KINDS
+from lockflight.policy.audit.events import Applied, Event, RulesChanged
 from lockflight.policy.audit.losses import Gap, describe_losses, losses_in
 from lockflight.policy.retention.archived import digest_of_path, release_folder
 from lockflight.ports.audit import Archive, read_pruned
@@ -403,16 +404,16 @@ def _in_environment(records: Iterable[AuditRecord], name: str, start: datetime |
     needed: list[AuditRecord] = []
     before, after = defaultdict[object, list[AuditRecord]](list), defaultdict[object, list[AuditRecord]](list)
     for record in records:
-        spec = record.spec
+        spec, event = record.spec, Event.of(record.spec)
         is_earlier = start is not None and spec.instant < start
         if spec.subject.kind == "ChangeRequest":
-            needed += [record] if not is_earlier and name in (spec.facts.get("environments") or ()) else []
-        elif spec.subject.kind != "Promotion" or spec.facts.get("environment") != name:
+            needed += [record] if not is_earlier and name in event.environments else []
+        elif spec.subject.kind != "Promotion" or event.environment != name:
             continue
         elif not is_earlier and spec.instant < end:
             needed.append(record)
         elif spec.action is AuditAction.APPLIED:
-            (before if is_earlier else after)[spec.facts.get("application")].append(record)
+            (before if is_earlier else after)[event.application].append(record)
     needed += (record for starts in before.values() for record in starts[-_NEIGHBORS:])
     needed += (record for starts in after.values() for record in starts[:_NEIGHBORS])
     return subjects_of(needed)
@@ -435,15 +436,13 @@ def _needed_since(m: Material, environment: Environment, start: datetime, end: d
     in_period = [each for each in specs if start <= each.instant < end]
     # Only an earlier version may tell whether an edited or deleted rule has applied to the environment.
     versions = [each for each in specs if each.action is AuditAction.RULES_CHANGED and each.subject.kind in RULE_KINDS]
-    known = {each.subject.uid for each in versions if each.facts.get("generation") == 1 and each.facts.get("spec")}
+    known = {each.record.subject.uid for each in map(RulesChanged.of, versions) if each.generation == 1 and each.spec}
     known |= rules_of_environment(environment, m.records or ()) | {each.metadata.uid for each in m.environments}
     if any(start <= each.instant < end and each.subject.uid not in known for each in versions):
         return None
-    here = [
-        each for each in in_period if name in (each.facts.get("environment"), *(each.facts.get("environments") or ()))
-    ]
-    here = [each for each in here if each.stack == m.stack and each.subject.kind in ("Promotion", "ChangeRequest")]
-    uids = {each.subject.uid for each in here} | {at(each.facts, "change", "uid") for each in here} - {None}
+    own = (each for each in in_period if each.stack == m.stack and each.subject.kind in ("Promotion", "ChangeRequest"))
+    here = [each.record for each in map(Event.of, own) if name in (each.environment, *each.environments)]
+    uids = {each.subject.uid for each in here} | {each.under.uid for each in map(Applied.at, here) if each} - {""}
     objects: list[Pruned] = [*m.promotions, *m.changes]
     by_uid = {each.metadata.uid: each for each in objects}
     return _first_created(map(by_uid.get, uids)) if uids else start

@@ -14,7 +14,6 @@ from dataclasses import dataclass
 from importlib.metadata import version
 from typing import Any, Final, NamedTuple
 
-from lockflight.api.auditrecord import AuditAction
 from lockflight.api.common import Schema
 from lockflight.api.text import text_of
 from lockflight.insight import audit
@@ -83,9 +82,8 @@ def _describe(place: Place) -> str:
 def unlisted_starts(sheet: bytes, changes: Iterable[RecordedChange], tier: str | None) -> Iterator[Finding]:
     """The deployments that the list of changes lacks. Every version lists them, and no manifest can excuse that."""
     listed = {cell for row in _rows_of_sheet(sheet) for cell in row}
-    for record in (each.record for each in changes):
-        is_due = record.spec.action is AuditAction.APPLIED and tier in (None, record.spec.facts.get("tier"))
-        if is_due and record.metadata.name not in listed:
+    for record, start in ((each.record, each.start) for each in changes):
+        if start and tier in (None, start.tier) and record.metadata.name not in listed:
             yield Finding(Flaw.GAP, audit.CHANGES, f"the change of record {record.metadata.name} is not listed")
 
 

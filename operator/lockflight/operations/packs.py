@@ -48,6 +48,7 @@ from lockflight.operations.shelf import using_temporary_files
 from lockflight.operations.signed_documents import OpenRegistries, collect_documents
 from lockflight.operations.trail import Trail, chosen_stacks, read_trail, stacks
 from lockflight.policy.audit.chain import Finding, Flaw
+from lockflight.policy.audit.events import Event
 from lockflight.policy.retention.descriptions import last_descriptions
 from lockflight.policy.terms.secrecy import mask_secrets
 from lockflight.ports.audit import Archive
@@ -160,7 +161,8 @@ def pack_period(  # noqa: PLR0913
     """The same for the changes in a scope, with what ``audit_report`` says about them. Raises CliError."""
     trail = _readable(survey_trail(app, root, archive, scope.stacks or chosen_stacks(app, also), everything))
     choice = about_tier(scope.tier)
-    needed_records = replace(trail, chains={stack: chosen(chain, choice) for stack, chain in trail.chains.items()})
+    needed_chains = {stack: chosen(chain, choice, trail.unreadable) for stack, chain in trail.chains.items()}
+    needed_records = replace(trail, chains=needed_chains)
     report = AuditReport.of(scope, *check_trail(app, root, needed_records, scope, archive, also))
     subjects = {uid for change in report.changes for uid in (change.record.spec.subject.uid, change.change_uid) if uid}
     custody = report.custody()
@@ -188,10 +190,11 @@ def pack_period(  # noqa: PLR0913
 
 def _report_from(chains: Mapping[str, Sequence[AuditRecord]], scope: Scope) -> AuditReport:
     """From the records of a pack alone."""
-    needed = [record for _, chain in sorted(chains.items()) for record in chosen(chain, about_tier(scope.tier))]
+    unreadable: list[Finding] = []
+    needed = [r for _, chain in sorted(chains.items()) for r in chosen(chain, about_tier(scope.tier), unreadable)]
     shared = [record for record in needed if record.spec.stack == record.metadata.namespace]
     of_stacks = tuple(record for record in needed if record.spec.stack != record.metadata.namespace)
-    return AuditReport.of(scope, Period(of_stacks, (), ()), SharedRecords("", shared, ()))
+    return AuditReport.of(scope, Period(of_stacks, (), tuple(unreadable)), SharedRecords("", shared, ()))
 
 
 def _files_with_tables(report: AuditReport) -> dict[str, bytes]:
@@ -214,6 +217,7 @@ def compare_tables(files: Mapping[str, bytes], verified: Iterable[audit.Chain]) 
                 return Comparison(unlisted, ["the cells of the tables, because rows are missing"])
             if is_comparable:
                 compared = compare_cells(files, _files_with_tables(report))
+            compared = replace(compared, findings=[*report.period.findings, *compared.findings])
         elif is_comparable:
             compared = compare_cells(files, {audit.REPORT: _report(chains, is_signed=False).encode()})
     except (ValueError, LookupError, TypeError, AttributeError, csv.Error, CliError) as error:
@@ -346,7 +350,7 @@ def _objects_of_changes(
     """The promotions and change requests of the listed changes, with their environments and releases."""
     changes = [change for change in report.changes if change.record.spec.stack == files.stack]
     named: set[Named] = {(ENVIRONMENT.name, change.environment) for change in changes}
-    named |= {(RELEASE.name, str(change.record.spec.facts.get("release"))) for change in changes}
+    named |= {(RELEASE.name, Event.of(change.record.spec).release) for change in changes}
     needed = named | subjects_of(each for each in files.records if each.spec.subject.uid in subjects)
     return (
         each

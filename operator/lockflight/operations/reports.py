@@ -145,8 +145,9 @@ def read_custody(scope: view.Scope, of_stacks: Sequence[AuditRecord], shared: Se
     """The chain of custody according to these records. Raises CliError."""
     try:
         return custody_of(scope, of_stacks, shared)
-    except ValidationError as error:
-        msg = f"a record has facts that this lockflight cannot read ({first_problem(error)}): use a newer version"
+    except ValueError as error:
+        problem = first_problem(error) if isinstance(error, ValidationError) else error
+        msg = f"a record has facts that this lockflight cannot read ({problem}): use a newer version"
         raise CliError(msg) from error
 
 

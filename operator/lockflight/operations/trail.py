@@ -28,7 +28,7 @@ from lockflight.api.promotion import Promotion
 from lockflight.api.unreadable import advice, stack_of_record
 from lockflight.insight.audit import joined_records
 from lockflight.insight.chain_survey import ChainSurvey
-from lockflight.insight.record_choice import Choice, ChosenRecords
+from lockflight.insight.record_choice import Choice, ChosenRecords, everything
 from lockflight.insight.views.audit import Observed
 from lockflight.operations.errors import CliError, ForbiddenError, NotFoundError, UnreachableError
 from lockflight.operations.manifests import Manifest
@@ -159,7 +159,9 @@ def read_trail(  # noqa: PLR0913
     operator's records from the cluster alone. If that leaves some out, the operator's namespace is added to this set.
     """
     shelf, unreadable = Shelf(), list[Finding]()
-    kept = defaultdict[str, ChosenRecords](lambda: ChosenRecords(choice, shelf.put))
+    # A pack has all records, whatever they say.
+    checked = unreadable if survey is not None and choice is not everything else None
+    kept = defaultdict[str, ChosenRecords](lambda: ChosenRecords(choice, shelf.put, checked))
     surveys: dict[str, ChainSurvey] = {}
     for record in _stream(
         app,

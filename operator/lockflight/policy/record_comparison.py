@@ -13,9 +13,18 @@ from lockflight.api.auditrecord import AuditAction, AuditRecord, AuditRecordSpec
 from lockflight.api.changerequest import ChangeRequest
 from lockflight.api.environment import Environment
 from lockflight.api.promotion import Phase, Promotion
-from lockflight.api.removals import recorded_options
 from lockflight.policy.audit.archive import link_of
-from lockflight.policy.audit.chain import PERSON, REPRESENTED_PERSON, AuditEntry, Finding, Flaw, Head, identity
+from lockflight.policy.audit.chain import AuditEntry, Finding, Flaw, Head, identity
+from lockflight.policy.audit.events import (
+    Applied,
+    Compared,
+    DriftCorrected,
+    Event,
+    Finished,
+    NotCompared,
+    PromotionEvent,
+    Restored,
+)
 from lockflight.policy.audit.losses import Loss, losses_after
 from lockflight.policy.records import audit_subject, change_entries, promotion_entries
 from lockflight.policy.retention.finished import ended_at
@@ -34,7 +43,7 @@ _LASTING: Final = {
 }
 """Facts that do not change after they were recorded. For all other actions, every fact has to stay the same."""
 
-_ATTRIBUTION: Final = frozenset({PERSON, REPRESENTED_PERSON})
+_ATTRIBUTION: Final = frozenset({"person", "onBehalfOfPerson"})
 """Facts that only records have: objects store the names."""
 _PLACE: Final = {"list", "index", "environment", "application"}
 """Facts of people's entries and findings that only repeat the record's key, or what never changes."""
@@ -110,8 +119,8 @@ class _RecordedState:
     """The highest recorded revision of each Helm release."""
     corrections: Counter[_HelmReleaseKey] = field(default_factory=Counter)
     """Corrections of drift since then whose records name no revisions, as in format 1. Each can have added one."""
-    last: dict[_HelmReleaseKey, tuple[str, object, Mapping[str, Any]]] = field(default_factory=dict)
-    """Record and phase of the last finished promotion of each Helm release, with its component."""
+    last: dict[_HelmReleaseKey, tuple[str, Phase, int]] = field(default_factory=dict)
+    """Record and phase of the last finished promotion of each Helm release, with its revision."""
     adopted: dict[_HelmReleaseKey, datetime] = field(default_factory=dict)
     """When each adopted Helm release became a starting point. Until then, it was up to its old deployer."""
     sealed: dict[bytes, tuple[str, str]] = field(default_factory=dict)
@@ -144,9 +153,8 @@ class _RecordedState:
         keys = ("", *(f"clusters/{cluster}" for cluster in clusters))
         return uid in self.applied or any(identity(uid, AuditAction.APPLIED, key) in self.kept for key in keys)
 
-    def account(self, helm_release: _HelmReleaseKey, component: Mapping[str, Any]) -> None:
+    def account(self, helm_release: _HelmReleaseKey, revision: int) -> None:
         """Note the revision that a record names for a component."""
-        revision = int(component.get("revision") or 0)
         if revision > self.accounted.setdefault(helm_release, 0):
             self.accounted[helm_release] = revision
             del self.corrections[helm_release]
@@ -254,7 +262,8 @@ class ChainComparison:
 
 def _lasting_part(spec: AuditRecordSpec) -> str:
     """What an object is compared with, as JSON. It is the same in most records of a build."""
-    facts = {name: spec.facts.get(name) for name in _LASTING.get(spec.action) or spec.facts}
+    stored = Event.of(spec).dump()
+    facts = {name: stored.get(name) for name in _LASTING.get(spec.action) or stored}
     return sys.intern(json.dumps([spec.by, spec.groups, facts]))
 
 
@@ -262,63 +271,55 @@ def _note_record(recorded: _RecordedState, record: AuditRecord) -> None:
     spec = record.spec
     recorded.losses = losses_after(spec, recorded.losses)
     if spec.action is AuditAction.DRIFT_CORRECTED:
-        _note_correction(recorded, spec)
-    if spec.action is AuditAction.RESTORED:
-        for lost in spec.facts.get("lost") or ():
-            recorded.last.pop((str(lost.get("namespace")), str(lost.get("helmRelease"))), None)
-    if spec.subject.kind == "Promotion":
-        _note_promotion(recorded, record)
+        _note_correction(recorded, DriftCorrected.of(spec))
+    elif spec.action is AuditAction.RESTORED:
+        for lost in Restored.of(spec).lost:
+            recorded.last.pop((lost.namespace, lost.helm_release), None)
+    elif spec.action is AuditAction.APPLIED:
+        _note_start(recorded, record.metadata.name, Applied.of(spec))
+    elif spec.action in _ENDED and spec.subject.kind == "Promotion":
+        _note_end(recorded, record.metadata.name, Finished.at(spec) or PromotionEvent.of(spec))
 
 
-def _note_correction(recorded: _RecordedState, spec: AuditRecordSpec) -> None:
-    for component in spec.facts.get("components") or ():
-        recorded.account((_namespace(spec), str(component.get("helmRelease"))), component)
-    if "components" not in spec.facts:
+def _note_correction(recorded: _RecordedState, revert: DriftCorrected) -> None:
+    for component in revert.components:
+        recorded.account((revert.namespace, component.helm_release), component.revision)
+    if revert.stored("components") is None:
         recorded.corrections.update(
             (namespace, name)
             for namespace, name in recorded.accounted
-            if namespace == _namespace(spec) and name.startswith(f"{spec.facts.get('application')}-")
+            if namespace == revert.namespace and name.startswith(f"{revert.application}-")
         )
 
 
-def _note_promotion(recorded: _RecordedState, record: AuditRecord) -> None:
-    spec = record.spec
-    if spec.action is AuditAction.APPLIED:
-        recorded.applied[spec.subject.uid] = _Start(record.metadata.name, _plan(record))
-        recorded.started_at[spec.subject.uid] = spec.instant
-        # In an environment with several clusters, it can go on after it was verified in one of them.
-        components = spec.facts.get("components") or ()
-        recorded.under_way[spec.subject.uid] = [(_namespace(spec), str(row.get("helmRelease"))) for row in components]
-        for name in spec.facts.get("removes") or ():
-            recorded.last.pop((_namespace(spec), name), None)
-        for name, since in (spec.facts.get("handedOverAt") or {}).items():
-            recorded.away.setdefault((_namespace(spec), name), [(datetime.fromisoformat(since), None)])
-    if spec.action in _ENDED:
-        recorded.under_way.pop(spec.subject.uid, None)
-        for component in spec.facts.get("components") or ():
-            helm_release = (_namespace(spec), str(component.get("helmRelease")))
-            if spec.facts.get("adoption") and component.get("state") == "Deployed":
-                recorded.adopted[helm_release] = spec.instant
-            recorded.account(helm_release, component)
-            if spec.action is AuditAction.FINISHED:
-                recorded.last[helm_release] = (record.metadata.name, spec.facts.get("phase"), component)
-            _note_handover(recorded, spec, helm_release)
+def _note_start(recorded: _RecordedState, name: str, start: Applied) -> None:
+    uid, namespace = start.record.subject.uid, start.namespace
+    recorded.applied[uid] = _Start(name, short_digest(start.plan_digest or ""))
+    recorded.started_at[uid] = start.record.instant
+    # In an environment with several clusters, it can go on after it was verified in one of them.
+    recorded.under_way[uid] = [(namespace, each.helm_release) for each in start.components]
+    for removed in start.removes:
+        recorded.last.pop((namespace, removed), None)
+    for taken_back, since in start.handed_over_at.items():
+        recorded.away.setdefault((namespace, taken_back), [(datetime.fromisoformat(since), None)])
 
 
-def _note_handover(recorded: _RecordedState, end: AuditRecordSpec, helm_release: _HelmReleaseKey) -> None:
-    """A handover begins, or a deployment has ended one."""
-    if end.action is not AuditAction.VERIFIED and end.facts.get("phase") != Phase.SUCCEEDED:
-        return
-    at, periods = recorded.started_at.get(end.subject.uid, end.instant), recorded.away.get(helm_release, [])
-    if recorded_options(end.facts).keep_running:
-        recorded.last.pop(helm_release, None)
-        recorded.away[helm_release] = [*periods, (at, None)]
-    elif periods:
-        recorded.away[helm_release] = [(since, until or at) for since, until in periods]
-
-
-def _namespace(spec: AuditRecordSpec) -> str:
-    return str(spec.facts.get("namespace", ""))
+def _note_end(recorded: _RecordedState, name: str, end: PromotionEvent) -> None:
+    """It has ended, or was verified. If that went well, a handover begins, or a deployment has ended one."""
+    spec, phase = end.record, end.phase if isinstance(end, Finished) else None
+    recorded.under_way.pop(spec.subject.uid, None)
+    for component in end.components:
+        key = end.namespace, component.helm_release
+        if end.adoption and component.state == "Deployed":
+            recorded.adopted[key] = spec.instant
+        recorded.account(key, component.revision)
+        if phase is not None:
+            recorded.last[key] = name, phase, component.revision
+        if phase in (None, Phase.SUCCEEDED) and (end.hands_over or key in recorded.away):
+            at, periods = recorded.started_at.get(spec.subject.uid, spec.instant), recorded.away.get(key, [])
+            if end.hands_over:
+                recorded.last.pop(key, None)
+            recorded.away[key] = [*periods, (at, None)] if end.hands_over else [(a, b or at) for a, b in periods]
 
 
 def _unrecorded(recorded: _RecordedState, observed: ActualState, first_record_at: datetime | None) -> Iterator[Finding]:
@@ -359,32 +360,23 @@ def _unrecorded(recorded: _RecordedState, observed: ActualState, first_record_at
         yield Finding(Flaw.DEPLOYMENT_WITHOUT_RECORD, start.record if start else "", f"{location} {problem}")
 
 
-def _plan(record: AuditRecord) -> str:
-    return short_digest(str(record.spec.facts.get("planDigest", "")))
-
-
 def _missing(recorded: _RecordedState, observed: ActualState) -> Iterator[Finding]:
     """Records of deployments that are missing in Helm's storage."""
     deployed = {
         (deployment.helm_release_key, deployment.revision.revision): deployment.revision.status
         for deployment in observed.deployed
     }
-    for helm_release, (record, phase, row) in recorded.last.items():
-        if helm_release[0] not in observed.namespaces or phase != Phase.SUCCEEDED.value:
+    for helm_release, (record, phase, revision) in recorded.last.items():
+        if helm_release[0] not in observed.namespaces or phase is not Phase.SUCCEEDED:
             continue
-        if recorded.accounted.get(helm_release, 0) > int(row.get("revision") or 0):
+        if recorded.accounted.get(helm_release, 0) > revision:
             continue
-        status = deployed.get((helm_release, int(row.get("revision") or 0)))
-        is_replaced = any(
-            other_release == helm_release and number > int(row.get("revision") or 0)
-            for other_release, number in deployed
-        )
+        status = deployed.get((helm_release, revision))
+        is_replaced = any(other_release == helm_release and number > revision for other_release, number in deployed)
         if status is HelmStatus.DEPLOYED or (status is not None and is_replaced):
             continue
         problem = f"is {status.value}" if status else "is not in Helm's storage"
-        message = (
-            f"{helm_release[0]}/{helm_release[1]} revision {row.get('revision')} {problem}, but is recorded as deployed"
-        )
+        message = f"{helm_release[0]}/{helm_release[1]} revision {revision} {problem}, but is recorded as deployed"
         yield Finding(Flaw.RECORD_WITHOUT_DEPLOYMENT, record, message)
 
 
@@ -428,8 +420,9 @@ def _entries(recorded: _RecordedState, due: Iterable[AuditEntry], *, may_lack: b
 def _differences(entry: AuditEntry, record_name: str, lasting_part: str) -> Iterator[Finding]:
     by, groups, facts = json.loads(lasting_part)
     differing = [*(["by"] if by != entry.by else []), *(["groups"] if tuple(groups) != entry.groups else [])]
-    names = _LASTING.get(entry.action) or sorted((facts.keys() | entry.facts.keys()) - _PLACE - _ATTRIBUTION)
-    differing += [name for name in names if not _is_same(name, facts.get(name), entry.facts.get(name))]
+    actual = entry.says(Event).dump()
+    names = _LASTING.get(entry.action) or sorted((facts.keys() | actual.keys()) - _PLACE - _ATTRIBUTION)
+    differing += [name for name in names if not _is_same(name, facts.get(name), actual.get(name))]
     if differing:
         message = f"{entry.subject.kind} {entry.subject.name} differs from its record in {', '.join(differing)}"
         yield Finding(Flaw.OBJECT_DIFFERS, record_name, message)
@@ -472,29 +465,19 @@ def comparison_entry(
     stack: str, head: Head, observed: ActualState, findings: Sequence[Finding], now: datetime
 ) -> AuditEntry:
     """The audit entry for a comparison of the chain of ``stack`` up to ``head``."""
-    facts: dict[str, Any] = {
-        "upTo": {"sequence": head.sequence, "hash": head.hash},
-        "namespaces": sorted(observed.namespaces),
-        "notCompared": [
-            {"namespace": name, "problem": problem[:_MAX_TEXT]} for name, problem in sorted(observed.unread.items())
-        ],
-        "helmReleases": len({deployment.helm_release_key for deployment in observed.deployed}),
-        "revisions": len(observed.deployed),
-        "findings": [
-            {"flaw": finding.flaw.value, "record": finding.record, "message": finding.message[:_MAX_TEXT]}
-            for finding in findings[:MOST_FINDINGS]
-        ],
-        "moreFindings": max(0, len(findings) - MOST_FINDINGS),
-    }
+    unread = sorted(observed.unread.items())
+    result = Compared(
+        up_to=head,
+        namespaces=tuple(sorted(observed.namespaces)),
+        not_compared=tuple(NotCompared(namespace=name, problem=problem[:_MAX_TEXT]) for name, problem in unread),
+        helm_releases=len({deployment.helm_release_key for deployment in observed.deployed}),
+        revisions=len(observed.deployed),
+        findings=tuple(replace(each, message=each.message[:_MAX_TEXT]) for each in findings[:MOST_FINDINGS]),
+        more_findings=max(0, len(findings) - MOST_FINDINGS),
+    )
     subject = AuditSubject(kind="Namespace", namespace="", name=stack, uid=f"stack-{stack}"[:64])
-    present_facts = {key: value for key, value in facts.items() if value not in ([], 0)}
+    present_facts = {key: value for key, value in result.dump().items() if value}
     return AuditEntry(AuditAction.COMPARED, subject, key=f"{now:%Y-%m-%dT%H:%M:%SZ}", facts=present_facts)
-
-
-def count_findings(comparison: AuditRecordSpec) -> int:
-    """The differences and unread namespaces in the record of a comparison, including those that it does not list."""
-    facts = comparison.facts
-    return len(facts.get("findings") or ()) + int(facts.get("moreFindings", 0)) + len(facts.get("notCompared") or ())
 
 
 def last_comparison(records: Sequence[AuditRecord]) -> SealedComparison | None:
@@ -518,13 +501,9 @@ def unrecorded_deployments(records: Iterable[AuditRecord], begin: datetime, end:
 
 
 def _sealed(spec: AuditRecordSpec) -> SealedComparison:
-    findings = tuple(
-        Finding(Flaw(row["flaw"]), str(row.get("record", "")), str(row.get("message", "")))
-        for row in spec.facts.get("findings") or ()
-    )
-    up_to = int((spec.facts.get("upTo") or {}).get("sequence", 0))
-    unread = {str(row["namespace"]): str(row.get("problem", "")) for row in spec.facts.get("notCompared") or ()}
-    return SealedComparison(spec.instant, up_to, tuple(spec.facts.get("namespaces") or ()), findings, unread)
+    result = Compared.of(spec)
+    up_to, unread = result.up_to, {each.namespace: each.problem for each in result.not_compared}
+    return SealedComparison(spec.instant, up_to.sequence if up_to else 0, result.namespaces, result.findings, unread)
 
 
 _HELM_ACTIONS: Final = (AuditAction.APPLIED, AuditAction.ROLLED_BACK, AuditAction.DRIFT_CORRECTED, *_ENDED)
@@ -543,7 +522,7 @@ def helm_actions_after(
         if r.spec.sequence > sequence
         and r.spec.action in _HELM_ACTIONS
         and r.spec.subject.kind != "ChangeRequest"
-        and _namespace(r.spec) not in except_in
+        and Event.of(r.spec).namespace not in except_in
     )
 
 
@@ -558,9 +537,11 @@ class FirstDeployments:
 
     def add(self, spec: AuditRecordSpec) -> None:
         """Note a record of the chain, in any order."""
-        if spec.action in (AuditAction.APPLIED, AuditAction.FINISHED) and cluster_of(_namespace(spec)):
-            key = _namespace(spec), spec.action
-            self._numbers[key] = min(spec.sequence, self._numbers.get(key, spec.sequence))
+        if spec.action in (AuditAction.APPLIED, AuditAction.FINISHED):
+            # Even a damaged one must not stop the chain. The comparison reports it.
+            key = str(Event.of(spec).stored("namespace") or ""), spec.action
+            if cluster_of(key[0]):
+                self._numbers[key] = min(spec.sequence, self._numbers.get(key, spec.sequence))
 
     def any_after(self, sequence: int) -> bool:
         """Whether one began or ended after the record with that number."""

@@ -1,6 +1,6 @@
 """The audit entries that are due for an object."""
 
-from collections.abc import Iterable, Iterator, Mapping, Sequence
+from collections.abc import Iterable, Iterator, Sequence
 from dataclasses import replace
 from hashlib import sha256
 from typing import Any, Final
@@ -11,7 +11,7 @@ from lockflight.api.auditrecord import AuditAction, AuditSubject
 from lockflight.api.authorization import Authorization
 from lockflight.api.change_records import Review, Submission
 from lockflight.api.changerequest import ChangePhase, ChangeRequest
-from lockflight.api.common import Decision, Schema, find
+from lockflight.api.common import Decision, find
 from lockflight.api.deployer import ToolStatus
 from lockflight.api.freezewindow import FreezeWindow
 from lockflight.api.governance import approval_numbers
@@ -23,7 +23,36 @@ from lockflight.api.tickets import TicketApproval, TicketRecord, TicketStage
 from lockflight.policy.approvals.failures import replaced_failures
 from lockflight.policy.artifacts.listing import artifacts_of_start
 from lockflight.policy.audit.chain import AuditEntry, rules_in_force
-from lockflight.policy.audit.deliveries import course_facts, origin_facts
+from lockflight.policy.audit.events import (
+    Applied,
+    ChangeEnded,
+    ChangeFacts,
+    Check,
+    Component,
+    Course,
+    Decided,
+    Event,
+    Finished,
+    ListEntry,
+    Measured,
+    Origin,
+    Plan,
+    Prepared,
+    PromotionEvent,
+    RecordedDebt,
+    RecordedDecision,
+    RolledBack,
+    Start,
+    Started,
+    Ticket,
+    TicketState,
+    TicketUpdated,
+    TookEffect,
+    Tool,
+    Verdict,
+    Verified,
+)
+from lockflight.policy.audit.facts import Facts
 from lockflight.policy.changes.bulk import change_name_in_stack
 from lockflight.policy.changes.counted import counted_approvals
 from lockflight.policy.changes.tickets import current_ticket
@@ -60,32 +89,31 @@ def applied_entry(snapshot: PartialInput, rules: Iterable[Living], removes: Sequ
     promotion, release, change = snapshot.request.actual_promotion, snapshot.release, snapshot.change
     status, stack = promotion.status, promotion.metadata.namespace
     scans = relied_on(snapshot, began) if (began := started_at(promotion)) else None
-    facts = _promotion_facts(promotion) | {
-        "tier": snapshot.environment.spec.tier.value if snapshot.environment else None,
-        **(_release_facts(release, snapshot) | custody_facts(release, snapshot) if release else {}),
-        "scans": scans.dump() if scans else None,
-        "covers": status.covers.dump() if status.covers else None,
-        "plan": status.plan.dump() if status.plan else None,
-        "components": _dumped(status.components),
-        "removes": list(removes),
-        "handedOverAt": _handover_times(snapshot) or None,
-        "mayReplace": list(release.spec.replace or ()) if release else None,
-        "verdicts": _verdicts(promotion),
-        "unlisted": status.unlisted,
-        "authorization": status.authorization.dump() if status.authorization else None,
-        **({"route": status.route.dump()} if status.route else {}),
-        "artifacts": _dumped(artifacts_of_start(snapshot)),
-        "change": _change_facts(_without_other_stacks(change, stack))
-        if change is not None and status.change == change_name_in_stack(change, stack)
-        else None,
-        "rules": rules_in_force(rules),
-        "holder": status.execution.holder if status.execution else None,
-        "fencing": status.execution.fencing if status.execution else None,
-    }
+    is_under_change = change is not None and status.change == change_name_in_stack(change, stack)
+    start = Applied(
+        tier=snapshot.environment.spec.tier if snapshot.environment else None,
+        scans=scans,
+        covers=status.covers,
+        plan=Plan.like(status.plan) if status.plan else None,
+        components=Component.like_each(status.components),
+        removes=tuple(removes),
+        handed_over_at=_handover_times(snapshot),
+        verdicts=_verdicts(promotion),
+        unlisted=status.unlisted,
+        authorization=status.authorization,
+        route=status.route,
+        artifacts=tuple(artifacts_of_start(snapshot)),
+        change=_change_facts(_without_other_stacks(change, stack)) if change and is_under_change else None,
+        rules=rules_in_force(rules),
+        holder=status.execution.holder if status.execution else None,
+        fencing=status.execution.fencing if status.execution else None,
+    )
+    if release is not None:
+        start |= _release_facts(release, snapshot) | custody_facts(release, snapshot)
     # In an environment with several clusters, there is one record for each.
     others = clusters_with_release(status.waves)
     key = f"clusters/{cluster_of(status.plan.namespace)}" if others and status.plan else ""
-    return AuditEntry(AuditAction.APPLIED, audit_subject(promotion), key=key, facts=_without_empty_values(facts))
+    return _of_promotion(AuditAction.APPLIED, promotion, start, key)
 
 
 def _handover_times(s: PartialInput) -> dict[str, str]:
@@ -98,34 +126,33 @@ def _handover_times(s: PartialInput) -> dict[str, str]:
 
 def prepared_entry(promotion: Promotion, target: str, helm_release: str, tool: ToolStatus) -> AuditEntry:
     """The audit entry before an artifact is pinned that the entry Applied could not name yet."""
-    facts = _promotion_facts(promotion) | {"helmRelease": helm_release, "tool": tool.dump()}
     key = f"{cluster_of(target)}/{helm_release}/{tool.artifact}"
-    return AuditEntry(AuditAction.PREPARED, audit_subject(promotion), key=key, facts=_without_empty_values(facts))
+    prepared = Prepared(helm_release=helm_release, tool=Tool.like(tool))
+    return _of_promotion(AuditAction.PREPARED, promotion, prepared, key)
 
 
-def _release_facts(release: Release, snapshot: PartialInput) -> dict[str, Any]:
-    return {
-        "application": release.spec.application,
-        "version": release.spec.version,
-        "origin": origin_facts(release),
-        "reversible": not (release.spec.irreversible() or snapshot.request.status.irreversible),
-        "evidence": _dumped(release.spec.evidence or ()),
-        "attested": _dumped(release.status.evidence),
-        "replacedFailures": _dumped(replaced_failures(release, snapshot.objects.upstream_promotions)),
-        "reviews": recorded_reviews(snapshot),
-        "authors": list(release.spec.source.authors) if release.spec.source else None,
-        "runStartedBy": release.spec.source.started_by if release.spec.source else None,
-    }
+def _release_facts(release: Release, snapshot: PartialInput) -> Applied:
+    spec, source = release.spec, release.spec.source
+    origin = Origin(type=spec.type, train=spec.train, created_at=release.metadata.creation_timestamp).without_empty()
+    return Applied(
+        application=spec.application,
+        version=spec.version,
+        origin=origin | Origin.like(source.dump({"committed_at"}) if source else {}),
+        reversible=not (spec.irreversible() or snapshot.request.status.irreversible),
+        may_replace=spec.replace or (),
+        evidence=spec.evidence or (),
+        attested=release.status.evidence,
+        replaced_failures=tuple(replaced_failures(release, snapshot.objects.upstream_promotions)),
+        reviews=recorded_reviews(snapshot),
+        authors=source.authors if source else (),
+        run_started_by=source.started_by if source else None,
+    )
 
 
 def rollback_entry(promotion: Promotion, remediation: str, reason: str) -> AuditEntry:
     """The audit entry before a rollback after a failure."""
-    facts = _promotion_facts(promotion) | {
-        "way": remediation,
-        "why": reason,
-        "components": _dumped(promotion.status.components),
-    }
-    return AuditEntry(AuditAction.ROLLED_BACK, audit_subject(promotion), facts=_without_empty_values(facts))
+    rollback = RolledBack(way=remediation, why=reason, components=Component.like_each(promotion.status.components))
+    return _of_promotion(AuditAction.ROLLED_BACK, promotion, rollback)
 
 
 def promotion_entries(promotion: Promotion) -> Iterator[AuditEntry]:
@@ -135,21 +162,18 @@ def promotion_entries(promotion: Promotion) -> Iterator[AuditEntry]:
         yield _entry_of_person(AuditAction.ATTESTED, subject, "attestations", index, attestation)
     for wave in status.waves:
         if wave.state == "Deployed" and status.plan is not None:
-            facts = _promotion_facts(promotion) | {
-                "namespace": address_of(wave.cluster, namespace_in(status.plan.namespace)),
-                "verification": _dumped(wave.verification),
-                "components": _dumped(wave.components),
-                "canaries": _dumped(wave.canaries or ()),
-            }
-            key = f"clusters/{wave.cluster}"
-            yield AuditEntry(AuditAction.VERIFIED, subject, key=key, facts=_without_empty_values(facts))
+            verified = Verified(
+                namespace=address_of(wave.cluster, namespace_in(status.plan.namespace)),
+                verification=Check.like_each(wave.verification),
+                components=Component.like_each(wave.components),
+                canaries=wave.canaries or (),
+            )
+            yield _of_promotion(AuditAction.VERIFIED, promotion, verified, f"clusters/{wave.cluster}")
     needed_sign_off = any(step.phase is Phase.AWAITING_SIGN_OFF for step in status.history)
     if status.verified_at is not None and (status.verification or needed_sign_off):
-        facts = _promotion_facts(promotion) | {
-            "verification": [_result(row) for row in status.verification],
-            "components": _dumped(status.components),
-        }
-        yield AuditEntry(AuditAction.VERIFIED, subject, facts=_without_empty_values(facts))
+        checks, components = map(_result, status.verification), Component.like_each(status.components)
+        verified = Verified(verification=Check.like_each(checks), components=components)
+        yield _of_promotion(AuditAction.VERIFIED, promotion, verified)
     for index, entry in enumerate(status.sign_offs):
         yield _decision(subject, "signOffs", index, entry)
     if status.phase is not None and status.phase.final:
@@ -159,52 +183,62 @@ def promotion_entries(promotion: Promotion) -> Iterator[AuditEntry]:
 def _finished_entry(promotion: Promotion, phase: Phase) -> AuditEntry:
     status = promotion.status
     succeeded = find(status.conditions, SUCCEEDED)
-    facts = _promotion_facts(promotion) | {
-        "phase": phase.value,
-        "reason": succeeded.reason if succeeded else None,
-        "message": succeeded.message if succeeded else None,
-        "components": _dumped(status.components),
-        "clusters": {wave.cluster: wave.state for wave in status.waves},
-        "steps": _dumped(status.steps),
-        "canaries": _dumped(status.canaries or ()),
-        "attestations": _dumped(status.attestations),
-        "history": _dumped(status.history),
-        "course": course_facts(promotion),
-        "leftChanges": has_left_changes(promotion) if status.execution else None,
-        "uncountedSignOffs": [each.index for each in status.uncounted_sign_offs or ()],
-        # Otherwise, they are in the Verified record.
-        "analyses": None if status.verified_at else _dumped(v.analysis for v in status.verification if v.analysis),
-        # With an Applied record, the verdicts stand there.
-        "verdicts": None if status.execution else _verdicts(promotion),
-    }
-    return AuditEntry(AuditAction.FINISHED, audit_subject(promotion), facts=_without_empty_values(facts))
+    end = Finished(
+        phase=phase,
+        reason=succeeded.reason if succeeded else None,
+        message=succeeded.message if succeeded else None,
+        components=Component.like_each(status.components),
+        clusters={wave.cluster: wave.state for wave in status.waves},
+        steps=status.steps,
+        canaries=status.canaries or (),
+        attestations=status.attestations,
+        history=status.history,
+        course=_course(promotion),
+        left_changes=has_left_changes(promotion) if status.execution else None,
+        uncounted_sign_offs=tuple(each.index for each in status.uncounted_sign_offs or ()),
+        analyses=() if status.verified_at else tuple(each.analysis for each in status.verification if each.analysis),
+        verdicts=() if status.execution else _verdicts(promotion),
+    )
+    return _of_promotion(AuditAction.FINISHED, promotion, end)
+
+
+def _course(promotion: Promotion) -> Course:
+    status = promotion.status
+    of_wave = {"cluster", "state", "plan_digest", "started_at", "deployed_at", "verified_at"}
+    course = status.dump({"application", "deployed_at", "verified_at", "finished_at", "left"})
+    if status.execution is not None:
+        course["execution"] = status.execution.dump({"holder", "fencing", "started_at", "remediation"})
+    if (permit := status.authorization) is not None:
+        course["authorization"] = permit.dump({"change_type", "incident", "back_out", "undoes_installation"})
+    course["waves"] = [wave.dump(of_wave) for wave in status.waves]
+    course["verification"] = [check.dump({"name", "state", "no_tests"}) for check in status.verification]
+    return Course.like(course).without_empty()
 
 
 def watch_entry(promotion: Promotion, watch: WatchStatus) -> AuditEntry:
     """The audit entry for the result of a watch period, or for a running one that has been blind for too long."""
-    facts = _promotion_facts(promotion) | {"period": "Watch", **watch.dump()}
     key = f"watch/{'Blind' if watch.state is AnalysisState.RUNNING else watch.state}/{watch.remediation or ''}"
     key += f"/{watch.cluster}" if watch.cluster else ""
-    return AuditEntry(AuditAction.MEASURED, audit_subject(promotion), key=key, facts=_without_empty_values(facts))
+    return _of_promotion(AuditAction.MEASURED, promotion, Measured(period="Watch") | watch, key)
 
 
 def blocked_rollback_entry(promotion: Promotion, rollback: Promotion, phase: Phase, reason: str) -> AuditEntry:
     """The audit entry for the rollback after a failed watch period, if that waits or has ended without starting."""
     meta, state = rollback.metadata, f"has ended as {phase}" if phase.final else "is waiting"
     message = f"promotion {meta.name} {state} ({reason}): lockflight -n {meta.namespace} why {meta.name}"
-    result = {"state": AnalysisState.FAILED.value, "rollback": meta.name, "rollbackBlocked": reason, "message": message}
-    facts = _promotion_facts(promotion) | {"period": "Watch", **result}
+    result = Measured(
+        period="Watch", state=AnalysisState.FAILED, rollback=meta.name, rollback_blocked=reason, message=message
+    )
     key = f"watch/Rollback/{'Ended' if phase.final else 'Waiting'}"
-    return AuditEntry(AuditAction.MEASURED, audit_subject(promotion), key=key, facts=_without_empty_values(facts))
+    return _of_promotion(AuditAction.MEASURED, promotion, result, key)
 
 
 def soak_entry(promotion: Promotion, analysis: Analysis) -> AuditEntry:
     """The audit entry for the result of one check of a soak."""
-    result = {"state": analysis.state.value, "message": describe_analysis(analysis), "analyses": [analysis.dump()]}
-    facts = _promotion_facts(promotion) | {"period": "Soak", **result}
+    result = Measured(period="Soak", state=analysis.state, message=describe_analysis(analysis), analyses=(analysis,))
     which = f"{analysis.rule_digest} {analysis.cluster} {analysis.started_at.timestamp()}"
     key = f"soak/{analysis.state}/{sha256(which.encode()).hexdigest()[:16]}"
-    return AuditEntry(AuditAction.MEASURED, audit_subject(promotion), key=key, facts=_without_empty_values(facts))
+    return _of_promotion(AuditAction.MEASURED, promotion, result, key)
 
 
 def abort_entry(promotion: Promotion) -> AuditEntry | None:
@@ -214,7 +248,7 @@ def abort_entry(promotion: Promotion) -> AuditEntry | None:
     """
     if not promotion.spec.abort or promotion.status.phase is not Phase.ABORTED:
         return None
-    facts = {"release": promotion.spec.release_ref.name, "environment": promotion.spec.environment_ref.name}
+    facts = Event(release=promotion.spec.release_ref.name, environment=promotion.spec.environment_ref.name)
     return _edit_entry(AuditAction.ABORTED, promotion, "", facts)
 
 
@@ -227,12 +261,12 @@ def hold_entry(release: Release) -> AuditEntry | None:
         return None
     key = f"generation/{generation}"
     if release.spec.hold is not None:
-        return _edit_entry(AuditAction.PUT_ON_HOLD, release, key, {"comment": release.spec.hold.reason})
-    return _edit_entry(AuditAction.RESUMED, release, key, {}) if ready and ready.reason == HELD else None
+        return _edit_entry(AuditAction.PUT_ON_HOLD, release, key, Event(comment=release.spec.hold.reason))
+    return _edit_entry(AuditAction.RESUMED, release, key, Event()) if ready and ready.reason == HELD else None
 
 
-def _edit_entry(action: AuditAction, obj: Promotion | Release, key: str, facts: Mapping[str, Any]) -> AuditEntry:
-    """An entry for the last edit of a spec. If the stamps allow several people, they are in ``facts.oneOf``."""
+def _edit_entry(action: AuditAction, obj: Promotion | Release, key: str, facts: Event) -> AuditEntry:
+    """An entry for the last edit of a spec. If the stamps allow several people, they are in ``one_of``."""
     meta = obj.metadata
     if meta.last_editor is not None:
         people = [meta.last_editor]
@@ -241,9 +275,9 @@ def _edit_entry(action: AuditAction, obj: Promotion | Release, key: str, facts: 
     else:
         # A restore puts releases on hold, too.
         people = [*sorted(meta.editors), *filter(None, [meta.creator]), *(["operator"] if obj.restored else [])]
-    by, others = (people[0], []) if len(people) == 1 else (None, people)
-    facts = _without_empty_values({**facts, "oneOf": others})
-    return AuditEntry(action, audit_subject(obj), key=key, by=by, facts=facts)
+    if len(people) == 1:
+        return _entry(action, obj, facts, key, by=people[0])
+    return _entry(action, obj, facts | Event(one_of=tuple(people)), key)
 
 
 def expected_promotion_entries(promotion: Promotion) -> Iterator[tuple[AuditAction, str]]:
@@ -269,10 +303,13 @@ def change_entries(change: ChangeRequest) -> Iterator[AuditEntry]:
     """All audit entries that are due for a change: findings, decisions, the start of an activity, and how it ended."""
     status, subject = change.status, audit_subject(change)
     for index, row in enumerate(status.findings):
-        # Who did it is what managed fields or the glass say: nobody's word, so it is no ``by``.
-        as_found = row.with_fields(settled=None, settled_at=None)
-        target_facts = {"environment": change.spec.environments[0], "application": change_application(change)}
-        facts = {"list": "findings", "index": index, **target_facts, **as_found.dump()}
+        place = ListEntry(
+            list="findings",
+            index=index,
+            environment=change.spec.environments[0],
+            application=change_application(change),
+        )
+        facts = (place | row.with_fields(settled=None, settled_at=None)).dump()
         yield AuditEntry(AuditAction.UNAUTHORIZED, subject, key=f"findings/{index}", facts=facts)
     for index, submission in enumerate(status.submissions):
         yield _entry_of_person(AuditAction.SUBMITTED, subject, "submissions", index, submission)
@@ -280,29 +317,30 @@ def change_entries(change: ChangeRequest) -> Iterator[AuditEntry]:
     tickets = {ticket.key: ticket for ticket in status.tickets}
     for index, entry in enumerate(status.attributed_approvals):
         decision, ticket = _decision(subject, "approvals", index, entry), tickets.get(entry.ticket or "")
-        source = {"relayedFrom": _ticket_facts(change, ticket)} if ticket is not None else {}
-        void = {"noDelegationFrom": status.approvals[index].on_behalf_of} if index in status.void_withdrawals else {}
-        yield replace(decision, facts={**decision.facts, **source, **void})
+        more = Decided(
+            relayed_from=_ticket_facts(change, ticket) if ticket is not None else None,
+            no_delegation_from=status.approvals[index].on_behalf_of if index in status.void_withdrawals else None,
+        )
+        yield replace(decision, facts=(decision.says(Decided) | more.without_empty()).dump())
     yield from _ticket_entries(change, ("Approved", "Rejected", "Canceled"))
     if activity_was_started(change):
-        schedule = change.spec.schedule.dump() if change.spec.schedule else None
-        facts = _change_facts(change) | {"schedule": schedule}
+        start = Started(schedule=change.spec.schedule) | _change_facts(change)
         if status.counted_approvals is not None:
             counted = counted_approvals(change, status.counted_approvals)
-            facts["authorization"] = Authorization(change_type=change.spec.type, approvals=counted).dump()
-        yield AuditEntry(AuditAction.STARTED, subject, facts=_without_empty_values(facts))
+            start |= Start(authorization=Authorization(change_type=change.spec.type, approvals=counted))
+        yield _entry(AuditAction.STARTED, change, start)
     for index, review in enumerate(status.review):
         yield _entry_of_person(AuditAction.REVIEWED, subject, "review", index, review)
     if status.phase is not None and status.phase.ended:
         approved = find(status.conditions, APPROVED)
-        facts = _change_facts(change) | {
-            "phase": status.phase.value,
-            "reason": approved.reason if approved else None,
-            "message": approved.message if approved else None,
-            "outcome": status.outcome.value if status.outcome else None,
-            "usedBy": _dumped(status.used_by),
-        }
-        yield AuditEntry(AuditAction.FINISHED, subject, key=_end(change), facts=_without_empty_values(facts))
+        end = ChangeEnded(
+            phase=status.phase,
+            reason=approved.reason if approved else None,
+            message=approved.message if approved else None,
+            outcome=status.outcome,
+            used_by=status.used_by,
+        )
+        yield _entry(AuditAction.FINISHED, change, end | _change_facts(change), _end(change))
 
 
 def expected_change_entries(change: ChangeRequest) -> Iterator[tuple[AuditAction, str]]:
@@ -334,31 +372,23 @@ def _ticket_events(ticket: TicketRecord) -> Iterator[str]:
 def _ticket_entries(change: ChangeRequest, events: Sequence[str]) -> Iterator[AuditEntry]:
     for ticket in change.status.tickets:
         for event in (each for each in _ticket_events(ticket) if each in events):
-            facts = {"event": event, "environments": list(change.spec.environments), **_ticket_facts(change, ticket)}
+            update = TicketUpdated(key=ticket.key, event=event, environments=change.spec.environments)
             key = f"tickets/{ticket.key}/{event}"
-            yield AuditEntry(AuditAction.TICKET_UPDATED, audit_subject(change), key=key, by=ticket.by, facts=facts)
+            yield _entry(AuditAction.TICKET_UPDATED, change, update | _ticket_facts(change, ticket), key, by=ticket.by)
 
 
-def _ticket_facts(change: ChangeRequest, ticket: TicketRecord) -> dict[str, Any]:
-    """The ticket, with its address only if the operator has checked that."""
+def _ticket_facts(change: ChangeRequest, ticket: TicketRecord) -> Ticket:
     use = change.status.change_system
-    facts = {
-        "key": ticket.key,
-        "system": ticket.system,
-        "number": ticket.number or ticket.id,
-        "url": use.url if use is not None and use.url == ticket.url else None,
-        "generation": ticket.generation,
-        "planDigest": ticket.plan_digest,
-        "takenOver": ticket.taken_over or None,
-        "reading": ticket.reading.dump() if ticket.reading else None,
-    }
-    return _without_empty_values(facts)
-
-
-def _change_system_facts(change: ChangeRequest) -> dict[str, Any]:
-    use, ticket = change.status.change_system, current_ticket(change)
-    opened = _ticket_facts(change, ticket) if ticket is not None and ticket.id is not None else None
-    return _without_empty_values({"changeSystem": use.name if use else None, "ticket": opened})
+    return Ticket(
+        key=ticket.key,
+        system=ticket.system,
+        number=ticket.number or ticket.id,
+        url=use.url if use is not None and use.url == ticket.url else None,
+        generation=ticket.generation,
+        plan_digest=ticket.plan_digest,
+        taken_over=ticket.taken_over or None,
+        reading=TicketState.like(ticket.reading) if ticket.reading else None,
+    ).without_empty()
 
 
 def activity_was_started(change: ChangeRequest) -> bool:
@@ -380,15 +410,14 @@ def rule_entries(rule: Living) -> Iterator[AuditEntry]:
     for number, entry in zip(approval_numbers(rule.status), approvals, strict=True):
         yield _decision(subject, "approvals", number, entry)
     if in_force is not None and in_force.replaces is not None:
-        facts = {
-            "generation": in_force.generation,
-            "planDigest": in_force.plan_digest,
-            "replaces": in_force.replaces,
-            "approvedBy": [entry.by for index, entry in enumerate(approvals) if index in in_force.approvals],
-            "spec": rule.spec.dump() if isinstance(rule, FreezeWindow) else None,
-        }
-        key = f"generation/{in_force.generation}"
-        yield AuditEntry(AuditAction.TOOK_EFFECT, subject, key=key, facts=_without_empty_values(facts))
+        effect = TookEffect(
+            generation=in_force.generation,
+            plan_digest=in_force.plan_digest,
+            replaces=in_force.replaces,
+            approved_by=tuple(entry.by for index, entry in enumerate(approvals) if index in in_force.approvals),
+            spec=rule.spec.dump() if isinstance(rule, FreezeWindow) else {},
+        )
+        yield _entry(AuditAction.TOOK_EFFECT, rule, effect, f"generation/{in_force.generation}")
 
 
 def _result(row: VerificationStatus) -> dict[str, Any]:
@@ -410,80 +439,73 @@ def _entry_of_person(
     entry: Attestation | Decision | Submission | Review,
 ) -> AuditEntry:
     """The audit entry for a person's entry in a list."""
-    facts = {key: value for key, value in entry.dump().items() if key not in ("by", "groups", "decision")}
-    return AuditEntry(
-        action,
-        subject,
-        key=f"{list_name}/{index}",
-        by=entry.by,
-        groups=entry.groups,
-        facts={"list": list_name, "index": index, **facts},
-    )
+    said = {key: value for key, value in entry.dump().items() if key not in ("by", "groups", "decision")}
+    facts = ListEntry(list=list_name, index=index).dump() | said
+    return AuditEntry(action, subject, key=f"{list_name}/{index}", by=entry.by, groups=entry.groups, facts=facts)
 
 
-def _promotion_facts(promotion: Promotion) -> dict[str, Any]:
+def _entry(action: AuditAction, obj: Living, facts: Facts, key: str = "", by: str | None = None) -> AuditEntry:
+    return AuditEntry(action, audit_subject(obj), key=key, by=by, facts=facts.without_empty().dump())
+
+
+def _of_promotion(action: AuditAction, promotion: Promotion, event: PromotionEvent, key: str = "") -> AuditEntry:
+    """The entry for an event, with what all records of the promotion have."""
     spec, status = promotion.spec, promotion.status
-    return {
-        "release": spec.release_ref.name,
-        "environment": spec.environment_ref.name,
-        "action": spec.action.value,
-        "adoption": status.adoption,
-        **({"removal": spec.removal.dump()} if spec.removal else {}),
-        **({"currentValues": True} if spec.current_values else {}),
-        **({"earlierSecrets": True} if spec.earlier_secrets else {}),
-        **({"follows": spec.follows.dump()} if spec.follows else {}),
-        **({"confirmed": True} if spec.confirmed else {}),
-        **({"editors": sorted(promotion.metadata.editors)} if spec.follows or spec.confirmed else {}),
-        "creator": promotion.metadata.creator,
-        "statedReason": spec.reason,
-        "namespace": status.plan.namespace if status.plan else None,
-        "planDigest": status.plan.digest if status.plan else None,
-        "releaseDigest": status.release_digest,
-        "changeName": status.change,
-    }
+    common = PromotionEvent(
+        release=spec.release_ref.name,
+        environment=spec.environment_ref.name,
+        action=spec.action,
+        adoption=status.adoption,
+        removal=spec.removal,
+        current_values=spec.current_values or None,
+        earlier_secrets=spec.earlier_secrets or None,
+        follows=spec.follows,
+        confirmed=spec.confirmed or None,
+        editors=tuple(sorted(promotion.metadata.editors)) if spec.follows or spec.confirmed else (),
+        creator=promotion.metadata.creator,
+        stated_reason=spec.reason,
+        namespace=status.plan.namespace if status.plan else "",
+        plan_digest=status.plan.digest if status.plan else None,
+        release_digest=status.release_digest,
+        change_name=status.change,
+    )
+    return _entry(action, promotion, common | event, key)
 
 
-def _verdicts(promotion: Promotion) -> list[dict[str, Any]]:
-    return [
-        {"gate": gate.name, "outcome": gate.outcome.value, "reason": gate.reason, "message": gate.message}
-        for gate in promotion.status.gates
-    ]
+def _verdicts(promotion: Promotion) -> tuple[Verdict, ...]:
+    gates = promotion.status.gates
+    return tuple(Verdict(gate=g.name, outcome=g.outcome, reason=g.reason, message=g.message) for g in gates)
 
 
-def _change_facts(change: ChangeRequest) -> dict[str, Any]:
-    spec, status = change.spec, change.status
-    return {
-        "name": change.metadata.name,
-        "uid": change.metadata.uid,
-        "generation": change.metadata.generation,
-        "creator": change.metadata.creator,
-        "editors": sorted(change.metadata.editors),
-        "type": spec.type.value,
-        "title": spec.title,
-        "release": spec.release,
-        "releases": _dumped(spec.releases or ()),
-        "activity": spec.activity.dump() if spec.activity else None,
-        "environments": list(spec.environments),
-        "requestedBy": spec.requested_by,
-        "planDigest": status.plan_digest,
-        "approvals": _dumped(status.attributed_approvals),
-        "observed": _dumped(status.observed),
-        "incident": spec.incident.dump() if spec.incident else None,
-        "debts": _dumped(status.debts),
-        **_change_system_facts(change),
-    } | ({"covers": _dumped(status.covers)} if status.covers else {})
+def _change_facts(change: ChangeRequest) -> ChangeFacts:
+    meta, spec, status, ticket = change.metadata, change.spec, change.status, current_ticket(change)
+    optional = ChangeFacts(
+        change_system=status.change_system.name if status.change_system else None,
+        ticket=_ticket_facts(change, ticket) if ticket is not None and ticket.id is not None else None,
+        covers=status.covers,
+    )
+    return optional.without_empty() | ChangeFacts(
+        name=meta.name,
+        uid=meta.uid,
+        generation=meta.generation,
+        creator=meta.creator,
+        editors=tuple(sorted(meta.editors)),
+        type=spec.type,
+        title=spec.title,
+        release=spec.release,
+        releases=spec.releases or (),
+        activity=spec.activity,
+        environments=spec.environments,
+        requested_by=spec.requested_by,
+        plan_digest=status.plan_digest,
+        approvals=RecordedDecision.like_each(status.attributed_approvals),
+        observed=status.observed,
+        incident=spec.incident,
+        debts=RecordedDebt.like_each(status.debts),
+    )
 
 
 def _without_other_stacks(change: ChangeRequest, stack: str) -> ChangeRequest:
     """The trail of a stack does not tell what a bulk change brings to other stacks."""
     covers = tuple(each for each in change.status.covers if is_in_stack(each.environment, stack))
     return change.with_fields(status=change.status.with_fields(covers=covers))
-
-
-def _dumped(rows: Iterable[Schema]) -> list[dict[str, Any]]:
-    return [row.dump() for row in rows]
-
-
-def _without_empty_values(facts: Mapping[str, Any]) -> dict[str, Any]:
-    """The facts without empty values."""
-    return {key: value for key, value in facts.items() if value not in (None, [], {}, "")}

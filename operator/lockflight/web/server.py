@@ -8,6 +8,7 @@ import structlog
 from aiohttp import web
 
 from lockflight.adapters.api_client import UnauthenticatedError
+from lockflight.policy.audit.facts import USE_NEWER, UnreadableRecordError
 from lockflight.ports.errors import GoneError, NotPermittedError, PortError, RefusedError
 from lockflight.web import protection
 from lockflight.web.entrance import Entrance, LoginNeeded, LoginUnavailableError
@@ -101,9 +102,11 @@ async def _answer(request: web.Request, handler: Handler, site: Site, entrance: 
         titles = {403: "Not permitted", 404: "Not found", 413: "Too much at once", 503: "Not ready yet"}
         return _problem(request, site, error.status, titles.get(error.status, "This did not work"),
                         error.text or error.reason)  # fmt: skip
-    except Exception:
+    except Exception as error:
         log.exception("a page failed", path=request.path)
-        return _problem(request, site, 500, "This page failed", f"The web server's log says why. {_again(request)}")
+        is_known = isinstance(error, UnreadableRecordError)
+        why = f"The {error}: {USE_NEWER}." if is_known else f"The web server's log says why. {_again(request)}"
+        return _problem(request, site, 500, "This page failed", why)
     if request.match_info.route.name is None and request.path.startswith(f"{site.base}/static/"):
         answer.headers["Cache-Control"] = "public, max-age=31536000, immutable"
     return answer

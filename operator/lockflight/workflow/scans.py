@@ -6,6 +6,7 @@ from typing import Final
 from lockflight.api import reasons
 from lockflight.api.release import Release
 from lockflight.api.scans import Scan, Severity
+from lockflight.policy.audit.events import Scanned
 from lockflight.policy.audit.facts import LOST_KEY, UPGRADE_ADVICE, UnreadableRecordError
 from lockflight.policy.scans.judgment import scan_rule
 from lockflight.policy.scans.keeping import (
@@ -67,7 +68,7 @@ async def _record(deps: Deps, release: Release, scan: Scan, lowest: Severity) ->
         record = await deps.audit.rule(subject.kind, subject.namespace, subject.name)
         last = record.spec if record is not None else None
         if last is not None and last.key == LOST_KEY and (copies := _kept_by_releases(deps, subject.namespace, scan)):
-            last = last.with_fields(facts={"scans": [each.with_fields(groups=()).dump() for each in copies]})
+            last = last.with_fields(facts=Scanned(scans=tuple(each.with_fields(groups=()) for each in copies)).dump())
         try:
             entry = scan_entry(release, scan, last, lowest)
         except UnreadableRecordError as error:

@@ -18,7 +18,9 @@ START = datetime(2026, 11, 20, 9, 0, tzinfo=UTC)
 PROMOTION = "payments-2.4.0-production"
 TARGET = "payments-production"
 APPROVAL = {"role": "cab", "decision": "Approved", "by": "alice", "groups": ["cab"], "planDigest": DIGEST}
-COMMON = {"environment": "production", "namespace": TARGET, "planDigest": DIGEST, "changeName": "chg-1042"}
+COUNTED = {"approvals": [{"index": 0, "role": "cab", "by": "alice"}]}
+DEPLOYS = {"action": "Deploy", "release": "payments-2.4.0", "environment": "production"}
+COMMON = {**DEPLOYS, "namespace": TARGET, "planDigest": DIGEST, "changeName": "chg-1042"}
 ROW = {"name": "app", "helmRelease": "payments-app", "revision": 1, "state": "Deployed"}
 
 
@@ -50,10 +52,9 @@ ENTRIES = (
         tier="Production",
         application="payments",
         version="2.4.0",
-        action="Deploy",
         components=[{**ROW, "revision": 0}],
         change={"name": "chg-1042", "planDigest": DIGEST, "approvals": [APPROVAL]},
-        authorization={"approvals": [APPROVAL]},
+        authorization=COUNTED,
         evidence=[{"type": "unit-tests", "result": "Passed"}],
         verdicts=[{"gate": "Freeze", "outcome": "Passed", "message": ""}],
     ),
@@ -271,7 +272,7 @@ def test_show_lists_approvers_and_evidence_of_a_change(api: FakeApi) -> None:
 
 def test_show_names_who_raised_approved_released_and_reviewed_a_change() -> None:
     asked = {"name": "chg-1042", "creator": "jo", "planDigest": DIGEST, "approvals": [APPROVAL]}
-    said, counted = {"role": "cab", "planDigest": DIGEST}, {"approvals": [APPROVAL]}
+    said, counted = {"role": "cab", "planDigest": DIGEST}, COUNTED
     story = (
         entry(AuditAction.APPROVED, "ChangeRequest", "chg-1042", "alice", "approvals/0", **said),
         entry(AuditAction.APPROVED, "ChangeRequest", "chg-1042", "bob", "approvals/1", **said),
@@ -300,7 +301,7 @@ def test_rules_shows_the_versions_in_force_at_a_time(api: FakeApi) -> None:
 def bulk(action: AuditAction, kind: str, name: str, key: str = "", by: str | None = None, **facts: Any) -> AuditEntry:
     namespace = ROOT if kind == "ChangeRequest" else STACK
     subject = AuditSubject(kind=kind, namespace=namespace, name=name, uid=f"uid-{name}")
-    return AuditEntry(action, subject, key=key, by=by, facts=facts)
+    return AuditEntry(action, subject, key=key, by=by, facts=(DEPLOYS if kind == "Promotion" else {}) | facts)
 
 
 def sealed(stack: str, one: AuditEntry, hours: int) -> Manifest:

@@ -23,7 +23,7 @@ class Past:
         self.archive = FakeArchive()
         self._heads: dict[str, Head] = {}
 
-    def seal(self, action: str, about: Manifest, hours: float, **facts: Any) -> Past:
+    def seal(self, action: str, about: Manifest, hours: float, /, **facts: Any) -> Past:
         meta = about["metadata"]
         subject = AuditSubject(kind=about["kind"], namespace=meta["namespace"], name=meta["name"], uid=meta["uid"])
         return self._add(meta["namespace"], AuditEntry(AuditAction(action), subject, str(hours), facts=facts), hours)
@@ -38,7 +38,7 @@ class Past:
             "namespace": f"{application}-{place}",
             "tier": "Production" if place == "production" else "UAT",
         }
-        return self.seal("Applied", promotion, hours, **{**what, **where, **facts})
+        return self.seal("Applied", promotion, hours, **{"action": "Deploy", **what, **where, **facts})
 
     def prune(self, release: str, *objects: Manifest, since: float = 300, until: float = 200) -> Past:
         """Move objects of a release to the archive. Something happened to them between these hours."""

@@ -24,6 +24,7 @@ from tests.unit.operations.desk import (
 from tests.unit.operations.records import Past, in_stack
 
 TARGET = "payments-production"
+UNRECORDED = {"flaw": "DeploymentWithoutRecord", "record": "", "message": ""}
 
 
 def at(hours):
@@ -125,16 +126,18 @@ def test_a_spreadsheet_has_empty_cells_instead_of_dashes():
     {
         "after the period": (40, {}, 50, 50, False),
         "within it": (60, {}, 50, 60, True),
-        "it has left out the deployment": (40, {"upTo": {"sequence": 0}}, 50, 70, True),
+        "it has left out the deployment": (40, {"upTo": {"sequence": 0, "hash": ""}}, 50, 70, True),
         "the period has not ended": (10, {}, -50, 10, False),
         "it ends now": (10, {}, 0, 10, True),
         "the operator could not read it either": (60, {"notCompared": [{"namespace": TARGET}]}, 50, None, True),
-        "it has found a fault": (60, {"findings": [{"flaw": "DeploymentWithoutRecord"}]}, 50, None, True),
+        "it has found a fault": (60, {"findings": [UNRECORDED]}, 50, None, True),
     },
 )
 def test_the_comparison_of_the_operator_verifies_what_came_before_it(compared, facts, finish, up_to, has_findings):
     past = Past().start(promotion("1.0.0"), 70)
-    past.seal("Compared", environment(), compared, **{"upTo": {"sequence": 1}, "namespaces": [TARGET], **facts})
+    past.seal(
+        "Compared", environment(), compared, **{"upTo": {"sequence": 1, "hash": ""}, "namespaces": [TARGET], **facts}
+    )
     period = checked(past, finish=finish, bound=[TARGET])
     assert (period.verified_up_to, bool(period.findings)) == (up_to and at(up_to), has_findings)
 

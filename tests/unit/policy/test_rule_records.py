@@ -95,7 +95,7 @@ def test_a_deleted_rule_is_recorded_with_its_content() -> None:
 
 def test_rules_in_force_are_recorded_by_digest() -> None:
     (row,) = rules_in_force([freeze()])
-    assert row == {
+    assert row.dump() == {
         "kind": "FreezeWindow",
         "namespace": "payments",
         "name": "f",

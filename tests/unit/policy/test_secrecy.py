@@ -19,6 +19,7 @@ from lockflight.policy.audit.chain import (
     rule_deleted,
     rule_spec,
 )
+from lockflight.policy.audit.events import RulesChanged
 from lockflight.policy.terms.secrecy import hide_secrets, keyed_mask, mask_secrets, mask_values
 from tests.unit.policy.test_audit import NOW
 
@@ -111,7 +112,7 @@ def test_a_record_shows_whether_a_password_has_changed_but_never_the_password(se
 def test_the_history_compares_a_record_of_an_older_version_with_a_masked_one(password, changed):
     before = sealed_by_an_older_version(environment({"password": "hunter2", "replicas": 1}))
     edit = sealed(rule_changed(environment({"password": password, "replicas": 2}, 2), before, KEY), before)
-    old = replaced_spec(before.spec, edit.spec, [before.spec, edit.spec])
+    old = replaced_spec(RulesChanged.of(before.spec), RulesChanged.of(edit.spec), [before, edit])
     settings = settings_between(EnvironmentSpec, old, edit.spec.facts["spec"])
     assert sorted(each.label for each in settings) == [f"Values, {name}" for name in changed]
     changes = rule_version(edit, [before, edit], NOW).changes

@@ -82,7 +82,7 @@ async def _story() -> list[AuditRecord]:
 def sealed(stack: str, entries: list[tuple[datetime, AuditEntry]]) -> list[Manifest]:
     """A chain that the operator compared with Helm's storage an hour ago."""
     namespaces = [f"{stack}-integration", f"{stack}-production"]
-    facts = {"upTo": {"sequence": len(entries)}, "namespaces": namespaces}
+    facts = {"upTo": {"sequence": len(entries), "hash": ""}, "namespaces": namespaces}
     comparison = AuditEntry(AuditAction.COMPARED, _subject("Namespace", "", stack), facts=facts)
     head, manifests = genesis(stack), []
     for at, entry in [*entries, (NOW - timedelta(hours=1), comparison)]:
@@ -119,6 +119,7 @@ def deployments(stack: str, count: int) -> list[Manifest]:
         at = datetime(2026, 11, 1, tzinfo=UTC) + timedelta(minutes=10 * number)
         subject = _subject("Promotion", stack, f"{stack}-2.{number}.0")
         facts: dict[str, Any] = {"environment": "production", "namespace": f"{stack}-production", "action": "Deploy"}
+        facts["release"] = subject.name
         start = {"tier": "Production", "application": stack, "version": f"2.{number}.0", "creator": OPERATOR}
         end = {"phase": "RolledBack" if number % 10 == 9 else "Succeeded"}
         entries.append((at, AuditEntry(AuditAction.APPLIED, subject, facts=facts | start)))

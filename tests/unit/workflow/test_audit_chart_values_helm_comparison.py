@@ -189,7 +189,7 @@ async def test_a_first_deployment_to_another_cluster_is_compared_once_that_has_a
     await hub.comparer.round()
     assert hub.results() == [([], [there], 0)]
     assert "lockflight clusters" in hub.specs()[-1].facts["notCompared"][0]["problem"]
-    await hub.trail.seal(STACK, entry(AuditAction.FINISHED, namespace=there))
+    await hub.trail.seal(STACK, entry(AuditAction.FINISHED, namespace=there, phase="Succeeded"))
     hub.clock.advance(hours(0.1))
     await hub.comparer.compare_first_deployments()
     assert len(hub.results()) == 1

@@ -105,7 +105,8 @@ async def test_a_chain_with_an_invalid_link_is_not_continued() -> None:
 async def test_a_comparison_covers_itself_but_no_record_that_came_meanwhile(covered: int, up_to: int) -> None:
     hub = ArchivedHub()
     await hub.seal(2)
-    facts = {"upTo": {"sequence": covered}, "findings": [{}], "notCompared": [{"namespace": "east/payments"}]}
+    facts = {"upTo": {"sequence": covered, "hash": ""}, "notCompared": [{"namespace": "east/payments"}]}
+    facts["findings"] = [{"flaw": "Gap", "record": "", "message": ""}]
     await hub.trail.seal(STACK, entry(AuditAction.COMPARED, **facts))
     await trail.seal_rule(hub.deps, UAT)
     hub.restart()

@@ -164,7 +164,7 @@ async def test_without_news_the_position_is_saved_only_now_and_then(monkeypatch:
     monkeypatch.setattr(delivery_module, "_SAVED_AFTER", 2)
     office, positions = await started(), []
     for name in "abc":
-        await office.finishes(name, phase="Canceled")
+        await office.finishes(name, phase="Superseded")
         await office.later()
         positions.append(office.position.get(STACK, 0))
     assert positions == [0, 2, 2]
@@ -215,7 +215,7 @@ async def test_news_of_yesterday_is_dropped_once_but_fresh_news_behind_it_stays(
 
 async def test_a_daily_message_with_nothing_to_say_counts_as_sent() -> None:
     office = await started(digest={"at": "13:00", "timeZone": "UTC"})
-    await office.finishes("canceled", phase="Canceled")
+    await office.finishes("canceled", phase="Superseded")
     await office.later(minutes=59)
     assert office.position == {}
     await office.later(minutes=1)

@@ -18,6 +18,7 @@ from lockflight.insight.views.audit import Scope
 from lockflight.memory import MIB
 from lockflight.memory import files as bounded
 from lockflight.operations.errors import CliError
+from lockflight.policy.audit.events import Applied
 from lockflight.policy.custody.line import count_of
 from lockflight.policy.signatures.trust import Anchors, fingerprint
 from lockflight.ports.signatures import VerifierError
@@ -99,7 +100,7 @@ def recheck_pack(
 ) -> PackCustody | None:
     """From the records, not from the pack's report. None if nobody asks, and no rule did. Raises CliError."""
     records = [record for chain in chains for record in chain.records]
-    had_rules = any("reviewRule" in each.spec.facts or "artifacts" in each.spec.facts for each in records)
+    had_rules = any(each.stored("review_rule") or each.stored("artifacts") for each in Applied.among(records))
     if not (had_rules or clones or verifier or applications):
         return None
     try:

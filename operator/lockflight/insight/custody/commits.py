@@ -5,6 +5,7 @@ from dataclasses import dataclass, field
 
 from lockflight.api.auditrecord import AuditAction, AuditRecord
 from lockflight.api.reviews import Join, Merge, SourceReading
+from lockflight.policy.audit.events import SourceRead
 from lockflight.policy.source.graph import Node, first_parent_line, merges_of, nodes_in, walk
 
 
@@ -57,7 +58,7 @@ class SealedHistory:
 
         def rank(sealed: SealedMerge) -> tuple[int, ...]:
             spec, merge = sealed.record.spec, sealed.merge
-            is_preferred = spec.facts.get("digest") in preferred_readings
+            is_preferred = SourceRead.of(spec).digest in preferred_readings
             facts = (merge.parents, merge.pull_request, merge.branches)
             return is_preferred, *(each is not None for each in facts), spec.sequence
 
@@ -101,8 +102,8 @@ class SealedHistories:
         by_id: dict[tuple[object, ...], SealedHistory] = {}
         self._by_name: dict[tuple[str, ...], SealedHistory] = {}
         for record in (each for each in records if each.spec.action is AuditAction.SOURCE_READ):
-            owner = record.spec.stack, str(record.spec.facts.get("application"))
-            reading = SourceReading.model_validate(record.spec.facts.get("reading"), extra="ignore")
+            event = SourceRead.of(record.spec)
+            owner, reading = (record.spec.stack, event.application), event.reading
             host = reading.repository.partition("/")[0]
             history = by_id.setdefault((*owner, host, reading.repository_id), SealedHistory())
             history.add(reading, record)

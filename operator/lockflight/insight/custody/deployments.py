@@ -8,7 +8,7 @@ from collections import defaultdict
 from collections.abc import Callable, Iterator, Mapping, Sequence
 from dataclasses import dataclass, replace
 from datetime import UTC, datetime
-from typing import Any, Final
+from typing import Final
 
 from lockflight.api.artifacts import CheckedArtifact
 from lockflight.api.auditrecord import AuditRecord
@@ -16,7 +16,7 @@ from lockflight.api.reviews import GapCause, Merge, ReviewedRange, Reviews, Revi
 from lockflight.insight.custody.commits import SealedHistories, SealedHistory
 from lockflight.insight.population import RecordedChange, RecordedKind, recorded_changes
 from lockflight.insight.recorded_fates import RecordedFates
-from lockflight.policy.audit.deliveries import is_uninstall_rollback
+from lockflight.policy.audit.events import Applied, ReviewRule
 from lockflight.policy.source.commits import JudgedCommit, dropping_pull_requests, judge_commits
 from lockflight.policy.terms.persons import Persons
 
@@ -86,9 +86,9 @@ class Deployment:
         return self.starts[0]
 
     @property
-    def facts(self) -> Mapping[str, Any]:
-        """The facts of that start."""
-        return self.first.record.spec.facts
+    def events(self) -> list[Applied]:
+        """What the records of its starts say."""
+        return [*map(_event, self.starts)]
 
     @property
     def place(self) -> Place:
@@ -111,17 +111,12 @@ def deployments_in(
     """The deployments and rollbacks in [begin, end), oldest first. Raises ValueError for facts that are invalid."""
     by_place: dict[Place, list[RecordedChange]] = defaultdict(list)
     for change in recorded_changes(records, _BEGINNING, end, tier):
-        brings_release = not is_uninstall_rollback(change.record.spec)
+        brings_release = change.start and not change.start.is_uninstall_rollback
         if change.kind in (RecordedKind.DEPLOYMENT, RecordedKind.ROLLBACK) and brings_release:
             by_place[_place(change)].append(change)
     trail = _Trail(SealedHistories(records), RecordedFates(records), persons_at)
     found = (each for starts in by_place.values() for each in _Follower(trail).follow(starts, begin))
     return tuple(sorted(found, key=lambda each: (each.first.at, each.place, each.first.record.spec.sequence)))
-
-
-def reviewed_ranges(start: RecordedChange) -> list[ReviewedRange]:
-    """What the gates found when it started."""
-    return [ReviewedRange.model_validate(each, extra="ignore") for each in start.record.spec.facts.get("reviews") or ()]
 
 
 def short(commit: str | None) -> str:
@@ -134,12 +129,11 @@ def _place(change: RecordedChange) -> Place:
 
 
 def _checks_reviews(start: RecordedChange) -> bool:
-    return "reviewRule" in start.record.spec.facts
+    return _event(start).review_rule is not None
 
 
-def _commit_of(start: RecordedChange) -> Mapping[str, Any]:
-    commit: Mapping[str, Any] = start.record.spec.facts.get("commit") or {}
-    return commit
+def _event(start: RecordedChange) -> Applied:
+    return Applied.of(start.record.spec)
 
 
 @dataclass(frozen=True, slots=True)
@@ -183,29 +177,29 @@ class _Follower:
         self._running.pop(start.cluster, None)
         self._running[start.cluster] = start
         if start.kind is RecordedKind.DEPLOYMENT:
-            self._deployments[start.record.spec.facts.get("releaseDigest")] = start
-        if commit := _commit_of(self._origin(start)):
-            self._deployed_revisions.add(commit["id"])
-            self._hotfixes.update([commit["id"]] if commit.get("hotfix") else ())
+            self._deployments[_event(start).release_digest] = start
+        if commit := _event(self._origin(start)).commit:
+            self._deployed_revisions.add(commit.id)
+            self._hotfixes.update([commit.id] if commit.hotfix else ())
 
     def _origin(self, start: RecordedChange) -> RecordedChange:
         """The start that names its commit. No gate judges that of a rollback, whose Release may be a new object."""
-        earlier = self._deployments.get(start.record.spec.facts.get("releaseDigest"))
+        earlier = self._deployments.get(_event(start).release_digest)
         return earlier if earlier and start.kind is RecordedKind.ROLLBACK else start
 
     def _deployment(self, start: RecordedChange) -> Deployment:
         # A new cluster gets nothing that the environment did not have.
         before = self._running.get(start.cluster) or next(reversed(self._running.values()), None)
         origins = [self._origin(each) for each in (start, before) if each]
-        commit, sealed_artifacts = _commit_of(origins[0]), start.record.spec.facts.get("artifacts") or ()
+        commit, ran = _event(origins[0]).commit, _event(origins[1]).commit if before else None
         deployment = Deployment(
             starts=(start,),
-            revision=commit.get("id"),
-            repository=commit.get("repository", ""),
+            revision=commit.id if commit else None,
+            repository=commit.repository if commit else "",
             is_deployed=self._trail.outcomes.was_deployed(start.record),
-            since=_commit_of(origins[1]).get("id") if before else None,
+            since=ran.id if ran else None,
             has_starting_commit=before is not None and _checks_reviews(start) and not _checks_reviews(origins[1]),
-            artifacts=tuple(CheckedArtifact.model_validate(each, extra="ignore") for each in sealed_artifacts),
+            artifacts=_event(start).artifacts,
             sources=tuple(each.record for each in (*origins, before) if each),
         )
         if deployment.revision is not None:
@@ -216,7 +210,7 @@ class _Follower:
     def _with_commits(self, deployment: Deployment, revision: str) -> Deployment:
         start, (stack, _, application) = deployment.first, deployment.place
         history = self._trail.histories.of(stack, application, deployment.repository, revision)
-        ranges = reviewed_ranges(start)
+        ranges = _event(start).reviews
         # Helm knows better after a back-out across a release, and when earlier records are missing.
         ran = list(dict.fromkeys(filter(None, (deployment.since, *(each.running for each in ranges)))))
         targets = ran or [each.since for each in ranges if each.since]
@@ -289,12 +283,10 @@ class _Follower:
         self, start: RecordedChange, merges: Sequence[Merge], undoing: Sequence[str]
     ) -> Mapping[str, JudgedCommit]:
         """By the rule of that time, or else by the default."""
-        sealed_rule = dict(start.record.spec.facts.get("reviewRule") or {})
-        branches = sealed_rule.pop("branches", None) or [
-            each.pull_request.branch for each in merges if each.pull_request
-        ]
-        rule, persons = Reviews.model_validate(sealed_rule, extra="ignore"), self._trail.persons_at(start.at)
-        return judge_commits(merges, rule, branches, persons, undoing)
+        rule = _event(start).review_rule or ReviewRule()
+        branches = rule.branches or [each.pull_request.branch for each in merges if each.pull_request]
+        reviews = rule.as_model(Reviews, without=("branches",))
+        return judge_commits(merges, reviews, branches, self._trail.persons_at(start.at), undoing)
 
 
 def _not_compared(targets: Sequence[str], ranges: Sequence[ReviewedRange]) -> set[str]:

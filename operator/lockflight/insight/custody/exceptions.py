@@ -4,17 +4,17 @@ from collections.abc import Iterable, Iterator, Mapping, Sequence
 from dataclasses import dataclass
 from enum import StrEnum
 from itertools import combinations
-from typing import Any, Final
+from typing import Final
 
 from lockflight.api import reasons
 from lockflight.api.artifacts import Artifact
 from lockflight.api.auditrecord import AuditRecord
 from lockflight.api.common import ChangeType
-from lockflight.api.evidence import PULL_REQUEST
+from lockflight.api.evidence import PULL_REQUEST, EvidenceWord
 from lockflight.api.reviews import ReviewState
-from lockflight.api.scans import ScanReliance
-from lockflight.insight.custody.deployments import Deployment, reviewed_ranges, short
+from lockflight.insight.custody.deployments import Deployment, short
 from lockflight.insight.population import RecordedChange, approvals_of_start
+from lockflight.policy.audit.events import Applied, Decided
 from lockflight.policy.changes.counted import decider
 from lockflight.policy.custody.facts import NOT_READ
 from lockflight.policy.scans.summary import describe_waiver
@@ -100,33 +100,25 @@ def _waivers(deployment: Deployment) -> _Found:
     for commit in (each for each in deployment.commits if each.waived_by):
         waived.setdefault(commit.waived_by, []).append(commit.id)
     yield from ((Kind.WAIVER, f"review of {_named(commits)}: {by}") for by, commits in waived.items())
-    for start in deployment.starts:
-        facts = start.record.spec.facts
-        for judged in (each for each in reviewed_ranges(start) if each.gap_waived_by):
+    for start in deployment.events:
+        for judged in (each for each in start.reviews if each.gap_waived_by):
             yield Kind.WAIVER, f"gap since {short(judged.since)}: {judged.gap_waived_by}"
-        for entry in _counted_waivers(facts):
-            if entry.get("type") != PULL_REQUEST or not deployment.checks_reviews:
-                yield Kind.WAIVER, f"evidence {entry.get('type')}: {entry.get('by')}, {entry.get('reason')}"
-        if "scans" in facts:
-            scans = ScanReliance.model_validate(facts["scans"], extra="ignore")
-            yield from ((Kind.WAIVER, f"findings {describe_waiver(waiver)}") for waiver in scans.waivers)
+        for entry in _counted_waivers(start):
+            if entry.type != PULL_REQUEST or not deployment.checks_reviews:
+                yield Kind.WAIVER, f"evidence {entry.type}: {entry.by}, {entry.reason}"
+        for waiver in start.scans.waivers if start.scans else ():
+            yield Kind.WAIVER, f"findings {describe_waiver(waiver)}"
 
 
-def _counted_waivers(facts: Mapping[str, Any]) -> list[Mapping[str, Any]]:
+def _counted_waivers(start: Applied) -> list[EvidenceWord]:
     """Those of evidence. Older records do not say which did not count, so all appear that were not replaced."""
-    attested, uncounted = facts.get("attested") or (), facts.get("uncountedWaivers") or ()
-    latest = {
-        (entry.get("type"), entry.get("by")): (index, entry)
-        for index, entry in enumerate(attested)
-        if not entry.get("findings")
-    }
-    return [each for index, each in latest.values() if each.get("result") == "NotApplicable" and index not in uncounted]
+    latest = {(each.type, each.by): (index, each) for index, each in enumerate(start.attested) if not each.findings}
+    return [each for n, each in latest.values() if each.result == "NotApplicable" and n not in start.uncounted_waivers]
 
 
 def _emergency(deployment: Deployment) -> _Found:
     if deployment.first.type == ChangeType.EMERGENCY:
-        authorizations = (start.record.spec.facts.get("authorization") or {} for start in deployment.starts)
-        skipped = dict.fromkeys(gate for each in authorizations for gate in each.get("skipped") or ())
+        skipped = dict.fromkeys(gate for start in deployment.events for gate in start.skipped)
         yield Kind.EMERGENCY, f"change {deployment.first.change}, which skipped {', '.join(skipped) or 'no gate'}"
 
 
@@ -143,13 +135,13 @@ def _unsigned(deployment: Deployment, proven: set[Artifact]) -> _Found:
 
 def _two_roles(deployment: Deployment, sign_offs: Sequence[AuditRecord], persons: Persons) -> _Found:
     """Authors who review each other's pull requests are no exception. Their own review never counts."""
-    approvals = (each for start in deployment.starts for each in approvals_of_start(start.record.spec))
+    approvals = (each for start in deployment.events for each in approvals_of_start(start))
     merges = {commit.merge.commits[0]: commit.merge for commit in deployment.commits}.values()
-    authors = (*(deployment.facts.get("authors") or ()), *authors_in(merges))
+    authors = (*deployment.events[0].authors, *authors_in(merges))
     names: Mapping[str, Iterable[str]] = {
         "is an author": authors,
         "reviewed code": (name for commit in deployment.commits for name in commit.reviewers),
-        "signed off": (decider({**each.spec.facts, "by": each.spec.by}) for each in sign_offs),
+        "signed off": map(decider, Decided.among(sign_offs)),
         "approved the change": map(decider, approvals),
     }
     roles = {role: list(dict.fromkeys(people)) for role, people in names.items()}

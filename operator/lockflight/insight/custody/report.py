@@ -15,6 +15,7 @@ from lockflight.insight.custody.exceptions import CustodyException, Kind, except
 from lockflight.insight.population import RecordedKind, recorded_changes
 from lockflight.insight.views.audit import Scope
 from lockflight.policy.audit.chain import IDENTITIES_KIND, IDENTITIES_NAME
+from lockflight.policy.audit.events import Applied, Decided, Event, Finished, RulesChanged
 from lockflight.policy.changes.counted import decider
 from lockflight.policy.custody.line import count_of
 from lockflight.policy.terms.persons import BUILT_IN, Persons, persons_with
@@ -72,7 +73,7 @@ def custody_of(
 ) -> Custody:
     """From the chains of stacks and the operator's own; by default, of all applications. Raises ValueError."""
     if applications:
-        records = [each for each in records if each.spec.facts.get("application") in (None, *applications)]
+        records = [each for each in records if Event.of(each.spec).application in ("", *applications)]
     persons_at, sign_offs = _persons_over_time(shared), _SignOffs(records)
     deployments = deployments_in(records, scope.begin, scope.end, scope.tier, persons_at)
     signed_off = {each.first.record.metadata.name: sign_offs.for_deployment(each) for each in deployments}
@@ -117,7 +118,7 @@ def _not_checked(deployments: Sequence[Deployment]) -> Iterator[CustodyException
 def _persons_over_time(shared: Iterable[AuditRecord]) -> Callable[[datetime], Persons]:
     """How names were understood at a time, according to the records of the chart's values ``identities``."""
     versions = [
-        (spec.instant, persons_with(Identities.model_validate(spec.facts.get("spec") or {}, extra="ignore")))
+        (spec.instant, persons_with(Identities.model_validate(RulesChanged.of(spec).spec, extra="ignore")))
         for spec in (record.spec for record in shared)
         if spec.action is AuditAction.RULES_CHANGED and spec.subject.kind == IDENTITIES_KIND
     ]
@@ -134,18 +135,18 @@ class _SignOffs:
         for record in records:
             spec = record.spec
             if spec.action is AuditAction.APPLIED:
-                self._promotions[spec.stack, spec.facts.get("releaseDigest")][spec.subject.uid] = None
-            elif spec.facts.get("list") == "signOffs":
+                self._promotions[spec.stack, Applied.of(spec).release_digest][spec.subject.uid] = None
+            elif (decision := Decided.at(spec)) and decision.list == "signOffs":
                 self._decisions[spec.subject.uid].append(record)
-            elif spec.action is AuditAction.FINISHED:
-                self._uncounted[spec.subject.uid] = spec.facts.get("uncountedSignOffs") or ()
+            elif end := Finished.at(spec):
+                self._uncounted[spec.subject.uid] = end.uncounted_sign_offs
 
     def for_deployment(self, deployment: Deployment) -> list[AuditRecord]:
         """Those that stood when it started, and its own."""
         start = deployment.first.record.spec
         latest = {
-            (uid, decider({**record.spec.facts, "by": record.spec.by}), record.spec.facts.get("role")): record
-            for uid in self._promotions[start.stack, start.facts.get("releaseDigest")]
+            (uid, decider(Decided.of(record.spec)), Decided.of(record.spec).role): record
+            for uid in self._promotions[start.stack, Applied.of(start).release_digest]
             for record in self._decisions[uid]
             if record.spec.sequence < start.sequence or uid == start.subject.uid
         }
@@ -153,5 +154,5 @@ class _SignOffs:
             record
             for (uid, _, _), record in latest.items()
             if record.spec.action is AuditAction.SIGNED_OFF
-            and record.spec.facts.get("index") not in self._uncounted.get(uid, ())
+            and Decided.of(record.spec).index not in self._uncounted.get(uid, ())
         ]

@@ -1,11 +1,10 @@
 """The change record: request, decisions, deployments, and outcome."""
 
-from collections.abc import Iterable, Iterator, Mapping, Sequence
+from collections.abc import Iterable, Iterator, Sequence
 from dataclasses import replace
 from datetime import tzinfo
-from typing import Any
 
-from lockflight.api.auditrecord import AuditAction, AuditRecord
+from lockflight.api.auditrecord import AuditRecord
 from lockflight.api.changerequest import ChangeRequest
 from lockflight.api.promotion import Promotion
 from lockflight.api.standardchange import StandardChange
@@ -45,6 +44,7 @@ from lockflight.policy.account import account_of
 from lockflight.policy.account.course import course_of, holds_of
 from lockflight.policy.account.outcome import describe_use
 from lockflight.policy.account.statements import Account, Part, Statement, Weight, by_label, moment
+from lockflight.policy.audit.events import Applied, RecordedDecision
 from lockflight.policy.changes.counted import counted_approvals
 
 
@@ -129,7 +129,7 @@ def _approvers(change: ChangeRequest, m: Material) -> str | None:
         return 'nobody, because its pattern was approved in advance: see "Gates at the start"'
     status = change.status
     if len(rounds := [*dict.fromkeys(use.approvals for use in status.used_by if use.approvals)]) > 1:
-        last = ", ".join(describe_approval(each.dump()) for each in counted_approvals(change, rounds[-1]))
+        last = ", ".join(map(describe_approval, RecordedDecision.like_each(counted_approvals(change, rounds[-1]))))
         return f"{last}; an earlier start had other approvals"
     _, approvers, *_ = people(change, m.promotions, m.records or ())
     if approvers == NOTHING:
@@ -147,19 +147,14 @@ def _exceptions(account: Account) -> Block:
 
 def _gates(promotions: Sequence[Promotion], records: Iterable[AuditRecord]) -> Block | None:
     """Why each start was allowed: as it was sealed, or else as the promotion shows it."""
-    verdicts: dict[str, Iterable[Mapping[str, Any]]] = {
-        each.metadata.name: [{"gate": gate.name, **gate.dump()} for gate in each.status.gates]
+    verdicts = {
+        each.metadata.name: [(gate.name, gate.message) for gate in each.status.gates]
         for each in promotions
         if each.status.execution is not None
     }
-    starts = (record.spec for record in records if record.spec.action is AuditAction.APPLIED)
-    verdicts |= {start.subject.name: start.facts["verdicts"] for start in starts if "verdicts" in start.facts}
-    rows = [
-        (promotion, verdict.get("gate"), verdict["message"])
-        for promotion, of_promotion in verdicts.items()
-        for verdict in of_promotion
-        if verdict.get("message")
-    ]
+    for start in (each for each in Applied.among(records) if each.verdicts):
+        verdicts[start.record.subject.name] = [(each.gate, each.message) for each in start.verdicts]
+    rows = [(promotion, gate, message) for promotion, said in verdicts.items() for gate, message in said if message]
     return table(("Start of", "Gate", "Why it was open"), rows, "") if rows else None
 
 

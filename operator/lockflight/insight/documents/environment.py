@@ -5,7 +5,7 @@ from datetime import datetime, tzinfo
 from typing import Final
 
 from lockflight.api import reasons
-from lockflight.api.auditrecord import AuditAction, AuditRecord, AuditRecordSpec
+from lockflight.api.auditrecord import AuditRecord, AuditRecordSpec
 from lockflight.api.changerequest import ChangePhase, ChangeRequest
 from lockflight.api.common import ChangeType, find
 from lockflight.api.environment import Environment, Item, TargetStatus
@@ -41,6 +41,7 @@ from lockflight.insight.population import recorded_changes
 from lockflight.insight.views.board import running_version
 from lockflight.insight.views.drift import drift_in, drift_lines
 from lockflight.policy.audit.deliveries import DeliveryRecords
+from lockflight.policy.audit.events import Event, Unauthorized
 from lockflight.policy.changes.following import followed_destination
 from lockflight.policy.delivery import ENDS, End, change_type, failed_deployments
 from lockflight.policy.environments.effective import merge_baseline
@@ -72,7 +73,7 @@ def environment_history(environment: Environment, m: Material, start: datetime |
     in_period = [r for r in m.records or () if inside(r.spec.instant)]
     records = None if m.records is None else [r for r in in_period if _record_is_of(r, name, promotions)]
     rule_records = [r for r in in_period if r.spec.subject.uid in rules]
-    of_changes = (r for r in in_period if name in (r.spec.facts.get("environments") or ()))
+    of_changes = (r for r in in_period if name in Event.of(r.spec).environments)
     gaps = gaps_of_environment(m, environment, (start, end), promotions, [*(records or ()), *of_changes])
     sealed = _sealed(name, m, promotions, start, end)
     unknown = NOT_KNOWN if sealed or passages_without_promotion(m, m.releases, name, (start, end)) else None
@@ -139,10 +140,10 @@ def _performed(change: ChangeRequest, start: datetime | None, end: datetime) -> 
 
 
 def _record_is_of(record: AuditRecord, name: str, promotions: Sequence[Promotion]) -> bool:
-    subject, recorded = record.spec.subject, record.spec.facts
+    subject = record.spec.subject
     return (
         (subject.kind == "Environment" and subject.name == name)
-        or recorded.get("environment") == name
+        or Event.of(record.spec).environment == name
         or subject.uid in {p.metadata.uid for p in promotions}
     )
 
@@ -262,13 +263,8 @@ def _unauthorized(
     inside: Callable[[datetime | None], bool],
 ) -> set[str]:
     """The UIDs of the changes with findings in the period, also of deleted ones."""
-    findings = (each for each in records if each.action is AuditAction.UNAUTHORIZED)
-    recorded = {
-        each.subject.uid
-        for each in findings
-        if each.facts.get("environment") == name
-        and inside(datetime.fromisoformat(each.facts.get("firstSeen", each.at)))
-    }
+    findings = (each for each in map(Unauthorized.at, records) if each and each.environment == name)
+    recorded = {each.record.subject.uid for each in findings if inside(each.first_seen or each.record.instant)}
     here = (each for each in changes if name in each.spec.environments)
     return recorded | {
         each.metadata.uid for each in here if any(inside(row.first_seen) for row in each.status.findings)

@@ -12,7 +12,8 @@ from lockflight.insight.documents.model import Block, Heading, table, text
 from lockflight.insight.process.rules import RuleKey
 from lockflight.insight.strategy.words import series
 from lockflight.insight.views.rule import replaced_spec, settings_between, without_edit
-from lockflight.policy.audit.chain import DELETED_RULE_KEY, STAYS_IN_FORCE
+from lockflight.policy.audit.chain import DELETED_RULE_KEY
+from lockflight.policy.audit.events import Decided, RulesChanged
 
 _SPECS: Final[Mapping[str, Any]] = {model.__name__: model.model_fields["spec"].annotation for model in RULE_MODELS}
 _MAX_VERSIONS: Final = 100
@@ -60,23 +61,19 @@ def describe_history(
 
 def writers_of(records: Sequence[AuditRecord], uid: str, generation: int) -> str:
     """Who wrote a version of a rule. That includes the writers of earlier edits that only took effect with it."""
-    own = {
-        each.spec.facts.get("generation"): each.spec
-        for each in records
-        if each.spec.action is AuditAction.RULES_CHANGED and each.spec.subject.uid == uid
-    }
+    own = {each.generation: each for each in RulesChanged.among(r for r in records if r.spec.subject.uid == uid)}
     if generation not in own:
         return _UNKNOWN
-    replaced = own[generation].facts.get(STAYS_IN_FORCE, generation - 1)
+    replaced = own[generation].stays_in_force or generation - 1
     writers = (_writer(own[each]) if each in own else _UNKNOWN for each in range(replaced + 1, generation + 1))
     return "; ".join(dict.fromkeys(writers))
 
 
-def _writer(edit: AuditRecordSpec) -> str:
+def _writer(edit: RulesChanged) -> str:
     """The API server does not list a rule's creator among its editors, so the creator is always a possible one."""
-    possible = list(filter(None, (edit.facts.get("creator"), *(edit.facts.get("editors") or ()))))
-    if edit.by or len(possible) < 2:
-        return edit.by or _UNKNOWN
+    possible = list(filter(None, (edit.creator, *edit.editors)))
+    if edit.record.by or len(possible) < 2:
+        return edit.record.by or _UNKNOWN
     return f"{_UNKNOWN} ({series(possible, 'or')})"
 
 
@@ -90,10 +87,10 @@ def _edited_rules(
     by_rule: dict[RuleKey, list[AuditRecord]] = {}
     for record in versions_that_took_effect(records, now):
         subject = record.spec.subject
-        holds_train = subject.kind == "FreezeWindow" and "train" in (record.spec.facts.get("spec") or {})
+        holds_train = subject.kind == "FreezeWindow" and "train" in RulesChanged.of(record.spec).spec
         if subject.kind in _SPECS and subject.namespace in namespaces and not holds_train:
             by_rule.setdefault((subject.kind, subject.namespace, subject.name), []).append(record)
-    return {name: own for name, own in by_rule.items() if len(own) > 1 or own[0].spec.facts.get("generation") != 1}
+    return {name: own for name, own in by_rule.items() if own[1:] or RulesChanged.of(own[0].spec).generation != 1}
 
 
 def _rows(
@@ -119,26 +116,27 @@ def _rows(
             each.spec.instant
             for each in records
             if each.spec.action is AuditAction.APPROVED
-            and (each.spec.subject.uid, each.spec.facts.get("generation")) == (spec.subject.uid, version.generation)
+            and each.spec.subject.uid == spec.subject.uid
+            and Decided.of(each.spec).generation == version.generation
             and each.spec.instant <= until
         ]
         approved_on = (version.took_effect or max(approvals, default=None)) if version.approvers else None
         writers = writers_of(records, spec.subject.uid, version.generation or 0)
-        changes, before = _changes(spec, before, records), spec
+        changes, before = _changes(RulesChanged.of(spec), before, records), spec
         yield record, (version.generation, spec.instant, writers, version.approvers or "nobody", approved_on, changes)
 
 
-def _changes(version: AuditRecordSpec, before: AuditRecordSpec | None, records: Sequence[AuditRecord]) -> str:
+def _changes(version: RulesChanged, before: AuditRecordSpec | None, records: Sequence[AuditRecord]) -> str:
     """In the sentences that approvers read. Without the record of the version before, its own says what it changed."""
-    generation, new = version.facts.get("generation", 1), version.facts.get("spec") or {}
+    generation, new, subject = version.generation or 1, version.spec, version.record.subject
     if generation == 1:
         return "It was new."
-    if before is not None and before.subject.uid == version.subject.uid:
-        old = replaced_spec(before, version, (each.spec for each in records))
-    elif version.facts.get("diff") and version.facts.get(STAYS_IN_FORCE, generation - 1) == generation - 1:
-        old = without_edit(new, version.facts["diff"])
+    if before is not None and before.subject.uid == subject.uid:
+        old = replaced_spec(RulesChanged.of(before), version, records)
+    elif version.diff and version.stays_in_force in (None, generation - 1):
+        old = without_edit(new, version.diff)
     else:
         return "What changed is not known, because the records that were read lack the version before it."
-    settings = settings_between(_SPECS[version.subject.kind], old, new)
+    settings = settings_between(_SPECS[subject.kind], old, new)
     said = (f"{each.label} changed" if each.is_left_out else str(each) for each in settings)
     return " ".join(f"{each.removesuffix('.')}." for each in said) or "It is the same as the version before it."

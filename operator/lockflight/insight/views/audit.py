@@ -7,9 +7,7 @@ from typing import Any, Final
 
 from lockflight.api.address import cluster_of
 from lockflight.api.auditrecord import AuditAction, AuditRecord
-from lockflight.api.failures import ReplacedFailure
-from lockflight.api.promotion import verification_outcome
-from lockflight.api.scans import ScanReliance
+from lockflight.api.rejections import SignOffRejection
 from lockflight.insight.audit import RuleVersion
 from lockflight.insight.chain_survey import ChainSurvey
 from lockflight.insight.documents.environment import period_text
@@ -24,7 +22,9 @@ from lockflight.insight.population import (
 )
 from lockflight.insight.ratifications import Ratifications
 from lockflight.policy.approvals.replaced import describe_replacement
+from lockflight.policy.audit import events
 from lockflight.policy.audit.chain import Finding, Flaw
+from lockflight.policy.audit.events import Applied, Decided, RulesChanged, Said, Unreadable
 from lockflight.policy.audit.losses import Gap, describe_losses, losses_in, unaccepted
 from lockflight.policy.changes.ratifications import describe_decision
 from lockflight.policy.record_comparison import ALL, ActualState, SealedComparison, unrecorded_deployments
@@ -464,125 +464,101 @@ def _who(record: AuditRecord) -> str:
     return author_of(record) or "operator"
 
 
-def _what(record: AuditRecord) -> str:
-    facts = record.spec.facts
-    match record.spec.action:
-        case AuditAction.APPLIED:
-            how = "adopted as it runs in" if facts.get("adoption") else "to"
-            return f"{facts.get('application')} {facts.get('version')} {how} {facts.get('environment')}"
-        case AuditAction.FINISHED:
-            return ": ".join(filter(None, (facts.get("phase"), facts.get("message"))))
-        case AuditAction.VERIFIED:
-            results = (f"{v.get('name')} {verification_outcome(v)}" for v in facts.get("verification") or ())
-            return "adopted, without tests" if facts.get("adoption") else ", ".join(results)
-        case AuditAction.ROLLED_BACK:
-            return f"{facts.get('way')}: {facts.get('why')}"
-        case AuditAction.UNAUTHORIZED | AuditAction.OPERATED:
-            changed_by_text = f" (by {facts['changedBy']})" if facts.get("changedBy") else ""
-            return f"{facts.get('object')}: {facts.get('what')}{changed_by_text}"
-        case AuditAction.STARTED:
-            return f"{facts.get('title')} in {_cell(facts.get('environments'))}"
-        case AuditAction.DRIFT_CORRECTED:
-            return f"{facts.get('application')}: reverted to the release of {facts.get('promotion')}"
-        case AuditAction.TICKET_UPDATED:
-            return f"{facts.get('event')}: ticket {facts.get('number')} in {facts.get('system')}"
-        case AuditAction.PREPARED:
-            return f"{facts.get('helmRelease')}: {facts.get('tool', {}).get('artifact')}"
-        case AuditAction.MEASURED:
-            return f"{facts.get('period')} {facts.get('state')}: {facts.get('message')}"
-        case AuditAction.EVIDENCE_FAILED:
-            results = (f"{each.get('type')} {each.get('replacedBy', 'Failed')}" for each in facts.get("failures") or ())
-            return f"{facts.get('release')}: {', '.join(dict.fromkeys(results))}"
+def _what(record: AuditRecord) -> str:  # noqa: C901
+    match event := events.read(record.spec):
+        case Unreadable():
+            return event.problem
+        case Applied():
+            how = "adopted as it runs in" if event.adoption else "to"
+            return f"{event.application or None} {event.version or None} {how} {event.environment}"
+        case events.Finished() | events.ChangeEnded():
+            return ": ".join(filter(None, (event.phase, event.message)))
+        case events.Verified():
+            results = (f"{each.name} {each.outcome}" for each in event.verification)
+            return "adopted, without tests" if event.adoption else ", ".join(results)
+        case events.RolledBack():
+            return f"{event.way}: {event.why}"
+        case events.Operated():
+            return f"{event.object}: {event.what}" + (f" (by {event.changed_by})" if event.changed_by else "")
+        case events.Started():
+            return f"{event.title} in {_cell(event.environments)}"
+        case events.DriftCorrected():
+            return f"{event.application}: reverted to the release of {event.promotion}"
+        case events.TicketUpdated():
+            return f"{event.event}: ticket {event.number} in {event.system}"
+        case events.Prepared():
+            return f"{event.helm_release}: {event.tool and event.tool.artifact}"
+        case events.Measured():
+            return f"{event.period} {event.state}: {event.message}"
+        case events.EvidenceFailed():
+            results = (f"{each.type} {each.replaced_by or 'Failed'}" for each in event.failures)
+            return f"{event.release}: {', '.join(dict.fromkeys(results))}"
+        case events.Scanned() | events.Waived():
+            return describe_record(event)
+        case events.SourceRead():
+            return f"{event.release}: commit {event.reading.revision} of {event.reading.repository}"
+        case events.GuardChanged() if record.spec.action is AuditAction.GUARD_OPENED:
+            return f"{event.namespace} until {event.until}: {event.reason}"
+        case events.GuardChanged():
+            written = dict.fromkeys(each.object for each in event.writes)
+            return f"{event.namespace}: {', '.join(written) or 'no write was found'}"
+        case events.TookEffect():
+            return f"version {event.generation} replaces version {event.replaces}"
+        case events.AdverseEventRecorded(adverse_event=adverse):
+            lifted = f"lifted by {adverse.lifted_by}" if adverse.lifted_by else "lifted"
+            states = [lifted] * adverse.lifted + list(map(_rejection, adverse.rejections or ()))
+            return ", ".join([f"{event.release} in {_cell(adverse.environments)}: {adverse.event.type}", *states])
+        case events.ReleaseRejected():
+            return f"{event.release} in {event.environment}: change {event.change_name}"
+        case events.Reviewed():
+            accepted = f", accepts {_cell(event.accepts)}" if event.accepts else ""
+            return f"{event.outcome}{accepted}{', asks to revert it' if event.revert_drift else ''}: {event.summary}"
+        case Said():
+            return ": ".join(filter(None, (", ".join(_terms_of_entry(event)), event.comment)))
         case _:
-            return _what_was_decided(record)
+            return event.comment or ""
 
 
-def _what_was_decided(record: AuditRecord) -> str:
-    """Of a person's entry. Empty for a record without a role or a comment."""
-    facts = record.spec.facts
-    match record.spec.action:
-        case AuditAction.SCANNED | AuditAction.WAIVED:
-            return describe_record(record.spec)
-        case AuditAction.SOURCE_READ:
-            reading = facts.get("reading") or {}
-            return f"{facts.get('release')}: commit {reading.get('revision')} of {reading.get('repository')}"
-        case AuditAction.GUARD_OPENED:
-            return f"{facts.get('namespace')} until {facts.get('until')}: {facts.get('reason')}"
-        case AuditAction.GUARD_CLOSED:
-            written = dict.fromkeys(each.get("object", "") for each in facts.get("writes") or ())
-            return f"{facts.get('namespace')}: {', '.join(written) or 'no write was found'}"
-        case AuditAction.TOOK_EFFECT:
-            return f"version {facts.get('generation')} replaces version {facts.get('replaces')}"
-        case AuditAction.ADVERSE_EVENT:
-            adverse = facts.get("adverseEvent", {})
-            event, places = adverse.get("event", {}), _cell(adverse.get("environments"))
-            lifted = f"lifted by {adverse['liftedBy']}" if adverse.get("liftedBy") else "lifted"
-            states = [lifted] * bool(adverse.get("lifted")) + list(map(_rejection, adverse.get("rejections", ())))
-            return ", ".join([f"{facts.get('release')} in {places}: {event.get('type')}", *states])
-        case AuditAction.RELEASE_REJECTED:
-            return f"{facts.get('release')} in {facts.get('environment')}: change {facts.get('changeName')}"
-        case AuditAction.REVIEWED:
-            accepted = f", accepts {_cell(facts['accepts'])}" if facts.get("accepts") else ""
-            reverts = ", asks to revert it" if facts.get("revertDrift") else ""
-            return f"{facts.get('outcome')}{accepted}{reverts}: {facts.get('summary')}"
-        case _:
-            return ": ".join(filter(None, (", ".join(_terms_of_entry(facts)), facts.get("comment"))))
-
-
-def _terms_of_entry(facts: Mapping[str, Any]) -> Iterator[str]:
-    if "role" in facts:
-        yield f"as {facts['role']}"
-    if facts.get("acceptsLossOf"):
-        yield f"accepts {describe_accepted(facts['acceptsLossOf'])}"
-    if "confirms" in facts:
-        yield f"confirms the condition of approval {', '.join(map(str, facts['confirms']))}"
-    if "takesBack" in facts:
-        yield f"takes back the condition of approval {', '.join(map(str, facts['takesBack']))}"
-    if "noDelegationFrom" in facts:
-        yield f"not counted, because there was no delegation from {facts['noDelegationFrom']}"
+def _terms_of_entry(entry: Said) -> Iterator[str]:
+    if entry.role:
+        yield f"as {entry.role}"
+    if not isinstance(entry, Decided):
+        return
+    if entry.accepts_loss_of:
+        yield f"accepts {describe_accepted(entry.accepts_loss_of)}"
+    if entry.confirms is not None:
+        yield f"confirms the condition of approval {', '.join(map(str, entry.confirms))}"
+    if entry.takes_back is not None:
+        yield f"takes back the condition of approval {', '.join(map(str, entry.takes_back))}"
+    if entry.no_delegation_from is not None:
+        yield f"not counted, because there was no delegation from {entry.no_delegation_from}"
 
 
 def basis(applied: AuditRecord, ratifications: Ratifications | None) -> Iterator[str]:
     """What a deployment rested on: plan, approvals, evidence, gates, and rules."""
-    facts = applied.spec.facts
-    yield f"plan {facts.get('planDigest')}, release {facts.get('releaseDigest')}"
-    yield from _basis_in_decisions(applied, ratifications or Ratifications([applied]))
-    yield from _basis_in_checks(facts)
+    start = Applied.of(applied.spec)
+    yield f"plan {start.plan_digest}, release {start.release_digest}"
+    yield from _basis_in_decisions(start, ratifications or Ratifications([applied]))
+    yield from (f"evidence {each.type}: {each.result} {each.url or ''}".rstrip() for each in start.evidence)
+    yield from (f"evidence {each.type}: {each.result}, says {each.by}" for each in start.attested if not each.findings)
+    yield from describe_reliance(start.scans) if start.scans else ()
+    yield from map(describe_replacement, start.replaced_failures)
+    yield from (f"gate {each.gate}: {each.outcome} {each.message}".rstrip() for each in start.verdicts)
+    for rule in start.rules:
+        yield f"rule {rule.kind} {rule.namespace}/{rule.name} generation {rule.generation}, {rule.digest}"
 
 
-def _basis_in_decisions(applied: AuditRecord, ratifications: Ratifications) -> Iterator[str]:
-    facts = applied.spec.facts
-    change = facts.get("change") or {}
-    for index, entry in enumerate(change.get("approvals") or ()):
-        choice = "Deferred" if entry.get("deferred") else str(entry.get("decision"))
-        word = ratifications.word(str(change.get("uid")), entry, index, choice)
-        groups = f" [{', '.join(entry['groups'])}]" if entry.get("groups") else ""
-        relayed = f", relayed from the ticket for {entry.get('onBehalfOf')}" if entry.get("ticket") else ""
-        yield f"{describe_decision(word, str(entry.get('by')))} as {entry.get('role')}{groups}{relayed}"
-    if counted := approvals_of_start(applied.spec):
+def _basis_in_decisions(start: Applied, ratifications: Ratifications) -> Iterator[str]:
+    for index, entry in enumerate(start.under.approvals):
+        word = ratifications.word(start.under.uid, entry, index, "Deferred" if entry.deferred else str(entry.decision))
+        groups = f" [{', '.join(entry.groups)}]" if entry.groups else ""
+        relayed = f", relayed from the ticket for {entry.on_behalf_of}" if entry.ticket else ""
+        yield f"{describe_decision(word, str(entry.by))} as {entry.role}{groups}{relayed}"
+    if counted := approvals_of_start(start):
         yield f"approvals that counted: {', '.join(map(describe_approval, counted))}"
-    for each in (facts.get("authorization") or {}).get("conditions") or ():
-        end = (
-            f"taken back by {name}" if (name := each.get("takenBackBy")) else f"confirmed by {each.get('confirmedBy')}"
-        )
-        yield f"condition of {each['by']} ({each['role']}): {each['text']}; {end}"
-
-
-def _basis_in_checks(facts: Mapping[str, Any]) -> Iterator[str]:
-    for item in facts.get("evidence") or ():
-        yield f"evidence {item.get('type')}: {item.get('result')} {item.get('url', '')}".rstrip()
-    for item in facts.get("attested") or ():
-        if "findings" not in item:
-            yield f"evidence {item.get('type')}: {item.get('result')}, says {item.get('by')}"
-    if "scans" in facts:
-        yield from describe_reliance(ScanReliance.model_validate(facts["scans"], extra="ignore"))
-    for item in facts.get("replacedFailures") or ():
-        yield describe_replacement(ReplacedFailure.model_validate(item, extra="ignore"))
-    for gate in facts.get("verdicts") or ():
-        yield f"gate {gate.get('gate')}: {gate.get('outcome')} {gate.get('message', '')}".rstrip()
-    for rule in facts.get("rules") or ():
-        rule_name = f"{rule.get('kind')} {rule.get('namespace')}/{rule.get('name')}"
-        yield f"rule {rule_name} generation {rule.get('generation')}, {rule.get('digest')}"
+    for each in (start.authorization and start.authorization.conditions) or ():
+        end = f"taken back by {each.taken_back_by}" if each.taken_back_by else f"confirmed by {each.confirmed_by}"
+        yield f"condition of {each.by} ({each.role}): {each.text}; {end}"
 
 
 def rules_for(records: Iterable[AuditRecord], root: str, stack: str, environment: str) -> list[AuditRecord]:
@@ -591,13 +567,13 @@ def rules_for(records: Iterable[AuditRecord], root: str, stack: str, environment
     of_environment = next((r for r in versions if _is(r, "Environment", stack, environment)), None)
     if of_environment is None:
         return []
-    tier = _spec(of_environment).get("tier")
+    tier = RulesChanged.of(of_environment.spec).tier
     return [
         r
         for r in versions
         if r.spec.subject.kind != "Environment"
         or r is of_environment
-        or (r.spec.subject.namespace == root and _spec(r).get("tier") == tier)
+        or (r.spec.subject.namespace == root and RulesChanged.of(r.spec).tier == tier)
     ]
 
 
@@ -624,20 +600,15 @@ def _is(record: AuditRecord, kind: str, namespace: str, name: str) -> bool:
     return (subject.kind, subject.namespace, subject.name) == (kind, namespace, name)
 
 
-def _spec(record: AuditRecord) -> dict[str, Any]:
-    spec: dict[str, Any] = record.spec.facts.get("spec") or {}
-    return spec
-
-
-def _rejection(rejection: Mapping[str, Any]) -> str:
+def _rejection(rejection: SignOffRejection) -> str:
     """Who has rejected a sign-off, and who has ended that."""
-    by, end = rejection.get("by"), rejection.get("end")
+    by, end = rejection.by, rejection.end
     if end is None:
         return f"by {by}"
-    return f"by {by} (accepted by {end.get('by')} in {end['change']})" if "change" in end else f"by {by} (taken back)"
+    return f"by {by} (accepted by {end.by} in {end.change})" if end.change else f"by {by} (taken back)"
 
 
 def _cell(value: object) -> str:
-    if isinstance(value, list):
+    if isinstance(value, list | tuple):
         return ", ".join(map(str, value)) or "-"
     return str(value) if value not in (None, "") else "-"

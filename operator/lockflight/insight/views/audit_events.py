@@ -7,17 +7,25 @@ from datetime import UTC, datetime
 from typing import Final
 
 from lockflight.api.auditrecord import AuditAction, AuditRecord
-from lockflight.api.failures import ReplacedFailure
-from lockflight.api.removals import recorded_options
-from lockflight.api.reviews import ReviewedRange
+from lockflight.api.promotion import Action, Phase
 from lockflight.insight.population import RecordedChange, describe_approval
 from lockflight.insight.ratifications import Ratifications
 from lockflight.insight.views.audit import describe_outcome, record_row
 from lockflight.insight.views.headline import Tone
 from lockflight.insight.views.wording import Fact, short
 from lockflight.policy.approvals.replaced import describe_replacement
-from lockflight.policy.audit.deliveries import is_back_out, is_uninstall_rollback
-from lockflight.policy.audit.events import name_in
+from lockflight.policy.audit.events import (
+    Applied,
+    ChangeEnded,
+    Decided,
+    Finished,
+    Said,
+    Start,
+    Unreadable,
+    Verified,
+    name_in,
+    read,
+)
 from lockflight.policy.changes.ratifications import RATIFIED, REFUSED, VOID_WITHDRAWAL, describe_decision
 from lockflight.policy.changes.removal_words import removal_noun
 from lockflight.policy.source.messages import describe_range
@@ -66,97 +74,84 @@ class Event:
 
 def event(record: AuditRecord, ratifications: Ratifications) -> Event:
     """What a record says."""
-    spec, checks = record.spec, record.spec.facts.get("verification") or ()
-    if spec.action in _DECISIONS:
-        text, tone, detail = _decision(record, ratifications)
-    elif spec.action is AuditAction.APPLIED:
-        text, tone, detail = _start(record), Tone.BUSY, spec.facts.get("statedReason", "")
-    elif spec.action is AuditAction.VERIFIED and spec.facts.get("adoption"):
-        text, tone, detail = f"It was adopted in {spec.facts.get('namespace')}", Tone.GOOD, ""
-    elif spec.action is AuditAction.VERIFIED and all(each.get("state") != "Passed" for each in checks):
-        text, tone, detail = "It was deployed, and no test has passed", Tone.QUIET, record_row(record, UTC)[4]
-    elif spec.action is AuditAction.FINISHED:
-        text, tone, detail = _end(record)
-    else:
-        words = re.sub(r"(?<=[a-z])(?=[A-Z])", " ", spec.action.value).capitalize()
-        text, tone = _OTHERS.get(spec.action, (f"{words} by {spec.by}" if spec.by else words, Tone.QUIET))
-        detail = record_row(record, UTC)[4]
+    spec = record.spec
+    match said := read(spec):
+        case Unreadable():
+            text, tone, detail = f"A record {spec.action} cannot be read", Tone.BAD, said.problem
+        case Said():
+            text, tone, detail = _decision(said, ratifications)
+        case Applied():
+            verb = "the rollback to" if said.action is Action.ROLLBACK else f"the {_noun(said)} of"
+            what = f"{verb} {said.application or None} {said.version or None} in {spec.stack}/{said.environment}"
+            text, tone, detail = f"{name_in(record, said.creator)} started {what}", Tone.BUSY, said.stated_reason or ""
+        case Verified() if said.adoption:
+            text, tone, detail = f"It was adopted in {said.namespace}", Tone.GOOD, ""
+        case Verified() if all(each.state != "Passed" for each in said.verification):
+            text, tone, detail = "It was deployed, and no test has passed", Tone.QUIET, record_row(record, UTC)[4]
+        case ChangeEnded():
+            how = "expired" if said.phase == "Expired" else f"was {said.phase.lower()}"
+            text, tone, detail = f"The change {how}", Tone.BAD if said.phase == "Rejected" else Tone.QUIET, ""
+        case Finished():
+            text, tone, detail = _end(said)
+        case _:
+            words = re.sub(r"(?<=[a-z])(?=[A-Z])", " ", spec.action.value).capitalize()
+            text, tone = _OTHERS.get(spec.action, (f"{words} by {spec.by}" if spec.by else words, Tone.QUIET))
+            detail = record_row(record, UTC)[4]
     return Event(spec.instant, record.metadata.name, text, tone, detail)
 
 
-def _decision(record: AuditRecord, ratifications: Ratifications) -> tuple[str, Tone, str]:
-    spec, facts = record.spec, record.spec.facts
-    word, tone = _DECISIONS[spec.action]
-    if ratifying := ratifications.word_for(spec):
+def _decision(entry: Said, ratifications: Ratifications) -> tuple[str, Tone, str]:
+    word, tone = _DECISIONS[entry.record.action]
+    decision = Decided.of(entry.record)
+    if ratifying := ratifications.word_for(entry.record):
         word, tone = ratifying, _OF_RATIFICATIONS.get(ratifying, Tone.PEOPLE)
-    elif "noDelegationFrom" in facts:
+    elif decision.no_delegation_from is not None:
         word, tone = VOID_WITHDRAWAL, Tone.QUIET
-    elif "takesBack" in facts:
+    elif decision.takes_back is not None:
         word = f"{word}, and a condition taken back,"
-    elif losses := facts.get("acceptsLossOf"):
-        word = f"Approved, and {describe_accepted(losses)} accepted,"
-    elif "confirms" in facts:
+    elif decision.accepts_loss_of:
+        word = f"Approved, and {describe_accepted(decision.accepts_loss_of)} accepted,"
+    elif decision.confirms is not None:
         word = "Approved, and a condition confirmed,"
-    elif facts.get("list") == "signOffs" and spec.action is not AuditAction.SIGNED_OFF:
+    elif entry.list == "signOffs" and entry.record.action is not AuditAction.SIGNED_OFF:
         word = f"Sign-off {word.lower()}"
-    who = describe_approval({**facts, "by": spec.by}) if "role" in facts else str(spec.by)
-    said = map(facts.get, ("step", "result", "outcome", "summary", "comment"))
-    return describe_decision(word, who), tone, ": ".join(filter(None, said))
+    who = describe_approval(entry) if entry.role else str(entry.by)
+    return describe_decision(word, who), tone, ": ".join(filter(None, entry.words))
 
 
-def _noun(record: AuditRecord) -> str:
-    facts = record.spec.facts
-    if is_uninstall_rollback(record.spec):
+def _noun(promotion: Applied | Finished) -> str:
+    if promotion.is_uninstall_rollback:
         return "rollback"
-    nouns = {"Rollback": "rollback", "Remove": removal_noun(recorded_options(facts))}
-    return "adoption" if facts.get("adoption") else nouns.get(facts.get("action", ""), "deployment")
+    nouns = {Action.ROLLBACK: "rollback", Action.REMOVE: removal_noun(promotion.removal)}
+    return "adoption" if promotion.adoption else nouns.get(promotion.action, "deployment")
 
 
-def _start(record: AuditRecord) -> str:
-    facts = record.spec.facts
-    verb = "the rollback to" if facts.get("action") == "Rollback" else f"the {_noun(record)} of"
-    what = f"{verb} {facts.get('application')} {facts.get('version')}"
-    return f"{name_in(record, facts.get('creator'))} started {what} in {record.spec.stack}/{facts.get('environment')}"
-
-
-def _end(record: AuditRecord) -> tuple[str, Tone, str]:
-    facts = record.spec.facts
-    phase = str(facts.get("phase"))
-    if record.spec.subject.kind == "ChangeRequest":
-        how = "expired" if phase == "Expired" else f"was {phase.lower()}"
-        return f"The change {how}", Tone.BAD if phase == "Rejected" else Tone.QUIET, ""
-    what = f"The {_noun(record)} in {facts.get('environment')}"
-    if phase == "Succeeded":
+def _end(end: Finished) -> tuple[str, Tone, str]:
+    what, phase = f"The {_noun(end)} in {end.environment}", end.phase
+    if phase is Phase.SUCCEEDED:
         return f"{what} succeeded", Tone.GOOD, ""
-    how = phase.lower() if phase in ("Failed", "Expired") else f"was {describe_outcome(phase).lower()}"
-    return f"{what} {how}", Tone.BAD, facts.get("message", "")
+    how = phase.lower() if phase in (Phase.FAILED, Phase.EXPIRED) else f"was {describe_outcome(phase).lower()}"
+    return f"{what} {how}", Tone.BAD, end.message or ""
 
 
 def grounds(change: RecordedChange) -> list[Fact]:
     """What a start rested on."""
-    facts = change.record.spec.facts
-    skipped = (facts.get("authorization") or {}).get("skipped") or ()
-    reverted = ", for the deployment that it reverts" if is_back_out(change.record.spec) else ""
-    evidence = list(_evidence(change.record))
+    start = Start.of(change.record.spec)
+    reverted = ", for the deployment that it reverts" if start.is_back_out else ""
+    evidence = list(_evidence(change.start)) if change.start else []
     found = [
         Fact("Approved by", ", ".join(change.approvers) + reverted if change.approvers else "No approval counted"),
-        Fact("Skipped gates", ", ".join(skipped)),
+        Fact("Skipped gates", ", ".join(start.skipped)),
         Fact("Evidence", evidence[0] if evidence else "", tuple(evidence[1:])),
-        Fact("Plan", short(facts["planDigest"]) if facts.get("planDigest") else ""),
+        Fact("Plan", short(start.plan_digest) if start.plan_digest else ""),
     ]
     return [fact for fact in found if fact.text]
 
 
-def _evidence(start: AuditRecord) -> Iterator[str]:
-    facts = start.spec.facts
-    reviews = [ReviewedRange.model_validate(each, extra="ignore") for each in facts.get("reviews") or ()]
-    yield from (f"Git server: {describe_range(each)}" for each in reviews)
-    results = [f"{item.get('type')} {str(item.get('result')).lower()}" for item in facts.get("evidence") or ()]
-    results += [
-        f"{item.get('type')} {str(item.get('result')).lower()} (says {item.get('by')})"
-        for item in facts.get("attested") or ()
-    ]
+def _evidence(start: Applied) -> Iterator[str]:
+    yield from (f"Git server: {describe_range(each)}" for each in start.reviews)
+    results = [f"{each.type} {each.result.lower()}" for each in start.evidence]
+    results += [f"{each.type} {each.result.lower()} (says {each.by})" for each in start.attested]
     if results:
         yield ", ".join(results)
-    for item in facts.get("replacedFailures") or ():
-        yield describe_replacement(ReplacedFailure.model_validate(item, extra="ignore"))
+    yield from map(describe_replacement, start.replaced_failures)

@@ -1,6 +1,6 @@
 """The chain of custody of a period for terminals, spreadsheets, and programs. Exceptions come first."""
 
-from collections.abc import Iterable, Iterator, Mapping, Sequence
+from collections.abc import Iterator, Mapping, Sequence
 from typing import Any, Final
 
 from lockflight.api import reasons
@@ -11,6 +11,7 @@ from lockflight.insight.custody.report import Custody
 from lockflight.insight.population import RecordedChange, describe_approval
 from lockflight.insight.views.wording import one_line
 from lockflight.policy.artifacts.facts import statement_of
+from lockflight.policy.audit.events import Decided
 from lockflight.policy.custody.line import count_of
 
 EXCEPTION_HEADERS: Final = ("Exception", "At", "Environment", "Application", "Version", "Details", "Record")
@@ -59,8 +60,8 @@ def deployment_facts(custody: Custody, deployment: Deployment) -> Mapping[str, S
     return {
         "Repository": [deployment.repository],
         "Charts and images": [describe_artifact(each) for each in deployment.artifacts] or _unchecked(deployment),
-        "Plan": [str(deployment.facts.get("planDigest", ""))],
-        "Sign-offs": [describe_approval({**r.spec.facts, "by": r.spec.by}) for r in custody.sign_offs_of(deployment)],
+        "Plan": [deployment.events[0].plan_digest or ""],
+        "Sign-offs": [*map(describe_approval, Decided.among(custody.sign_offs_of(deployment)))],
         "Change": [deployment.first.change or ""],
         "Approved by": list(dict.fromkeys(name for start in deployment.starts for name in start.approvers)),
         "Outcome": [_outcome(start) for start in deployment.starts],
@@ -126,7 +127,7 @@ def _deployment_data(custody: Custody, deployment: Deployment) -> dict[str, Any]
         "commits": [_commit_data(each) for each in deployment.commits],
         "artifacts": [each.dump() for each in deployment.artifacts],
         "images": _images(deployment),
-        "planDigest": deployment.facts.get("planDigest"),
+        "planDigest": deployment.events[0].plan_digest,
         "signOffs": facts["Sign-offs"],
         "change": deployment.first.change,
         "approvers": facts["Approved by"],
@@ -159,14 +160,13 @@ def _cell(lines: Sequence[str]) -> str:
 def _where(change: RecordedChange) -> dict[str, Any]:
     row = change.row()
     fields = {name: row[name] for name in ("at", "stack", "environment", "application", "record")}
-    return {**fields, "version": change.record.spec.facts.get("version")}
+    return {**fields, "version": change.version}
 
 
 def _row(exception: str, change: RecordedChange, details: str) -> tuple[str, ...]:
     spec = change.record.spec
     when, where = f"{change.at:%Y-%m-%d %H:%MZ}", f"{spec.stack}/{change.environment}"
-    version = str(spec.facts.get("version", ""))
-    return exception, when, where, change.application, version, details, change.record.metadata.name
+    return exception, when, where, change.application, change.version or "", details, change.record.metadata.name
 
 
 def _ranges(custody: Custody) -> Iterator[dict[str, Any]]:
@@ -186,9 +186,7 @@ def _ranges(custody: Custody) -> Iterator[dict[str, Any]]:
 
 
 def _images(deployment: Deployment) -> list[str]:
-    plans = (start.record.spec.facts.get("plan") or {} for start in deployment.starts)
-    components: Iterable[Mapping[str, Any]] = (each for plan in plans for each in plan.get("components") or ())
-    return list(dict.fromkeys(image for each in components for image in each.get("images") or ()))
+    return list(dict.fromkeys(image for start in deployment.events for image in start.images))
 
 
 def _unchecked(deployment: Deployment) -> list[str]:

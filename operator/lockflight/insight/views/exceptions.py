@@ -3,11 +3,11 @@
 from collections.abc import Iterable, Iterator, Mapping, Sequence
 from dataclasses import dataclass
 from datetime import datetime
-from typing import Any, Final
+from typing import Final
 
 from lockflight.api.auditrecord import AuditAction, AuditRecord, AuditRecordSpec
 from lockflight.api.common import ChangeType
-from lockflight.api.routes import Replacement
+from lockflight.api.promotion import Action
 from lockflight.insight.abandoned_debts import abandoned_debts
 from lockflight.insight.population import (
     RecordedChange,
@@ -23,7 +23,21 @@ from lockflight.insight.population import (
 from lockflight.insight.ratifications import Ratifications
 from lockflight.insight.views.audit import Scope, describe_outcome, ticket_exceptions
 from lockflight.insight.views.wording import Fact
-from lockflight.policy.audit.deliveries import is_back_out
+from lockflight.policy.audit.events import (
+    Access,
+    Applied,
+    ChangeEnded,
+    Decided,
+    Event,
+    Overridden,
+    Owed,
+    PolicyTampered,
+    Restored,
+    Reviewed,
+    Said,
+    Start,
+    TicketUpdated,
+)
 from lockflight.policy.changes.counted import decider, people_behind
 from lockflight.policy.changes.route_status import describe_lateness
 
@@ -156,8 +170,7 @@ def _by_hand(changes: Iterable[RecordedChange]) -> Iterator[ExceptionEntry]:
 
 def _late(changes: Iterable[RecordedChange]) -> Iterator[ExceptionEntry]:
     for change in (each for each in changes if each.kind is RecordedKind.DEPLOYMENT and each.change):
-        if recorded := (change.record.spec.facts.get("route") or {}).get("replaces"):
-            replaces = Replacement.model_construct(release=recorded.get("release"), train=recorded.get("train"))
+        if (start := change.start) and start.route and (replaces := start.route.replaces):
             cells = change.change, replaces.release, replaces.train, change.approvers
             yield _entry(
                 change, cells, f"Late: {describe_lateness(replaces)}", _sentence("Approved by", change.approvers)
@@ -197,12 +210,13 @@ def _key(spec: AuditRecordSpec) -> tuple[str, str]:
     return spec.subject.namespace, spec.subject.name
 
 
-def _change_in(start: AuditRecordSpec) -> Mapping[str, Any]:
-    return start.facts.get("change") or start.facts
+def _plan_of(start: Start) -> str | None:
+    """That of its change, which covers all environments, or else its own."""
+    return start.under.plan_digest if start.under.uid else start.plan_digest
 
 
 def _person(decision: AuditRecordSpec) -> str:
-    return describe_approval({**decision.facts, "by": decision.by})
+    return describe_approval(Said.of(decision))
 
 
 class _Trail:
@@ -216,11 +230,18 @@ class _Trail:
         """By the UID of the change, and by that of the promotion."""
         for spec in sorted((each.spec for each in records), key=lambda each: (each.at, each.stack, each.sequence)):
             self._by_action.setdefault(spec.action, []).append(spec)
-            if spec.action in _STARTS:
-                for uid in {spec.subject.uid, str(_change_in(spec).get("uid"))}:
+            if start := Start.at(spec):
+                for uid in {spec.subject.uid, start.under.uid}:
                     self._starts.setdefault(uid, []).append(spec)
         self._tiers = RecordedTiers(records)
-        self._ends = {spec.subject.uid: spec.facts for spec in self._all(AuditAction.FINISHED, "ChangeRequest")}
+        self._ends = {spec.subject.uid: spec for spec in self._all(AuditAction.FINISHED, "ChangeRequest")}
+
+    def _end_of(self, change_uid: str) -> ChangeEnded:
+        """An empty one if it has not ended."""
+        return ChangeEnded.of(self._ends[change_uid]) if change_uid in self._ends else ChangeEnded()
+
+    def _starts_of(self, uid: str) -> list[Start]:
+        return [*filter(None, map(Start.at, self._starts.get(uid, ())))]
 
     def _all(self, action: AuditAction, kind: str) -> list[AuditRecordSpec]:
         return [spec for spec in self._by_action.get(action, ()) if spec.subject.kind == kind]
@@ -228,20 +249,19 @@ class _Trail:
     def _in_period(self, action: AuditAction) -> list[AuditRecordSpec]:
         return [spec for spec in self._by_action.get(action, ()) if self._scope.begin <= spec.instant < self._scope.end]
 
-    def _is_in_tier(self, record: AuditRecordSpec, environments: Iterable[object]) -> bool:
+    def _is_in_tier(self, record: AuditRecordSpec, environments: Iterable[str]) -> bool:
         """Whether one of the environments has the tier that was asked for. In doubt, it is listed."""
         tiers = [self._tiers.at(record, name) for name in environments] or [None]
         return self._scope.tier is None or any(tier in (None, self._scope.tier) for tier in tiers)
 
     def _environments_of(self, change_uid: str) -> Sequence[str]:
-        starts = self._starts.get(change_uid)
-        facts = _change_in(starts[0]) if starts else self._ends.get(change_uid, {})
-        return facts.get("environments") or ()
+        starts = self._starts_of(change_uid)
+        return (starts[0].under if starts else self._end_of(change_uid)).environments
 
     def _describe_review(self, review: AuditRecordSpec) -> str:
         """A change that was taken back does not close as successful, whatever its review says."""
-        stated = review.facts.get("outcome")
-        closed_as = self._ends.get(review.subject.uid, {}).get("outcome") or stated
+        stated = Reviewed.of(review).outcome
+        closed_as = self._end_of(review.subject.uid).outcome or stated
         if closed_as != stated:
             return f"{closed_as}, although {review.by} reviewed it as {stated}"
         return f"{stated}, reviewed by {review.by}"
@@ -267,30 +287,32 @@ class _Trail:
         """What was carried out, or approved so far, after somebody had rejected the same plan or release."""
         rejections, listed = _Rejections(self._by_action, self._root), set()
         for change in changes:
-            start, key = change.record.spec, (change.change_uid, change.record.spec.stack, change.environment)
-            if start.action not in _STARTS or not change.approvers or is_back_out(start) or key in listed:
+            spec, start = change.record.spec, Start.at(change.record.spec)
+            key = change.change_uid, spec.stack, change.environment
+            if start is None or not change.approvers or start.is_back_out or key in listed:
                 continue
             listed.add(key)
             if earlier := [
                 each for each in rejections.before_start(start) if not self._is_own_ratification(each, start)
             ]:
-                done = f"{change.title} in {start.stack}/{change.environment}"
-                yield _after_rejection(start, change.change_key, done, earlier, change.approvers)
+                done = f"{change.title} in {spec.stack}/{change.environment}"
+                yield _after_rejection(spec, change.change_key, done, earlier, change.approvers)
         for approvals in self._approvals_of_unused_changes():
             last = approvals[-1]
-            earlier = [each for each in rejections.before(last, last.facts) if each.subject.uid != last.subject.uid]
+            of_plan = rejections.before(last, Event.of(last).plan_digest, last.subject.uid)
+            earlier = [each for each in of_plan if each.subject.uid != last.subject.uid]
             if earlier and self._is_in_tier(last, self._environments_of(earlier[-1].subject.uid)):
                 yield _after_rejection(last, _key(last), None, earlier, tuple(dict.fromkeys(map(_person, approvals))))
 
-    def _is_own_ratification(self, rejection: AuditRecordSpec, start: AuditRecordSpec) -> bool:
-        is_same_change = rejection.subject.uid == _change_in(start).get("uid")
+    def _is_own_ratification(self, rejection: AuditRecordSpec, start: Start) -> bool:
+        is_same_change = rejection.subject.uid == start.under.uid
         return is_same_change and self._ratifications.word_for(rejection) is not None
 
     def _approvals_of_unused_changes(self) -> Iterable[list[AuditRecordSpec]]:
         by_change: dict[str, list[AuditRecordSpec]] = {}
         for spec in self._in_period(AuditAction.APPROVED):
             uid = spec.subject.uid
-            is_used = uid in self._starts or self._ends.get(uid, {}).get("usedBy")
+            is_used = uid in self._starts or self._end_of(uid).used_by
             if spec.subject.kind == "ChangeRequest" and not is_used:
                 by_change.setdefault(uid, []).append(spec)
         return by_change.values()
@@ -298,29 +320,27 @@ class _Trail:
     def overrides(self) -> Iterator[ExceptionEntry]:
         """The promotions that passed a freeze with an approval."""
         for spec in self._in_period(AuditAction.OVERRIDDEN):
-            facts, freeze = spec.facts, "/".join(_key(spec))
-            environment, starts = facts.get("environment"), self._starts.get(spec.key, ())
-            if self._is_in_tier(spec, [environment]):
-                approvers = list(dict.fromkeys(map(describe_approval, approvals_of_override(spec, starts))))
-                namespace, _, name = str(starts[0].facts.get("changeName", "") if starts else "").rpartition("/")
+            event, freeze, starts = Overridden.of(spec), "/".join(_key(spec)), self._starts_of(spec.key)
+            if self._is_in_tier(spec, [event.environment]):
+                approvers = list(dict.fromkeys(map(describe_approval, approvals_of_override(event, starts))))
                 yield ExceptionEntry(
                     spec.instant,
-                    (spec.instant, freeze, facts.get("change"), environment, facts.get("justification"), approvers),
-                    f"Change {facts.get('change')} passed freeze {freeze} in {spec.stack}/{environment}",
-                    tuple(filter(None, (_sentence("Approved by", approvers), facts.get("justification")))),
-                    (namespace or spec.stack, name) if name else None,
+                    (spec.instant, freeze, event.change, event.environment, event.justification, approvers),
+                    f"Change {event.change} passed freeze {freeze} in {spec.stack}/{event.environment}",
+                    tuple(filter(None, (_sentence("Approved by", approvers), event.justification))),
+                    starts[0].change_key if starts and starts[0].change_name else None,
                 )
 
     def access(self) -> Iterator[ExceptionEntry]:
         """Who got rights in an environment for a time."""
         for spec in self._in_period(AuditAction.ACCESS_GRANTED):
-            environment, level, who, until = map(spec.facts.get, ("environment", "level", "subjects", "until"))
-            if self._is_in_tier(spec, [environment]):
+            grant = Access.of(spec)
+            if self._is_in_tier(spec, [grant.environment]):
                 yield ExceptionEntry(
                     spec.instant,
-                    (spec.instant, spec.subject.name, environment, level, who, until),
-                    f"{level} access to {spec.stack}/{environment}",
-                    tuple(filter(None, [_sentence("Granted to", map(str, who or ()))])),
+                    (spec.instant, spec.subject.name, grant.environment, grant.level, grant.subjects, grant.until),
+                    f"{grant.level} access to {spec.stack}/{grant.environment}",
+                    tuple(filter(None, [_sentence("Granted to", grant.subjects)])),
                     _key(spec),
                 )
 
@@ -330,11 +350,11 @@ class _Trail:
             (spec.subject.uid, person)
             for spec in self._all(AuditAction.APPROVED, "ChangeRequest")
             if self._has_counted(spec)
-            for person in people_behind({**spec.facts, "by": spec.by})
+            for person in people_behind(Said.of(spec))
         }
         found = {}
         for spec in self._in_period(AuditAction.REVIEWED):
-            is_approver = (spec.subject.uid, decider({**spec.facts, "by": spec.by})) in approvers
+            is_approver = (spec.subject.uid, decider(Said.of(spec))) in approvers
             first_use = next(iter(self._starts.get(spec.subject.uid, ())), spec)
             if is_approver and self._is_in_tier(first_use, self._environments_of(spec.subject.uid)):
                 cells = spec.subject.name, spec.stack, spec.by
@@ -343,15 +363,13 @@ class _Trail:
         return found.values()
 
     def _has_counted(self, approval: AuditRecordSpec) -> bool:
-        if starts := self._starts.get(approval.subject.uid):
-            counted = {
-                (each.get("by"), each.get("onBehalfOf")) for start in starts for each in approvals_of_start(start)
-            }
-            return (approval.by, approval.facts.get("onBehalfOf")) in counted
+        entry = Decided.of(approval)
+        if starts := self._starts_of(approval.subject.uid):
+            counted = {(each.by, each.on_behalf_of) for start in starts for each in approvals_of_start(start)}
+            return (entry.by, entry.on_behalf_of) in counted
         # The starts are in the archive, or those of a bulk change in chains that were not read.
-        uses = self._ends.get(approval.subject.uid, {}).get("usedBy") or ()
-        indexes = {index for use in uses for index in use.get("approvals") or ()}
-        return not indexes or approval.facts.get("index") in indexes
+        indexes = {index for use in self._end_of(approval.subject.uid).used_by for index in use.approvals or ()}
+        return not indexes or entry.index in indexes
 
     def debts(self, records: Sequence[AuditRecord]) -> Iterator[ExceptionEntry]:
         """The changes that still owed something when their stack or environment was removed."""
@@ -369,7 +387,7 @@ class _Trail:
     def restores(self) -> Iterator[ExceptionEntry]:
         """When a stack was restored from a backup, and what the changes from after that still owed. For all tiers."""
         for spec in self._in_period(AuditAction.RESTORED):
-            backup, owed = spec.facts.get("backup"), list(map(_describe_owing, spec.facts.get("owing") or ()))
+            backup, owed = Restored.of(spec).backup, list(map(_describe_owing, Restored.of(spec).owing))
             if spec.stack != self._root or owed:
                 summary = f"{spec.by} restored {spec.stack} from backup {backup}"
                 cells = spec.instant, spec.stack, backup, spec.by, "; ".join(owed)
@@ -378,13 +396,13 @@ class _Trail:
     def policies(self) -> Iterator[ExceptionEntry]:
         """When the self-test failed. That concerns all tiers."""
         for spec in self._in_period(AuditAction.POLICY_TAMPERED):
-            name, problem = spec.subject.name, str(spec.facts.get("problem"))
+            name, problem = spec.subject.name, PolicyTampered.of(spec).problem
             yield ExceptionEntry(spec.instant, (spec.instant, name, problem), f"{name} was not enforced", (problem,))
 
 
-def _describe_owing(row: Mapping[str, Any]) -> str:
-    lost = "" if row["restored"] else " (it could not be restored)"
-    return f"{row['change']} owed {', '.join(row['debts']) or 'its closing'}{lost}"
+def _describe_owing(row: Owed) -> str:
+    lost = "" if row.restored else " (it could not be restored)"
+    return f"{row.change} owed {', '.join(row.debts) or 'its closing'}{lost}"
 
 
 class _Rejections:
@@ -399,26 +417,27 @@ class _Rejections:
         tickets = [
             each
             for each in by_action.get(AuditAction.TICKET_UPDATED, ())
-            if each.facts.get("event") == "Rejected" and each.subject.uid not in relayed
+            if TicketUpdated.of(each).event == "Rejected" and each.subject.uid not in relayed
         ]
         for spec in (*people, *tickets):
-            self._by_plan.setdefault(spec.facts.get("planDigest"), []).append(spec)
+            self._by_plan.setdefault(Event.of(spec).plan_digest, []).append(spec)
             by_name.setdefault(spec.subject.name, []).append(spec)
         self._by_plan.pop(None, None)
-        self._starts: dict[object, list[AuditRecordSpec]] = {}
-        for start in (each for action in _STARTS for each in by_action.get(action, ())):
-            self._starts.setdefault(_change_in(start).get("planDigest"), []).append(start)
+        self._starts: dict[object, list[tuple[str, AuditRecordSpec]]] = {}
+        """By plan, each with the UID of its change."""
+        for start in filter(None, (Start.at(each) for action in _STARTS for each in by_action.get(action, ()))):
+            self._starts.setdefault(_plan_of(start), []).append((start.under.uid, start.record))
         for spec in by_action.get(AuditAction.RELEASE_REJECTED, ()):
             # A name can be used again, so it is the one that was sealed at about the same time.
             named = [
-                each for each in by_name.get(spec.facts.get("changeName", ""), ()) if each.stack in (spec.stack, root)
+                each for each in by_name.get(Event.of(spec).change_name or "", ()) if each.stack in (spec.stack, root)
             ]
-            self._by_release[_release_in(spec)] = sorted(named, key=lambda each: abs(each.instant - spec.instant))[:1]
+            nearest = sorted(named, key=lambda each: abs(each.instant - spec.instant))[:1]
+            self._by_release[_release_in(Event.of(spec))] = nearest
 
-    def before(self, later: AuditRecordSpec, change: Mapping[str, Any]) -> list[AuditRecordSpec]:
+    def before(self, later: AuditRecordSpec, plan: str | None, change_uid: str) -> list[AuditRecordSpec]:
         """The earlier rejections of the plan of a change, unless another change has carried it out since."""
-        plan, uid = change.get("planDigest"), change.get("uid") or later.subject.uid
-        used = [each for each in self._starts.get(plan, ()) if _change_in(each).get("uid") != uid]
+        used = [each for uid, each in self._starts.get(plan, ()) if uid != change_uid]
         return [
             rejection
             for rejection in self._by_plan.get(plan, ())
@@ -426,14 +445,16 @@ class _Rejections:
             and not any(_precedes(rejection, start) and _precedes(start, later) for start in used)
         ]
 
-    def before_start(self, start: AuditRecordSpec) -> list[AuditRecordSpec]:
+    def before_start(self, start: Start) -> list[AuditRecordSpec]:
         """The earlier rejections of its plan, or else of its release in that environment."""
-        of_release = self._by_release.get(_release_in(start), ()) if start.facts.get("action") == "Deploy" else ()
-        return self.before(start, _change_in(start)) or [each for each in of_release if _precedes(each, start)]
+        spec, deploys = start.record, isinstance(start, Applied) and start.action is Action.DEPLOY
+        of_release = self._by_release.get(_release_in(start), ()) if deploys else ()
+        of_plan = self.before(spec, _plan_of(start), start.under.uid or spec.subject.uid)
+        return of_plan or [each for each in of_release if _precedes(each, spec)]
 
 
-def _release_in(spec: AuditRecordSpec) -> tuple[object, ...]:
-    return spec.stack, *map(spec.facts.get, ("environment", "application", "releaseDigest"))
+def _release_in(event: Event) -> tuple[object, ...]:
+    return event.record.stack, event.environment, event.application, event.release_digest
 
 
 def _precedes(one: AuditRecordSpec, other: AuditRecordSpec) -> bool:
@@ -449,8 +470,8 @@ def _after_rejection(
 ) -> ExceptionEntry:
     """``done`` is what was carried out, if anything was."""
     name = change[1] if change else None
-    who = [_person(each) if "role" in each.facts else f"ticket {each.facts.get('number')}" for each in rejections]
-    reasons = [each.facts.get("comment") for each in rejections]
+    who = [f"ticket {ticket.number}" if (ticket := TicketUpdated.at(each)) else _person(each) for each in rejections]
+    reasons = [Event.of(each).comment for each in rejections]
     rejected = [
         ": ".join(filter(None, (f"Rejected by {person} in change {each.subject.name}", reason)))
         for each, person, reason in zip(rejections, who, reasons, strict=True)

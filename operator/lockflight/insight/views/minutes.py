@@ -24,7 +24,7 @@ from lockflight.policy.account.statements import Part, by_label
 from lockflight.policy.approvals.conditions import author_of, condition_of, describe_end, remark_of, state_of_condition
 from lockflight.policy.calendar.freezes import is_lifted
 from lockflight.policy.changes.answers import open_deferrals
-from lockflight.policy.changes.counted import decider
+from lockflight.policy.changes.counted import person_id
 from lockflight.policy.changes.ratifications import VOID_WITHDRAWAL, decision_words, describe_decision
 from lockflight.policy.changes.revisions import covers_at
 from lockflight.policy.terms.edits import rejection_of
@@ -132,7 +132,7 @@ def _waiting_for_answer(change: ChangeRequest, day: date, zone: ZoneInfo) -> lis
 
 
 def _last_words(entries: Iterable[Approval]) -> Iterable[Approval]:
-    return {(decider(each.dump()), each.role): each for each in entries}.values()
+    return {(person_id(each.on_behalf_of or each.by), each.role): each for each in entries}.values()
 
 
 def _stood_approved(change: ChangeRequest, day: date, zone: ZoneInfo) -> bool:
@@ -165,7 +165,8 @@ def _waited(change: ChangeRequest, day: date, zone: ZoneInfo) -> bool:
 
 def _was_approved(change: ChangeRequest) -> bool:
     """Whether enough people approved it at some time. The summary no longer counts approvals that have expired."""
-    given = {(entry.role, decider(entry.dump())) for entry in change.status.approvals if entry.decision == "Approved"}
+    approvals = (each for each in change.status.approvals if each.decision == "Approved")
+    given = {(each.role, person_id(each.on_behalf_of or each.by)) for each in approvals}
     return all(sum(role == need.role for role, _ in given) >= need.count for need in change.status.roles_required)
 
 

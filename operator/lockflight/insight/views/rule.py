@@ -9,7 +9,7 @@ from typing import Any, Final, get_args
 from pydantic import BaseModel
 
 from lockflight.api import reasons
-from lockflight.api.auditrecord import AuditAction, AuditRecordSpec
+from lockflight.api.auditrecord import AuditRecord
 from lockflight.api.common import Schema, find
 from lockflight.api.environment import Environment, EnvironmentSpec
 from lockflight.api.freezewindow import FreezeWindow, versions_in_force
@@ -20,6 +20,7 @@ from lockflight.api.standardchange import StandardChange
 from lockflight.insight.strategy.rules import describe, is_left_out
 from lockflight.insight.strategy.words import spelled_out
 from lockflight.insight.text import on_one_line
+from lockflight.policy.audit.events import Difference, RulesChanged
 from lockflight.policy.calendar.times import InvalidTime
 from lockflight.policy.calendar.trains import is_postponed
 from lockflight.policy.terms.edits import rejection_of
@@ -247,7 +248,7 @@ def _with(content: Any, path: _Path, value: Any) -> Any:
     return {key: each for key, each in changed.items() if each is not _ABSENT}
 
 
-def without_edit(spec: Mapping[str, Any], differences: Sequence[Mapping[str, Any]]) -> Mapping[str, Any]:
+def without_edit(spec: Mapping[str, Any], differences: Sequence[Difference]) -> Mapping[str, Any]:
     """A spec as it was before the edit whose audit record has these differences."""
     for row in differences:
         steps = (step.replace("~1", "/").replace("~0", "~") for step in row["path"].split("/")[1:])
@@ -255,18 +256,18 @@ def without_edit(spec: Mapping[str, Any], differences: Sequence[Mapping[str, Any
     return spec
 
 
-def replaced_spec(earlier: AuditRecordSpec, version: AuditRecordSpec, records: Iterable[AuditRecordSpec]) -> Any:
+def replaced_spec(earlier: RulesChanged, version: RulesChanged, records: Iterable[AuditRecord]) -> Any:
     """The spec in the record ``earlier``, to compare it with that of a later ``version``.
 
     Records of older versions have secrets where newer ones have masks. Then only the edits between them tell.
     """
-    old, spec = earlier.facts.get("spec") or {}, version.facts.get("spec") or {}
+    old, spec = earlier.spec, version.spec
     if has_stored_mask(old) or not has_stored_mask(spec):
         return old
-    edits = (each for each in records if (each.action, each.subject) == (AuditAction.RULES_CHANGED, version.subject))
-    for edit in sorted(edits, key=lambda each: -each.sequence):
-        if earlier.sequence < edit.sequence <= version.sequence:
-            spec = without_edit(spec, edit.facts.get("diff") or ())
+    edits = (each for each in RulesChanged.among(records) if each.record.subject.uid == version.record.subject.uid)
+    for edit in sorted(edits, key=lambda each: -each.record.sequence):
+        if earlier.record.sequence < edit.record.sequence <= version.record.sequence:
+            spec = without_edit(spec, edit.diff or ())
     return spec
 
 

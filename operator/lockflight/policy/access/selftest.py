@@ -8,6 +8,7 @@ from typing import Any, Final
 from lockflight.api.auditrecord import AuditAction, AuditSubject
 from lockflight.api.common import GROUP, STAMP_WEBHOOK, STATIC_POLICY, STATIC_SUFFIX
 from lockflight.policy.audit.chain import AuditEntry
+from lockflight.policy.audit.events import PolicyTampered
 from lockflight.policy.terms.digests import canonical_digest
 from lockflight.policy.terms.plan import Advice
 
@@ -177,7 +178,7 @@ def tampering_entry(subject: Names, problem: str, since: datetime) -> AuditEntry
         AuditAction.POLICY_TAMPERED,
         AuditSubject(kind=kind, namespace="", name=name, uid=canonical_digest([kind, name])[7:47]),
         key=canonical_digest([problem, since.isoformat()])[7:47],
-        facts={"problem": problem},
+        facts=PolicyTampered(problem=problem).dump(),
     )
 
 

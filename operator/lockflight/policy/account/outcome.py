@@ -37,7 +37,7 @@ def outcome_statements(
             yield unusual(Part.OUTCOME, "Skipped", f"{_describe_skipped(debt, stages)}: {_state_of(debt, zone)}")
         else:
             yield _debt_of_board(debt, zone)
-    names = (each.get(field) for each in approvals_in_status(change) for field in ("by", "onBehalfOf"))
+    names = (name for each in approvals_in_status(change) for name in (each.by, each.on_behalf_of))
     approvers = {same_person(name) for name in names if name}
     for review in (each for each in status.review if status.used_by and same_person(each.by or "") in approvers):
         yield unusual(Part.OUTCOME, "Reviewed by an approver", f"{review.by} has approved and reviewed it")

@@ -9,7 +9,7 @@ import json
 import re
 from collections.abc import Iterable, Mapping, Sequence
 from dataclasses import dataclass, field, replace
-from datetime import UTC, datetime
+from datetime import datetime
 from itertools import takewhile
 from typing import Any, Final
 
@@ -30,7 +30,8 @@ from lockflight.policy.audit.chain import (
     identity,
     next_record,
 )
-from lockflight.policy.audit.facts import LOST_KEY
+from lockflight.policy.audit.events import LegalHoldChanged, Linked, LinkedReleases, LossesListed
+from lockflight.policy.audit.facts import LOST_KEY, UnreadableRecordError
 from lockflight.policy.audit.losses import Loss, dump_losses, losses_after
 from lockflight.policy.audit.release_records import ReleaseRecords
 
@@ -205,17 +206,12 @@ def link_of(spec: AuditRecordSpec) -> ArchiveLink | None:
     """The link in an Archived or Imported record, or None. Raises ValueError if it is invalid."""
     if spec.action not in _LINKS:
         return None
-    facts = spec.facts
+    link = Linked.of(spec)
     try:
-        return ArchiveLink(
-            Head(int(facts["upTo"]["sequence"]), str(facts["upTo"]["hash"])),
-            datetime.strptime(facts["began"], "%Y-%m-%dT%H:%M:%SZ").replace(tzinfo=UTC),
-            {uid: tuple(map(base64.b64decode, encoded)) for uid, encoded in (facts.get("kept") or {}).items()},
-            tuple(SealedRule(**row) for row in facts.get("rules") or ()),
-            LegalHold(**(facts.get("hold") or {})),
-            spec.instant if facts.get("keptLateDecisions") else None,
-        )
-    except (KeyError, TypeError) as error:
+        kept = {uid: tuple(map(base64.b64decode, encoded)) for uid, encoded in link.kept.items()}
+        late_decisions_at = spec.instant if link.kept_late_decisions else None
+        return ArchiveLink(link.up_to, link.began, kept, link.rules, link.hold or LegalHold(), late_decisions_at)
+    except UnreadableRecordError as error:
         msg = f"{record_name(spec.stack, spec.sequence)} does not say up to where the chain is archived"
         raise ValueError(msg) from error
 
@@ -224,7 +220,7 @@ def legal_hold_of(spec: AuditRecordSpec) -> LegalHold | None:
     """The legal hold in a Held or Released record, or None."""
     if spec.action not in (AuditAction.HELD, AuditAction.RELEASED):
         return None
-    return LegalHold(spec.sequence, str(spec.facts.get("text", "")))
+    return LegalHold(spec.sequence, str(LegalHoldChanged.of(spec).stored("text") or ""))
 
 
 def last_legal_hold(records: Iterable[AuditRecord]) -> LegalHold:
@@ -243,15 +239,15 @@ def legal_hold_entry(root: str, previous: LegalHold, text: str) -> AuditEntry | 
     # Held again with the same words it is another hold.
     subject = AuditSubject(kind="Namespace", namespace="", name=root, uid=f"hold-{previous.sequence}")
     if not text:
-        return AuditEntry(AuditAction.RELEASED, subject, facts={"held": previous.text})
+        return AuditEntry(AuditAction.RELEASED, subject, facts=LegalHoldChanged(held=previous.text).dump())
     user = text.partition(": ")[0][:253] if ": " in text else None
-    return AuditEntry(AuditAction.HELD, subject, by=user, facts={"text": text})
+    return AuditEntry(AuditAction.HELD, subject, by=user, facts=LegalHoldChanged(text=text).dump())
 
 
 def loss_entry(stack: str, head: Head, losses: Sequence[Loss]) -> AuditEntry:
     """The audit entry for the last of the losses, which was found in the chain up to ``head``."""
     subject = AuditSubject(kind="Namespace", namespace="", name=stack, uid=link_uid(head))
-    facts = {"comment": losses[-1].reason, **dump_losses(losses)}
+    facts = LossesListed(comment=losses[-1].reason).dump() | dump_losses(losses)
     return AuditEntry(AuditAction.LOSS_ACCEPTED, subject, by=losses[-1].by, facts=facts)
 
 
@@ -334,29 +330,25 @@ def archived_entry(
         late_decisions = None
     for uid, identities in (late_decisions or {}).items():
         kept.setdefault(uid, set()).update(identities)
-    began = link.began if link else records[0].spec.instant
-    facts: dict[str, Any] = {
-        "upTo": _place(head_of(last_leaving.spec)),
-        "records": len(leaves),
-        "began": f"{began:%Y-%m-%dT%H:%M:%SZ}",
-        "kept": {
-            uid: [base64.b64encode(kept_identity).decode() for kept_identity in sorted(identities)]
-            for uid, identities in sorted(kept.items())
-            if identities
-        },
-        "rules": [{name: getattr(rule, name) for name in SealedRule.__slots__} for rule in rules],
-        **dump_losses(summary.losses),
-    }
-    if late_decisions is not None:
-        facts["keptLateDecisions"] = True
-    if releases := summary.releases.link(last_leaving.spec.sequence):
-        facts["releases"] = releases
     hold = link.hold if link else LegalHold()
     for record in leaves:
         if (later_hold := legal_hold_of(record.spec)) is not None:
             hold = later_hold
-    if hold.sequence:
-        facts["hold"] = {"sequence": hold.sequence, "text": hold.text}
+    event = Linked(
+        up_to=head_of(last_leaving.spec),
+        began=link.began if link else records[0].spec.instant,
+        records=len(leaves),
+        kept={uid: tuple(base64.b64encode(each).decode() for each in sorted(own)) for uid, own in kept.items() if own},
+        rules=rules,
+    )
+    optional = Linked(
+        up_to=event.up_to,
+        began=event.began,
+        kept_late_decisions=late_decisions is not None or None,
+        releases=LinkedReleases.like(summary.releases.link(last_leaving.spec.sequence)),
+        hold=hold if hold.sequence else None,
+    )
+    facts = (event | optional.without_empty()).dump() | dump_losses(summary.losses)
     return _about(AuditAction.ARCHIVED, last_leaving, facts)
 
 
@@ -391,9 +383,10 @@ def imported_entries(last: AuditRecord, began: datetime, user: str, releases: Re
     They take over what the archived records say about releases. There are several if one cannot take it all, and the
     last has the key that a single one would have.
     """
-    link = {"upTo": _place(head_of(last.spec)), "began": f"{began:%Y-%m-%dT%H:%M:%SZ}"}
     # The person has named the hash of the last one, which covers all of them.
-    *first, final = [link | {"releases": part} for part in releases.links(last.spec.sequence)] or [link]
+    parts = [*map(LinkedReleases.like, releases.links(last.spec.sequence))] or [LinkedReleases()]
+    head = head_of(last.spec)
+    *first, final = [Linked(up_to=head, began=began, releases=part).without_empty().dump() for part in parts]
     entry = replace(_about(AuditAction.IMPORTED, last, final), by=user)
     return [*(replace(entry, key=f"{entry.key}/{number}", facts=facts) for number, facts in enumerate(first, 1)), entry]
 
@@ -427,7 +420,3 @@ def _rules(link: ArchiveLink | None, leaves: Iterable[AuditRecord]) -> tuple[Sea
     for _, key in images[:-MAX_LINKED_IMAGES]:
         del rules[key]
     return tuple(rule for _, rule in sorted(rules.items()) if rule.key != DELETED_RULE_KEY)
-
-
-def _place(head: Head) -> dict[str, Any]:
-    return {"sequence": head.sequence, "hash": head.hash}

@@ -15,17 +15,12 @@ from lockflight.api.auditrecord import AuditAction, AuditRecord, AuditRecordSpec
 from lockflight.api.freezewindow import FreezeWindow, versions_in_force
 from lockflight.api.in_force import as_approved, as_written, has_edit
 from lockflight.api.models import Living
-from lockflight.policy.audit.events import Event
+from lockflight.policy.audit.events import Baseline, Difference, Event, Linked, RuleInForce, RulesChanged, read
 from lockflight.policy.audit.losses import Gap, Loss, is_accepted, is_lost
 from lockflight.policy.terms.digests import canonical_digest, canonical_json
 from lockflight.policy.terms.edits import editor_since
 from lockflight.policy.terms.persons import Persons
 from lockflight.policy.terms.secrecy import keyed_mask, mask_secrets
-
-PERSON: Final = "person"
-"""The fact with the ID of the person behind ``by``. As a fact, it is covered by the hash in every released version."""
-REPRESENTED_PERSON: Final = "onBehalfOfPerson"
-"""The same for ``onBehalfOf``."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -170,9 +165,13 @@ def _hash_of_fields(fields: Mapping[str, Any]) -> str:
 
 def attributed(entry: AuditEntry, persons: Persons) -> AuditEntry:
     """The entry with the IDs of the persons behind its names, as they are understood now."""
-    names = {PERSON: entry.by, REPRESENTED_PERSON: entry.facts.get("onBehalfOf")}
-    identities = {fact: persons.identify(name) for fact, name in names.items() if name}
-    return replace(entry, facts={**entry.facts, **{fact: who.id for fact, who in identities.items() if who.is_person}})
+    event = entry.says(Event)
+    by, represented = (persons.identify(name) if name else None for name in (entry.by, event.on_behalf_of))
+    identities = Event(
+        person=by.id if by and by.is_person else None,
+        on_behalf_of_person=represented.id if represented and represented.is_person else None,
+    )
+    return replace(entry, facts=(event | identities.without_empty()).dump())
 
 
 def next_record(stack: str, head: Head, entry: AuditEntry, now: datetime) -> AuditRecordSpec:
@@ -276,7 +275,7 @@ class ChainVerifier:
 
 def _imported(spec: AuditRecordSpec) -> Head | None:
     """The head that an Imported record continues from, if the record directly follows it."""
-    imported_up_to = spec.facts.get("upTo")
+    imported_up_to = Linked.of(spec).stored("up_to")
     head = Head(spec.sequence - 1, spec.previous)
     return head if imported_up_to == {"sequence": head.sequence, "hash": head.hash} else None
 
@@ -382,31 +381,25 @@ def rule_digest(rule: Living) -> str:
     return canonical_digest(rule_spec(rule))
 
 
-def rules_in_force(rules: Iterable[Living]) -> list[dict[str, Any]]:
-    """The versions in force of the given rules, as sorted rows with their digests."""
-    rows = [
-        {
-            "kind": rule.kind,
-            "namespace": rule.metadata.namespace,
-            "name": rule.metadata.name,
-            "uid": rule.metadata.uid,
-            "generation": rule.metadata.generation,
-            "digest": rule_digest(rule),
-        }
-        for each in rules
-        if each.kind in RULE_KINDS
-        for rule in _versions_that_apply(each)
-    ]
-    return sorted(rows, key=lambda row: (row["kind"], row["namespace"], row["name"]))
+def rules_in_force(rules: Iterable[Living]) -> tuple[RuleInForce, ...]:
+    """The versions in force of the given rules, sorted, with their digests."""
+    versions = (rule for each in rules if each.kind in RULE_KINDS for rule in _versions_that_apply(each))
+    return tuple(
+        RuleInForce(
+            kind=rule.kind,
+            namespace=rule.metadata.namespace,
+            name=rule.metadata.name,
+            uid=rule.metadata.uid,
+            generation=rule.metadata.generation,
+            digest=rule_digest(rule),
+        )
+        for rule in sorted(versions, key=lambda each: (each.kind, each.metadata.namespace, each.metadata.name))
+    )
 
 
 def _versions_that_apply(rule: Living) -> tuple[Living, ...]:
     does_edit_apply = isinstance(rule, FreezeWindow) and len(tuple(versions_in_force([rule]))) > 1
     return (as_approved(rule), as_written(rule)) if does_edit_apply else (as_approved(rule),)
-
-
-STAYS_IN_FORCE: Final = "staysInForce"
-"""The fact of an edit that needs approval: the generation that applies until a record TookEffect follows."""
 
 
 def key_of_rule(rule: Living) -> str:
@@ -425,34 +418,37 @@ def rule_changed(rule: Living, before: AuditRecord | None, key: bytes) -> AuditE
     Secrets among its values are masked with ``key``, and so are those that an older version has left in ``before``.
     """
     meta, mask = rule.metadata, keyed_mask(key, rule.metadata.uid)
-    old: Mapping[str, Any] = before.spec.facts if before is not None else {}
-    old_spec, spec = mask_secrets([old.get("spec") or {}, rule_spec(rule)], mask)
-    facts: dict[str, Any] = {
-        "generation": meta.generation,
-        "digest": rule_digest(rule),
-        "spec": spec,
-        "diff": list(json_differences(old_spec, spec)) if before is not None else None,
-        "creator": meta.creator,
-        "editors": sorted(meta.editors),
-        STAYS_IN_FORCE: as_approved(rule).metadata.generation if has_edit(rule) else None,
-    }
+    old = _version_in(before)
+    old_spec, spec = mask_secrets([old.spec, rule_spec(rule)], mask)
+    edit = RulesChanged(
+        generation=meta.generation,
+        digest=rule_digest(rule),
+        diff=tuple(json_differences(old_spec, spec)) if before is not None else None,
+        creator=meta.creator,
+        editors=tuple(sorted(meta.editors)),
+        stays_in_force=as_approved(rule).metadata.generation if has_edit(rule) else None,
+    )
+    first_author = meta.creator if meta.generation == 1 else None
     return AuditEntry(
         AuditAction.RULES_CHANGED,
         AuditSubject(kind=rule.kind, namespace=meta.namespace, name=meta.name, uid=meta.uid),
         key=key_of_rule(rule),
-        by=_by(rule, old, new=before is None),
-        facts={name: value for name, value in facts.items() if value not in (None, [], "")},
+        by=first_author if before is None else editor_since(meta, old.generation, old.editors),
+        facts=(edit.without_empty() | RulesChanged(spec=spec)).dump(),
     )
+
+
+def _version_in(record: AuditRecord | None) -> RulesChanged:
+    """An empty one if it cannot be read. That must not keep the next version off the record."""
+    version = read(record.spec) if record is not None else None
+    return version if isinstance(version, RulesChanged) else RulesChanged()
 
 
 def rule_deleted(before: AuditRecord, key: bytes) -> AuditEntry:
     """The audit entry for a deleted rule. Who deleted it is only in the API server's audit log."""
-    spec = mask_secrets(before.spec.facts.get("spec"), keyed_mask(key, before.spec.subject.uid))
-    facts = {"digest": before.spec.facts.get("digest"), "spec": spec}
-    recorded = {name: value for name, value in facts.items() if value is not None}
-    return AuditEntry(
-        AuditAction.RULES_CHANGED, before.spec.subject, key=DELETED_RULE_KEY, facts=recorded | {"deleted": True}
-    )
+    old, subject = _version_in(before), before.spec.subject
+    gone = RulesChanged(digest=old.digest, spec=mask_secrets(old.spec, keyed_mask(key, subject.uid)), deleted=True)
+    return AuditEntry(AuditAction.RULES_CHANGED, subject, key=DELETED_RULE_KEY, facts=gone.without_empty().dump())
 
 
 IDENTITIES_KIND: Final = "Identities"
@@ -475,34 +471,27 @@ def chart_values_changed(
 
     ``baselines`` come with the digest that their approvals must have from now on.
     """
-    old: Mapping[str, Any] = before.spec.facts if before is not None else {}
-    if spec == (old.get("spec") or {}):
+    old = RulesChanged.of(before.spec) if before is not None else RulesChanged()
+    if spec == old.spec:
         return None
-    entry = chart_values_entry(subject, spec, int(old.get("generation", 0)) + 1, baselines)
-    return replace(entry, facts={**entry.facts, "diff": list(json_differences(old.get("spec") or {}, spec))})
+    entry = chart_values_entry(subject, spec, (old.generation or 0) + 1, baselines)
+    edit = entry.says(RulesChanged) | RulesChanged(diff=tuple(json_differences(old.spec, spec)))
+    return replace(entry, facts=edit.dump())
 
 
 def chart_values_entry(
     subject: AuditSubject, spec: Mapping[str, Any], generation: int, baselines: Iterable[tuple[Living, str]]
 ) -> AuditEntry:
     """That entry without the difference from the earlier values."""
-    return AuditEntry(
-        AuditAction.RULES_CHANGED,
-        subject,
-        key=f"generation/{generation}",
-        facts={
-            "generation": generation,
-            "digest": canonical_digest(spec),
-            "spec": spec,
-            "baselines": [
-                {"uid": baseline.metadata.uid, "generation": baseline.metadata.generation, "planDigest": digest}
-                for baseline, digest in baselines
-            ],
-        },
+    digests = tuple(
+        Baseline(uid=baseline.metadata.uid, generation=baseline.metadata.generation, plan_digest=digest)
+        for baseline, digest in baselines
     )
+    values = RulesChanged(generation=generation, digest=canonical_digest(spec), spec=spec, baselines=digests)
+    return AuditEntry(AuditAction.RULES_CHANGED, subject, key=f"generation/{generation}", facts=values.dump())
 
 
-def json_differences(old: Any, new: Any, path: str = "") -> Iterator[dict[str, Any]]:
+def json_differences(old: Any, new: Any, path: str = "") -> Iterator[Difference]:
     """Every difference as a JSON pointer (RFC 6901) with ``from`` and ``to``, which are absent if the field was."""
     if isinstance(old, Mapping) and isinstance(new, Mapping):
         for key in sorted(old.keys() | new.keys()):
@@ -515,13 +504,6 @@ def json_differences(old: Any, new: Any, path: str = "") -> Iterator[dict[str, A
                 yield from json_differences(old[key], new[key], step)
     elif old != new:
         yield {"path": path, "from": old, "to": new}
-
-
-def _by(rule: Living, old: Mapping[str, Any], *, new: bool) -> str | None:
-    meta = rule.metadata
-    if new:
-        return meta.creator if meta.generation == 1 else None
-    return editor_since(meta, old.get("generation"), old.get("editors") or ())
 
 
 def _plain(value: Any) -> Any:

@@ -8,7 +8,7 @@ import json
 import zlib
 from collections.abc import Collection, Iterable, Mapping, Sequence
 from dataclasses import dataclass
-from datetime import UTC, datetime
+from datetime import datetime
 from typing import Any, Final
 
 from lockflight.api import reasons
@@ -34,30 +34,6 @@ _OF_PROMOTIONS: Final = (
 )
 DELIVERY_ACTIONS: Final = (*_OF_PROMOTIONS, *_LINKS)
 """Other records need not be read."""
-
-
-def origin_facts(release: Release) -> dict[str, Any]:
-    """For the record Applied: the type of the release, the train that it names, and when its lead time began."""
-    source = release.spec.source.dump({"committed_at"}) if release.spec.source else {}
-    created_at = release.metadata.creation_timestamp
-    created = {"createdAt": f"{created_at.astimezone(UTC):%Y-%m-%dT%H:%M:%SZ}"} if created_at else {}
-    return release.spec.dump({"type", "train"}) | source | created
-
-
-def course_facts(promotion: Promotion) -> dict[str, Any]:
-    """For the record Finished: when the promotion reached each stage, and what it left, as in its status."""
-    status = promotion.status
-    of_wave = {"cluster", "state", "plan_digest", "started_at", "deployed_at", "verified_at"}
-    course = status.dump({"application", "deployed_at", "verified_at", "finished_at", "left"})
-    if status.execution is not None:
-        course["execution"] = status.execution.dump({"holder", "fencing", "started_at", "remediation"})
-    if status.authorization is not None:
-        course["authorization"] = status.authorization.dump(
-            {"change_type", "incident", "back_out", "undoes_installation"}
-        )
-    course["waves"] = [wave.dump(of_wave) for wave in status.waves]
-    course["verification"] = [check.dump({"name", "state", "no_tests"}) for check in status.verification]
-    return {key: value for key, value in course.items() if value}
 
 
 def is_back_out(start: AuditRecordSpec) -> bool:

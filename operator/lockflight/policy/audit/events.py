@@ -13,7 +13,8 @@ from lockflight.api import reasons
 from lockflight.api.auditrecord import AuditAction, AuditRecord, AuditRecordSpec
 from lockflight.api.common import ChangeType, Digest, Manifest, ObjectName, RoleCount, Tier, Time
 from lockflight.api.environment_rules import RATIFICATION
-from lockflight.api.promotion import Action, Phase
+from lockflight.api.history import EventType
+from lockflight.api.promotion import Action, Phase, verification_outcome
 from lockflight.policy.audit.facts import Facts, UnreadableRecordError
 lazy from lockflight.api.address import cluster_of
 lazy from lockflight.api.analysis import Analysis
@@ -34,7 +35,6 @@ lazy from lockflight.api.running import RunningComponents
 lazy from lockflight.api.scans import Scan, ScanReliance
 lazy from lockflight.policy.audit.archive import LegalHold
 lazy from lockflight.policy.audit.chain import Finding, Head, SealedRule
-lazy from lockflight.policy.audit.losses import Loss
 
 _Unread = Any
 """What is recorded for auditors as its object has it, and read by no code."""
@@ -55,6 +55,8 @@ class Event(Facts):
     comment: str | None = None
     person: str | None = None
     """The ID of the person behind ``by``. As a fact, it is covered by the hash in every released version."""
+    on_behalf_of: str | None = None
+    on_behalf_of_person: str | None = None
     one_of: tuple[str, ...] = ()
     """Who may have made an edit, if the stamps allow several people."""
 
@@ -84,6 +86,12 @@ class Event(Facts):
     @cached_property
     def _json(self) -> Manifest:  # type: ignore[override]
         return self.record.facts
+
+    @property
+    def change_key(self) -> tuple[str, str]:
+        """Namespace and name of the change of a promotion. A bulk change is in the operator's namespace."""
+        namespace, _, name = (self.change_name or "").rpartition("/")
+        return namespace or self.record.stack, name
 
     @property
     def cluster(self) -> str:
@@ -423,6 +431,11 @@ class Check(Facts):
     state: str = ""
     no_tests: bool = False
 
+    @property
+    def outcome(self) -> str:
+        """The word with which people are told it."""
+        return verification_outcome(self.state, no_tests=self.no_tests)
+
 
 class PromotionEvent(Event):
     """What all records about the work of a promotion have."""
@@ -644,6 +657,14 @@ class AdverseEventRecorded(Event):
     must_fit_whole = True
     adverse_event: AdverseEvent
 
+    @property
+    def held_change(self) -> str | None:
+        """The UID of the change whose hold it is about, even if the rest cannot be read."""
+        match self.stored("adverse_event"):
+            case {"event": {"type": EventType.HELD}, "sourceUID": str(uid)}:
+                return uid
+        return None
+
 
 class Scanned(Event):
     """All scans of an image."""
@@ -687,6 +708,11 @@ class RuleEvent(Event):
     generation: int | None = None
     spec: Mapping[str, Any] = {}
     """As that version of Lockflight had it, with masks for secrets."""
+
+    @property
+    def tier(self) -> str | None:
+        """That of an environment."""
+        return self.spec.get("tier")
 
 
 class RulesChanged(RuleEvent):
@@ -741,7 +767,8 @@ class Compared(Event):
 class LossesListed(Event):
     """LossAccepted, and the base of the other records that list all accepted losses of their chain."""
 
-    losses: tuple[Loss, ...] = ()
+    losses: Any = ()
+    """``read_losses`` reads them, here and in a backup."""
 
 
 class LinkedReleases(Facts):
@@ -761,7 +788,7 @@ class Linked(LossesListed):
     began: Time
     records: int | None = None
     kept: Mapping[str, tuple[str, ...]] = {}
-    kept_late_decisions: bool = False
+    kept_late_decisions: bool | None = None
     rules: tuple[SealedRule, ...] = ()
     hold: LegalHold | None = None
     releases: LinkedReleases | None = None

@@ -6,7 +6,7 @@ that relies only on others. Whoever uses a damaged fact gets an UnreadableRecord
 The types are plain classes, because a pydantic model takes time to define, and most commands read no record.
 """
 
-from collections.abc import Callable, Iterable, Mapping
+from collections.abc import Callable, Container, Iterable, Mapping
 from dataclasses import asdict, is_dataclass
 from datetime import UTC, datetime
 from enum import Enum
@@ -32,6 +32,7 @@ from lockflight.api.common import Manifest, Schema
 
 _MAX_PATH: Final = 48
 UPGRADE_ADVICE: Final = "if a newer version of Lockflight wrote it, upgrade the operator"
+USE_NEWER: Final = "if a newer version of Lockflight wrote it, use that version"
 LOST_KEY: Final = "lost"
 """The key of what stands in for a record that the archive lacks."""
 
@@ -93,9 +94,17 @@ class Facts:
         """A copy without the facts that say nothing."""
         return self.like({name: value for name, value in self._json.items() if value not in (None, [], {}, "")})
 
-    def as_model[M: Schema](self, model: type[M]) -> M:
+    def only(self, *names: str) -> dict[str, Any]:
+        """Those of these facts that say something, as they are stored."""
+        return self.like({key: self._json.get(key) for key in map(_stored_name, names)}).without_empty().dump()
+
+    def __or__(self, other: Facts | Schema) -> Self:
+        """With the facts of another, or the fields of a model, too."""
+        return self.like({**self._json, **other.dump()})
+
+    def as_model[M: Schema](self, model: type[M], without: Container[str] = ()) -> M:
         """The model whose fields are among these facts."""
-        given = {name: value for name, value in self._json.items() if value is not None}
+        given = {name: value for name, value in self._json.items() if value is not None and name not in without}
         return read_part(partial(model.model_validate, extra="ignore"), given, self._record)
 
     def check(self, *names: str) -> None:

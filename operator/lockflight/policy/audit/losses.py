@@ -13,6 +13,7 @@ from typing import Any, Final
 from pydantic import AwareDatetime, TypeAdapter, ValidationError
 
 from lockflight.api.auditrecord import AuditAction, AuditRecord, AuditRecordSpec, record_name
+from lockflight.policy.audit.events import LossesListed
 from lockflight.policy.terms.digests import canonical_digest
 
 LISTING_ACTIONS: Final = (AuditAction.LOSS_ACCEPTED, AuditAction.ARCHIVED, AuditAction.IMPORTED, AuditAction.RESTORED)
@@ -145,20 +146,22 @@ def read_losses(facts: Mapping[str, Any]) -> tuple[Loss, ...]:
 
 def losses_after(spec: AuditRecordSpec, before: tuple[Loss, ...]) -> tuple[Loss, ...]:
     """The accepted losses of a chain after one more record."""
-    return read_losses(spec.facts) if spec.action in LISTING_ACTIONS else before
+    return read_losses(LossesListed.of(spec).only("losses")) if spec.action in LISTING_ACTIONS else before
 
 
 def losses_in(records: Iterable[AuditRecord], stack: str) -> tuple[Loss, ...]:
     """The accepted losses of a stack, according to records that include the last ones in the cluster."""
     lists = (each.spec for each in records if each.spec.action in LISTING_ACTIONS and each.spec.stack == stack)
     last = max(lists, key=lambda spec: spec.sequence, default=None)
-    return read_losses(last.facts) if last else ()
+    return losses_after(last, ()) if last else ()
 
 
 def without_losses(record: AuditRecord) -> AuditRecord:
     """A record that no later one in the cluster vouches for. If it lists losses, the result does not verify."""
-    facts = {name: value for name, value in record.spec.facts.items() if name != "losses"}
-    return record.with_fields(spec=record.spec.with_fields(facts=facts)) if "losses" in record.spec.facts else record
+    facts = LossesListed.of(record.spec).dump()
+    return (
+        record if facts.pop("losses", None) is None else record.with_fields(spec=record.spec.with_fields(facts=facts))
+    )
 
 
 def describe_losses(

@@ -7,12 +7,13 @@ from records, each at its index, so that no new decision takes the place of a re
 Nothing from after the backup is signed. So such a change permits nothing: see ``api.restored.DebtsOnly``.
 """
 
-from collections.abc import Iterator, Mapping, Sequence
+from collections.abc import Iterator, Sequence
 from dataclasses import dataclass, field
 from datetime import datetime
 from typing import Any, Final
 
 from lockflight.api.auditrecord import AuditAction, AuditRecord, AuditRecordSpec, record_name
+from lockflight.api.authorization import Authorization
 from lockflight.api.change_records import FindingStatus, Review, SeenDecision, Submission
 from lockflight.api.changerequest import (
     Approval,
@@ -29,9 +30,20 @@ from lockflight.api.environment_rules import REVIEW
 from lockflight.api.promotion import Action, Phase
 from lockflight.api.restored import DebtsOnly
 from lockflight.api.routine import Opening
+from lockflight.policy.audit.events import (
+    Applied,
+    ChangeEnded,
+    Decided,
+    Event,
+    Finished,
+    ListEntry,
+    Measured,
+    Start,
+    Unauthorized,
+)
 from lockflight.policy.audit.facts import UnreadableRecordError
 from lockflight.policy.backup.objects import ObjectKey
-from lockflight.policy.backup.proof import DECISION_WORDS, Trail
+from lockflight.policy.backup.proof import Trail
 from lockflight.policy.changes.bulk import qualified_name
 from lockflight.policy.changes.openings import with_opening
 from lockflight.policy.changes.unauthorized import Finding, new_record_spec
@@ -41,7 +53,7 @@ from lockflight.policy.terms.debts import debt_title, open_debts
 
 UNKNOWN_REASON: Final = "Not known: the hub was lost, and the archive has only the audit records of this change."
 _STARTS: Final = (AuditAction.APPLIED, AuditAction.STARTED)
-_SPEC_FACTS: Final = ("type", "title", "releases", "activity", "environments", "requestedBy", "incident", "schedule")
+_SPEC_FACTS: Final = ("type", "title", "releases", "activity", "environments", "requested_by", "incident", "schedule")
 
 
 @dataclass(slots=True)
@@ -58,9 +70,14 @@ class LaterChange:
         return sorted((each for each in self.records if each.action in actions), key=lambda each: each.at)
 
     @property
+    def starts(self) -> list[Start]:
+        """Of its promotions, or of its activity, oldest first."""
+        return [*filter(None, map(Start.at, self.of(*_STARTS)))]
+
+    @property
     def is_closed(self) -> bool:
         """Whether it has been reviewed, and owes nothing."""
-        return any(each.facts.get("phase") == ChangePhase.CLOSED for each in self.of(AuditAction.FINISHED))
+        return any(ChangeEnded.of(each).phase == ChangePhase.CLOSED for each in self.of(AuditAction.FINISHED))
 
 
 def last_version(later: LaterChange, copy: tuple[ChangeRequest, datetime] | None) -> ChangeRequest | None:
@@ -90,10 +107,8 @@ def later_changes(trail: Trail) -> dict[str, LaterChange]:
     for spec in trail.later:
         if spec.subject.kind == "ChangeRequest":
             uid, namespace, name = spec.subject.uid, spec.subject.namespace, spec.subject.name
-        elif spec.action is AuditAction.APPLIED and (change := spec.facts.get("change")):
-            # A bulk change is in the operator's namespace.
-            namespace, _, name = str(spec.facts.get("changeName", "")).rpartition("/")
-            uid, namespace = change["uid"], namespace or spec.stack
+        elif (start := Applied.at(spec)) and start.change:
+            uid, (namespace, name) = start.change.uid, start.change_key
         else:
             continue
         found.setdefault(uid, LaterChange(("ChangeRequest", namespace, name), uid)).records.append(spec)
@@ -120,20 +135,20 @@ def rebuild(
     Raises ValueError, LookupError, and TypeError if the records are incomplete or absurd.
     """
     change = last or signed or _from_first_record(later)
-    for start in later.of(*_STARTS):
+    for start in later.starts:
         change = _with_start(change, start, later, since)
     change = _with_decisions(change, later, signed, trail, since)
     for spec in later.of(AuditAction.GUARD_OPENED, AuditAction.GUARD_CLOSED):
-        change = _with_status(change, openings=with_opening(change, _row(Opening, spec.facts)))
+        change = _with_status(change, openings=with_opening(change, Event.of(spec).as_model(Opening)))
     uses = tuple(_with_result(use, change, trail) for use in change.status.used_by)
     # Pipelines act on the conditions, so they are left to the operator.
     change = _with_status(change, used_by=uses, phase=ChangePhase.REVIEW, in_use=True, conditions=(), outcome=None)
     change = change.with_fields(spec=change.spec.with_fields(revert_drift=None))
-    deployed = [each.facts for each in later.of(AuditAction.APPLIED) if each.facts["release"] == change.spec.release]
+    deployed = [each for each in later.starts if isinstance(each, Applied) and each.release == change.spec.release]
     known = (signed.debts_only if signed else None) or DebtsOnly()
     debts_only = DebtsOnly(
-        application=deployed[-1].get("application") if deployed else known.application,
-        release_digest=deployed[-1].get("releaseDigest") if deployed else known.release_digest,
+        application=deployed[-1].application or None if deployed else known.application,
+        release_digest=deployed[-1].release_digest if deployed else known.release_digest,
         reviews=len(change.status.review),
     )
     # ``with_fields`` checks nothing.
@@ -143,86 +158,88 @@ def rebuild(
 def _from_first_record(later: LaterChange) -> ChangeRequest:
     """For a change of which the archive has neither a description nor a copy. Its starts add the rest."""
     _, namespace, name = later.key
-    if starts := later.of(*_STARTS):
+    if starts := later.starts:
         spec = {"reason": UNKNOWN_REASON, **_spec_in(starts[0])}
     else:
-        rows = [each.facts for each in later.of(AuditAction.UNAUTHORIZED)]
-        findings = [Finding(each["object"], each["what"], each.get("changedBy", "")) for each in rows]
-        spec = new_record_spec(rows[0]["environment"], rows[0]["application"], findings)
+        rows = [*map(Unauthorized.of, later.of(AuditAction.UNAUTHORIZED))]
+        rows[0].check("environment", "application")
+        findings = [Finding(each.object, each.what, each.changed_by or "") for each in rows]
+        spec = new_record_spec(rows[0].environment, rows[0].application, findings)
     created = min(each.at for each in later.records)
     metadata = {"name": name, "namespace": namespace, "uid": later.uid, "creationTimestamp": created}
     return ChangeRequest.model_validate({"metadata": metadata, "spec": spec, "status": {}})
 
 
-def _change_in(start: AuditRecordSpec) -> Mapping[str, Any]:
-    return start.facts["change"] if start.action is AuditAction.APPLIED else start.facts
-
-
-def _spec_in(start: AuditRecordSpec) -> dict[str, Any]:
+def _spec_in(start: Start) -> dict[str, Any]:
     """The fields of its spec that the record of a start has."""
-    facts = _change_in(start)
-    spec = {name: facts[name] for name in _SPEC_FACTS if facts.get(name)}
-    if facts.get("release") and not facts.get("releases"):
-        spec["releaseRef"] = {"name": facts["release"]}
-    if facts["type"] == ChangeType.STANDARD:
-        patterns = [rule["name"] for rule in start.facts.get("rules", ()) if rule["kind"] == "StandardChange"]
+    change = start.under
+    spec = change.only(*_SPEC_FACTS)
+    if change.release and not change.releases:
+        spec["releaseRef"] = {"name": change.release}
+    if change.type is ChangeType.STANDARD:
+        patterns = [rule.name for rule in start.rules if rule.kind == "StandardChange"]
         spec["standardChangeRef"] = {"name": patterns[0]}
-    if start.facts.get("action") == Action.REMOVE and not (start.facts.get("authorization") or {}).get("backOut"):
-        spec |= {"action": Action.REMOVE.value, "removal": start.facts.get("removal")}
+    is_back_out = start.authorization and start.authorization.back_out
+    if isinstance(start, Applied) and start.action is Action.REMOVE and not is_back_out:
+        spec |= start.only("action", "removal")
     return spec
 
 
-def _with_start(change: ChangeRequest, start: AuditRecordSpec, later: LaterChange, since: datetime) -> ChangeRequest:
+def _with_start(change: ChangeRequest, start: Start, later: LaterChange, since: datetime) -> ChangeRequest:
     """The change after a deployment or an activity has begun under it, unless it shows that already."""
-    status, facts = change.status, _change_in(start)
-    permit = start.facts.get("authorization") or {}
-    counted = tuple(each["index"] for each in permit["approvals"]) if "approvals" in permit else None
-    if start.action is AuditAction.STARTED:
+    status, spec, permit = change.status, start.record, start.authorization or Authorization()
+    counted = None if permit.approvals is None else tuple(each.index for each in permit.approvals)
+    if not isinstance(start, Applied):
         if activity_was_started(change):
             return change
         status = status.with_fields(counted_approvals=counted)
-    elif any(use.promotion_uid == start.subject.uid for use in status.used_by):
+    elif any(use.promotion_uid == spec.subject.uid for use in status.used_by):
         return change
     else:
-        environment = start.facts["environment"]
-        is_uninstall = start.facts["action"] == Action.REMOVE and not change.spec.removes
+        is_uninstall = start.action is Action.REMOVE and not change.spec.removes
         use = Use(
-            environment=qualified_name(start.stack, environment) if change.spec.releases else environment,
-            promotion_uid=start.subject.uid,
-            plan_digest=start.facts["planDigest"],
-            at=start.instant,
-            rollback=start.facts["action"] == Action.ROLLBACK or is_uninstall or None,
-            approvals=() if permit.get("backOut") else counted,
-            earlier_reviews=_reviews_before(start, change, later, since) or None,
+            environment=qualified_name(spec.stack, start.environment) if change.spec.releases else start.environment,
+            promotion_uid=spec.subject.uid,
+            plan_digest=start.plan_digest or "",
+            at=spec.instant,
+            rollback=start.action is Action.ROLLBACK or is_uninstall or None,
+            approvals=() if permit.back_out else counted,
+            earlier_reviews=_reviews_before(spec, change, later, since) or None,
         )
-        plans = status.plans if status.plan_digest == facts.get("planDigest") else ()
+        plans = status.plans if status.plan_digest == start.under.plan_digest else ()
         if all(plan.environment != use.environment for plan in plans):
             plans = (*plans, ChangePlan(environment=use.environment, digest=use.plan_digest))
         status = status.with_fields(used_by=(*status.used_by, use), plans=plans)
-    recorded = {name: facts[name] for name in ("planDigest", "observed", "debts", "covers") if facts.get(name)}
-    status = ChangeRequestStatus.model_validate(status.dump() | recorded)
-    return _as_edited(change, start).with_fields(status=status)
+    recorded = start.under.only("plan_digest", "observed", "debts", "covers")
+    return _as_edited(change, start).with_fields(status=ChangeRequestStatus.model_validate(status.dump() | recorded))
 
 
 def _reviews_before(start: AuditRecordSpec, change: ChangeRequest, later: LaterChange, since: datetime) -> int:
     earlier = [each.index for each in change.status.observed_reviews if each.at <= since]
-    earlier += (each.facts["index"] for each in later.of(AuditAction.REVIEWED) if each.at <= start.at)
+    earlier += (_index(each) for each in later.of(AuditAction.REVIEWED) if each.at <= start.at)
     return max(earlier, default=-1) + 1
 
 
-def _as_edited(change: ChangeRequest, start: AuditRecordSpec) -> ChangeRequest:
+def _index(spec: AuditRecordSpec) -> int:
+    entry = ListEntry.of(spec)
+    entry.check("index")
+    return entry.index or 0
+
+
+def _as_edited(change: ChangeRequest, start: Start) -> ChangeRequest:
     """The change with the authors and the generation that it had at this start."""
-    meta, facts, spec = change.metadata, _change_in(start), change.spec
+    meta, then, spec = change.metadata, start.under, change.spec
+    then.check("generation")
+    generation = max(meta.generation, then.generation or 0)
     stamps = {
-        CREATOR_ANNOTATION: meta.creator or facts.get("creator"),
-        EDITORS_ANNOTATION: "\n".join(sorted({*meta.editors, *facts.get("editors", ())})),
+        CREATOR_ANNOTATION: meta.creator or then.creator,
+        EDITORS_ANNOTATION: "\n".join(sorted({*meta.editors, *then.editors})),
     }
-    if facts["generation"] > meta.generation:
+    if generation > meta.generation:
         edited = {name: value for name, value in _spec_in(start).items() if name not in ("action", "removal")}
         spec = ChangeRequestSpec.model_validate(spec.dump() | edited)
     annotations = meta.annotations | {name: value for name, value in stamps.items() if value}
-    meta = meta.with_fields(annotations=annotations, generation=max(meta.generation, facts["generation"]))
-    return change.with_fields(metadata=meta, spec=spec)
+    return change.with_fields(metadata=meta.with_fields(annotations=annotations, generation=generation), spec=spec)
 
 
 def _with_result(use: Use, change: ChangeRequest, trail: Trail) -> Use:
@@ -230,7 +247,7 @@ def _with_result(use: Use, change: ChangeRequest, trail: Trail) -> Use:
     if use.approvals is not None:
         use = use.with_fields(approvals=tuple(n for n in use.approvals if n < len(change.status.approvals)))
     for spec in trail.later_by_uid.get(use.promotion_uid, ()):
-        phase = spec.facts.get("phase") if spec.action is AuditAction.FINISHED else None
+        phase = end.phase if (end := Finished.at(spec)) else None
         # With a key, the record is about one of several clusters.
         if phase == Phase.SUCCEEDED or (spec.action is AuditAction.VERIFIED and not spec.key):
             use = use.with_fields(finished=True)
@@ -238,9 +255,8 @@ def _with_result(use: Use, change: ChangeRequest, trail: Trail) -> Use:
             use = use.with_fields(rejected=True)
         elif phase == Phase.ROLLED_BACK and not use.rollback:
             use = use.with_fields(backed_out=True)
-    watched = (each.facts for each in trail.later if each.subject.uid == use.promotion_uid)
-    has_failed = any((facts.get("period"), facts.get("state")) == ("Watch", "Failed") for facts in watched)
-    return use.with_fields(unhealthy=True) if has_failed else use
+    results = (Measured.at(each) for each in trail.later if each.subject.uid == use.promotion_uid)
+    return use.with_fields(unhealthy=True) if any(each and each.has_failed_watch for each in results) else use
 
 
 def _with_decisions(
@@ -249,7 +265,7 @@ def _with_decisions(
     """The change with exactly the submissions, approvals, and reviews that are on record, and with all findings."""
     lists, before = _RecordedLists(later, signed, trail), change.status
     approvals, reviews = lists.entries("approvals", Approval), lists.entries("review", Review)
-    findings = {n: _row(FindingStatus, spec.facts) for n, spec in lists.records("findings").items()}
+    findings = {n: Event.of(spec).as_model(FindingStatus) for n, spec in lists.records("findings").items()}
     findings |= dict(enumerate(before.findings))
     observed = {n: _as_observed(spec, approvals[n]) for n, spec in lists.records("approvals").items()}
     observed |= {each.index: each for each in before.observed if each.index < len(approvals)}
@@ -280,8 +296,8 @@ def _with_decisions(
 
 
 def _as_observed(spec: AuditRecordSpec, entry: Approval) -> Observed:
-    delegation = "Missing" if "noDelegationFrom" in spec.facts else "Unchecked" if entry.deputy else None
-    return Observed.model_validate({"index": spec.facts["index"], "at": spec.at, "delegation": delegation})
+    delegation = "Missing" if Decided.of(spec).no_delegation_from else "Unchecked" if entry.deputy else None
+    return Observed.model_validate({"index": _index(spec), "at": spec.at, "delegation": delegation})
 
 
 @dataclass(frozen=True, slots=True)
@@ -294,7 +310,7 @@ class _RecordedLists:
 
     def records(self, name: str) -> dict[int, AuditRecordSpec]:
         """By index: the records from after the backup."""
-        return {each.facts["index"]: each for each in self.later.records if each.facts.get("list") == name}
+        return {_index(each): each for each in self.later.records if ListEntry.of(each).list == name}
 
     def entries[Row: Schema](self, name: str, model: type[Row]) -> tuple[Row, ...]:
         """Raises ValueError unless the entries that are on record follow each other without a gap."""
@@ -307,21 +323,17 @@ class _RecordedLists:
     def _proven(self, name: str) -> Iterator[tuple[int, Any]]:
         rows: Sequence[Schema] = getattr(self.signed.status, name) if self.signed else ()
         for entry in change_entries(self.signed) if self.signed else ():
-            if entry.facts.get("list") == name and entry.id in self.trail.signed:
+            listed = entry.says(ListEntry)
+            if listed.list == name and listed.index is not None and entry.id in self.trail.signed:
                 if (problem := self.trail.why_unproven(entry)) is not None:
                     raise ValueError(problem)
-                yield entry.facts["index"], rows[entry.facts["index"]]
+                yield listed.index, rows[listed.index]
 
 
 def _entry[Row: Schema](model: type[Row], spec: AuditRecordSpec) -> Row:
     """A person's entry, from its record."""
-    stamps = {"by": spec.by, "groups": spec.groups, "decision": DECISION_WORDS.get(spec.action)}
-    return _row(model, {"onBehalfOf": spec.facts.get("noDelegationFrom"), **spec.facts, **stamps})
-
-
-def _row[Row: Schema](model: type[Row], facts: Mapping[str, Any]) -> Row:
-    names = (each.alias or name for name, each in model.model_fields.items())
-    return model.model_validate({name: facts[name] for name in names if facts.get(name) is not None})
+    said = Decided.of(spec)
+    return (said | Decided(on_behalf_of=said.on_behalf_of or said.no_delegation_from)).as_model(model)
 
 
 def _with_status(change: ChangeRequest, **fields: object) -> ChangeRequest:

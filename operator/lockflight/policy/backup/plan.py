@@ -1,7 +1,7 @@
 """Decides what becomes of each object of a backup: it is restored as it was, with less validity, or not at all."""
 
 from collections import defaultdict
-from collections.abc import Container, Iterator, Mapping, Sequence
+from collections.abc import Container, Iterator, Sequence
 from copy import deepcopy
 from dataclasses import dataclass, field
 from datetime import datetime
@@ -15,17 +15,26 @@ from lockflight.api.common import API_VERSION, CREATOR_ANNOTATION, EDITORS_ANNOT
 from lockflight.api.environment import Environment, UnknownTarget
 from lockflight.api.governance import LONGEST
 from lockflight.api.models import Living
-from lockflight.api.promotion import Phase, Promotion
+from lockflight.api.promotion import Action, Phase, Promotion
 from lockflight.api.release import Passage, Release
 from lockflight.api.restored import Origin
 from lockflight.policy.approvals.lasting import digest_subject, recorded_failures, recorded_hold, with_earlier_failures
 from lockflight.policy.audit.chain import DELETED_RULE_KEY, RULE_KINDS, rule_spec
+from lockflight.policy.audit.events import (
+    DECISION_WORDS,
+    Applied,
+    Decided,
+    DriftCorrected,
+    Finished,
+    Lost,
+    RulesChanged,
+)
 from lockflight.policy.backup.debts import LaterChange, last_version, later_changes, owed_by, rebuild, was_carried_out
 from lockflight.policy.backup.format import Backup, BackupError
 from lockflight.policy.backup.objects import ManifestsByKey, ObjectKey, parse
-from lockflight.policy.backup.proof import DECISION_WORDS, EFFECTS, Effect, Trail, describe
+from lockflight.policy.backup.proof import EFFECTS, Effect, Trail, describe
 from lockflight.policy.backup.serialized import Serialized
-from lockflight.policy.backup.what_ran import WhatRan, last_deployments
+from lockflight.policy.backup.what_ran import WhatRan, last_deployments, of_promotions
 from lockflight.policy.environments.effective import merge_baseline
 from lockflight.policy.scans.keeping import after_restore
 from lockflight.policy.terms.baselines import baseline_for_tier
@@ -176,11 +185,10 @@ class _Planner:
                 self._restore(key, obj)
         self._note_later_objects()
         self._note_what_ran()
-        for spec in self._trail.later:
+        for event in of_promotions(self._trail.later):
             # What was deployed to the hub itself after the backup was lost with it.
-            if spec.subject.kind == "Promotion" and not cluster_of(namespace := spec.facts.get("namespace", "")):
-                for component in spec.facts.get("components", ()) if namespace else ():
-                    self._lose(spec.stack, namespace, component.get("helmRelease", ""))
+            for component in event.components if event.namespace and not event.cluster else ():
+                self._lose(event.record.stack, event.namespace, component.helm_release)
         if self._problems:
             more = len(self._problems) - _MAX_PROBLEMS
             raise BackupError("\n".join([*self._problems[:_MAX_PROBLEMS], *([f"and {more} more"] if more > 0 else [])]))
@@ -224,9 +232,9 @@ class _Planner:
 
     def _unsettled_promotions(self) -> dict[tuple[str, str, str], str]:
         unsettled: dict[tuple[str, str, str], str] = {}
-        for spec in self._trail.later:
-            if spec.subject.kind == "Promotion" and "release" in spec.facts and spec.subject.uid not in self._refused:
-                place = (spec.stack, spec.facts["release"], spec.facts["environment"])
+        for event in of_promotions(self._trail.later):
+            if (spec := event.record).subject.uid not in self._refused:
+                place = (spec.stack, event.release, event.environment)
                 unsettled.setdefault(place, f"a promotion went on after the backup ({describe(spec)})")
         for obj in map(parse, self._backup.objects):
             if isinstance(obj, Promotion) and obj.metadata.uid not in self._refused:
@@ -269,7 +277,7 @@ class _Planner:
 
     def _reason(self, promotion: Promotion) -> str | None:
         if (end := self._refused.get(promotion.metadata.uid)) is not None:
-            return f"it was rejected after the backup ({describe(end)}): {end.facts.get('message')}"
+            return f"it was rejected after the backup ({describe(end)}): {Finished.of(end).message}"
         return self._unsettled.get(_place(promotion))
 
     def _objection(self, obj: Living) -> str | None:
@@ -301,7 +309,7 @@ class _Planner:
         self._plan.objects.append(_with_lost_writes(manifest))
 
     def _lose(self, stack: str, namespace: str, helm_release: str) -> None:
-        lost, row = self._plan.lost.setdefault(stack, []), {"namespace": namespace, "helmRelease": helm_release}
+        lost, row = self._plan.lost.setdefault(stack, []), Lost(namespace=namespace, helm_release=helm_release).dump()
         if row not in lost:
             lost.append(row)
 
@@ -387,7 +395,11 @@ class _Planner:
         # A freeze that the backup does not have can only restrict.
         source = self._existing.get(key, recorded if obj is None and key[0] == "FreezeWindow" else None)
         if later is None or source is None or not _is_version(source, later, version):
-            secrets = ", with the real secrets in place of their masks" if has_stored_mask(version.facts) else ""
+            secrets = (
+                ", with the real secrets in place of their masks"
+                if has_stored_mask(RulesChanged.of(version).dump())
+                else ""
+            )
             self._problems.append(
                 f"{object_name(key)} changed after the backup ({describe(version)}): apply that version, whose spec is "
                 f"in this record of the archive{secrets}"
@@ -446,9 +458,9 @@ class _Planner:
         """Without a row, the board would say that nothing runs."""
         _, stack, name = key
         versions = {
-            spec.facts.get("application"): None if spec.facts.get("action") == "Remove" else spec.facts.get("version")
-            for spec in self._trail.later
-            if spec.action is AuditAction.APPLIED and (spec.stack, spec.facts.get("environment")) == (stack, name)
+            start.application: None if start.action is Action.REMOVE else start.version or None
+            for start in map(Applied.at, self._trail.later)
+            if start and (start.record.stack, start.environment) == (stack, name)
         }
         unknown = {each.application: each for each in environment.status.unknown_targets or ()}
         for *place, application in sorted(self._untracked - self._lost):
@@ -470,13 +482,9 @@ class _Planner:
             self._plan.removals.append(key)
 
     def _note_later_objects(self) -> None:
-        later = {
-            ("Release", spec.stack, spec.facts["release"])
-            if spec.subject.kind == "Promotion"
-            else ("ChangeRequest", spec.subject.namespace, spec.subject.name)
-            for spec in self._trail.later
-            if spec.subject.kind == "ChangeRequest" or (spec.subject.kind == "Promotion" and "release" in spec.facts)
-        }
+        subjects = (spec.subject for spec in self._trail.later if spec.subject.kind == "ChangeRequest")
+        later = {(each.kind, each.namespace, each.name) for each in subjects}
+        later |= {("Release", each.record.stack, each.release) for each in of_promotions(self._trail.later)}
         for key in sorted(later - self._manifests.keys() - self._owing.keys()):
             self._note(key, "is not restored, because it was created after the backup")
 
@@ -489,7 +497,7 @@ class _Planner:
             own, listed = list(grouped), self._manifests.parsed("Release", stack)
             later = {each.metadata.name: last_deployments(self._trail, each) for each in own}
             needed = {row.release for each in own for row in each.status.targets}
-            needed |= {spec.facts["release"] for specs in later.values() for spec in specs.values()}
+            needed |= {last.release for events in later.values() for last in events.values()}
             releases = {r.metadata.name: r for r in listed if isinstance(r, Release) and r.metadata.name in needed}
             held = {name for name, each in releases.items() if self._is_held_by_people(each)}
             unsettled = defaultdict[str, dict[str, str | None]](dict)
@@ -566,18 +574,18 @@ def _refused_later(trail: Trail) -> dict[str, AuditRecordSpec]:
     return {
         spec.subject.uid: spec
         for spec in ends
-        if spec.facts.get("phase") == Phase.REJECTED and spec.subject.uid not in started
+        if Finished.of(spec).phase is Phase.REJECTED and spec.subject.uid not in started
     }
 
 
 def _last_ends(trail: Trail, ignored: Container[str]) -> dict[tuple[str, str, str], str | None]:
     """By stack, release, and environment: the phase in which the last promotion has ended, unless it has succeeded."""
     ends: dict[tuple[str, str, str], str | None] = {}
-    for spec in trail.later:
-        if spec.action in (AuditAction.APPLIED, AuditAction.FINISHED) and spec.subject.kind == "Promotion":
-            phase, place = spec.facts.get("phase"), (spec.stack, spec.facts["release"], spec.facts["environment"])
-            if spec.subject.uid not in ignored:
-                ends[place] = None if phase == Phase.SUCCEEDED else phase
+    for event in of_promotions(trail.later):
+        spec, end = event.record, Finished.at(event.record)
+        if (end or spec.action is AuditAction.APPLIED) and spec.subject.uid not in ignored:
+            phase = end.phase if end and end.phase is not Phase.SUCCEEDED else None
+            ends[spec.stack, event.release, event.environment] = phase
     return ends
 
 
@@ -585,11 +593,11 @@ def _deployed_later(trail: Trail) -> Iterator[Target]:
     """The targets in which Helm ran after the backup."""
     for spec in trail.later:
         if spec.action is AuditAction.DRIFT_CORRECTED:
-            yield spec.stack, spec.subject.name, spec.facts.get("application", "")
+            yield spec.stack, spec.subject.name, DriftCorrected.of(spec).application
         elif spec.subject.kind == "Promotion":
-            applied = spec if spec.action is AuditAction.APPLIED else trail.applied(spec.subject.uid)
-            if applied is not None and (applied is spec or spec.by is None):
-                yield spec.stack, applied.facts.get("environment", ""), applied.facts.get("application", "")
+            start = Applied.at(spec) or (trail.applied(spec.subject.uid) if spec.by is None else None)
+            if start is not None:
+                yield spec.stack, start.environment, start.application
 
 
 def _same_spec(manifest: Manifest, obj: Living) -> bool:
@@ -599,47 +607,37 @@ def _same_spec(manifest: Manifest, obj: Living) -> bool:
 
 def _is_version(manifest: Manifest, recorded: Living, version: AuditRecordSpec) -> bool:
     """Of a version with secrets, the record has only masks, so its digest decides."""
-    if not has_stored_mask(version.facts.get("spec")):
+    if not has_stored_mask(RulesChanged.of(version).spec):
         return _same_spec(manifest, recorded)
     other = parse({**manifest, "status": {}})
-    return other is not None and canonical_digest(rule_spec(other)) == version.facts.get("digest")
+    return other is not None and canonical_digest(rule_spec(other)) == RulesChanged.of(version).digest
 
 
 def _recorded_rule(version: AuditRecordSpec) -> Manifest:
-    subject, facts = version.subject, version.facts
-    stamps: Mapping[str, str] = {
-        CREATOR_ANNOTATION: facts.get("creator", ""),
-        EDITORS_ANNOTATION: "\n".join(facts.get("editors", ())),
-    }
+    subject, edit = version.subject, RulesChanged.of(version)
+    stamps = {CREATOR_ANNOTATION: edit.creator, EDITORS_ANNOTATION: "\n".join(edit.editors)}
     metadata = {
         "name": subject.name,
         "namespace": subject.namespace,
         "uid": subject.uid,
-        "generation": facts.get("generation", 1),
+        "generation": edit.generation or 1,
         "creationTimestamp": version.at,
         "annotations": {name: value for name, value in stamps.items() if value},
     }
-    return {"apiVersion": API_VERSION, "kind": subject.kind, "metadata": metadata, "spec": facts.get("spec", {})}
+    return {"apiVersion": API_VERSION, "kind": subject.kind, "metadata": metadata, "spec": edit.spec}
 
 
 def _add_recorded_decision(status: dict[str, Any], spec: AuditRecordSpec) -> None:
     """Append it to the approvals of a rule, if it is the next one. In a full list, it takes the place of the last."""
     approvals, removed = status.get("approvals", []), status.get("removedApprovals") or {"count": 0}
-    if spec.action not in DECISION_WORDS or spec.facts.get("index") != len(approvals) + removed["count"]:
+    if spec.action not in DECISION_WORDS or Decided.of(spec).index != len(approvals) + removed["count"]:
         return
     if len(approvals) >= LONGEST:
         approvals = approvals[:-1]
         kept = removed.get("kept", [])[: len(approvals)]
         kept += [index + removed["count"] for index in range(len(kept), len(approvals))]
         status["removedApprovals"] = {"count": removed["count"] + 1, "until": _timestamp(spec.instant), "kept": kept}
-    status["approvals"] = [*approvals, _recorded_decision(spec)]
-
-
-def _recorded_decision(spec: AuditRecordSpec) -> dict[str, Any]:
-    facts = {name: spec.facts.get(name) for name in ("role", "comment", "generation", "planDigest", "deferred")}
-    return Decision.model_validate(
-        facts | {"decision": DECISION_WORDS[spec.action], "by": spec.by, "groups": spec.groups}
-    ).dump()
+    status["approvals"] = [*approvals, Decided.of(spec).as_model(Decision).dump()]
 
 
 def _timestamp(at: datetime) -> str:

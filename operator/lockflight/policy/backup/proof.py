@@ -10,48 +10,34 @@ can write Secrets in the target can set them.
 
 from collections import defaultdict
 from collections.abc import Iterable, Iterator, Mapping
+from contextlib import suppress
 from dataclasses import dataclass, field, replace
 from enum import Enum, auto
 from typing import Final
 
 from lockflight.api.auditrecord import AuditAction, AuditRecord, AuditRecordSpec, record_name
 from lockflight.api.changerequest import ChangeRequest
-from lockflight.api.common import Manifest
-from lockflight.api.history import EventType
+from lockflight.api.common import ChangeType, Manifest
 from lockflight.api.in_force import InForce
 from lockflight.api.models import AnyObject, Living, Rule
-from lockflight.api.promotion import Promotion
+from lockflight.api.promotion import Phase, Promotion
 from lockflight.api.release import Passage, Release
 from lockflight.policy.audit.archive import link_of
-from lockflight.policy.audit.chain import STAYS_IN_FORCE, AuditEntry, ChainVerifier, genesis, identity
+from lockflight.policy.audit.chain import AuditEntry, ChainVerifier, genesis, identity
+from lockflight.policy.audit.events import AdverseEventRecorded, Applied, Decided, Event, Finished, RulesChanged
+from lockflight.policy.audit.facts import UnreadableRecordError
 from lockflight.policy.audit.losses import Gap, GapFinder, Loss
 from lockflight.policy.backup.format import Backup, BackupError
 from lockflight.policy.backup.objects import parse
 from lockflight.policy.records import change_entries, promotion_entries, rule_entries
 
 _DECISIVE_FACTS: Final = (
-    "role",
-    "generation",
-    "planDigest",
-    "onBehalfOf",
-    "ticket",
-    "confirms",
-    "takesBack",
-    "acceptsLossOf",
-    "result",
-    "outcome",
-    "revertDrift",
-)
+    "role", "generation", "plan_digest", "on_behalf_of", "ticket", "confirms", "takes_back", "accepts_loss_of",
+    "result", "outcome", "revert_drift",
+)  # fmt: skip
 """What a person's entry and its record must agree on, besides the author."""
-_PROVING_FACTS: Final = (*_DECISIVE_FACTS, "phase", "application", "environment", "releaseDigest")
+_PROVING_FACTS: Final = (*_DECISIVE_FACTS, "phase", "application", "environment", "release_digest")
 """All that is kept of a signed record."""
-DECISION_WORDS: Final = {
-    AuditAction.APPROVED: "Approved",
-    AuditAction.REFUSED: "Rejected",
-    AuditAction.WITHDRAWN: "Withdrawn",
-    AuditAction.DEFERRED: "Withdrawn",
-}
-"""The field ``decision`` of the entry that a record is about."""
 
 
 class Effect(Enum):
@@ -164,16 +150,14 @@ class Trail:
     def proves(self, passage: Passage) -> bool:
         """Whether this release was deployed to this environment, and passed it if the passage says so."""
         applied = self.applied(passage.promotion_uid)
-        facts = applied.facts if applied else {}
-        if (facts.get("environment"), facts.get("releaseDigest")) != (passage.name, passage.digest):
+        if applied is None or (applied.environment, applied.release_digest) != (passage.name, passage.digest):
             return False
-        return not passage.with_fields(unhealthy=None, needs_check=None).signed or (
-            applied is not None and (applied.stack, passage.name, passage.digest) in self.passed
-        )
+        is_signed = passage.with_fields(unhealthy=None, needs_check=None).signed
+        return not is_signed or (applied.record.stack, passage.name, passage.digest) in self.passed
 
-    def applied(self, uid: str) -> AuditRecordSpec | None:
+    def applied(self, uid: str) -> Applied | None:
         """The signed record of a promotion's first Helm action."""
-        return self.starts.get(uid)
+        return Applied.of(self.starts[uid]) if uid in self.starts else None
 
 
 class TrailDivider:
@@ -236,7 +220,7 @@ class TrailDivider:
         return self._trail
 
     def _add_signed(self, stack: str, spec: AuditRecordSpec) -> None:
-        trail, uid, facts = self._trail, spec.subject.uid, spec.facts
+        trail, uid = self._trail, spec.subject.uid
         if (link := link_of(spec)) is not None:
             self._linked[stack] = link.up_to.sequence
         if (entry := identity(uid, spec.action, spec.key)) in self._needed:
@@ -245,9 +229,10 @@ class TrailDivider:
             trail.started.add(uid)
             if uid in self._needed and uid not in trail.starts:
                 trail.starts[uid] = _as_proof(spec)
-        has_passed = spec.action is AuditAction.FINISHED and facts.get("phase") == "Succeeded"
-        if has_passed and facts.get("releaseDigest") in self._needed:
-            trail.passed.add((stack, facts.get("environment"), facts.get("releaseDigest")))
+        # A damaged record proves nothing.
+        with suppress(UnreadableRecordError):
+            if (end := Finished.at(spec)) and end.release_digest in self._needed and end.phase is Phase.SUCCEEDED:
+                trail.passed.add((stack, end.environment, end.release_digest))
 
 
 def _references(manifest: Manifest) -> Iterator[str | bytes]:
@@ -262,8 +247,7 @@ def _references(manifest: Manifest) -> Iterator[str | bytes]:
 
 
 def _as_proof(spec: AuditRecordSpec) -> AuditRecordSpec:
-    facts = {name: spec.facts[name] for name in _PROVING_FACTS if name in spec.facts}
-    return spec.with_fields(facts=facts, previous="", hash="")
+    return spec.with_fields(facts=Event.of(spec).only(*_PROVING_FACTS), previous="", hash="")
 
 
 def revived(objects: Iterable[AnyObject], later: Iterable[AuditRecordSpec]) -> str | None:
@@ -285,24 +269,23 @@ def _concerned(spec: AuditRecordSpec) -> Iterator[str]:
     """The UIDs of the objects that are no longer as they were before this record."""
     if EFFECTS.get(spec.action, Effect.OUTDATES) is Effect.OUTDATES:
         yield spec.subject.uid
-    adverse = spec.facts.get("adverseEvent", {}) if spec.action is AuditAction.ADVERSE_EVENT else {}
-    if adverse.get("event", {}).get("type") == EventType.HELD:
+    if (adverse := AdverseEventRecorded.at(spec)) and adverse.held_change:
         # The hold of a change has no other record.
-        yield adverse["sourceUID"]
-    if spec.action is AuditAction.APPLIED and (change := spec.facts.get("change")):
-        yield change["uid"]
-        if change.get("type") == "Standard":
+        yield adverse.held_change
+    if (start := Applied.at(spec)) and start.change:
+        yield start.change.uid
+        if start.change.type is ChangeType.STANDARD:
             # Its uses are limited.
-            yield from (rule["uid"] for rule in spec.facts.get("rules", ()) if rule["kind"] == "StandardChange")
+            yield from (rule.uid for rule in start.rules if rule.kind == "StandardChange")
 
 
 def _is_about_waiting_edit(spec: AuditRecordSpec, in_force: InForce) -> bool:
-    facts = spec.facts
-    if spec.action is AuditAction.RULES_CHANGED:
-        return facts.get(STAYS_IN_FORCE) == in_force.generation
-    is_decision = spec.action in (AuditAction.APPROVED, AuditAction.REFUSED, AuditAction.WITHDRAWN)
-    is_other_generation = facts.get("generation") not in (None, in_force.generation)
-    return is_decision and is_other_generation and facts.get("planDigest") not in (None, in_force.plan_digest)
+    if edit := RulesChanged.at(spec):
+        return edit.stays_in_force == in_force.generation
+    if spec.action not in (AuditAction.APPROVED, AuditAction.REFUSED, AuditAction.WITHDRAWN):
+        return False
+    entry = Decided.of(spec)
+    return entry.generation not in (None, in_force.generation) and entry.plan_digest not in (None, in_force.plan_digest)
 
 
 def _decisions(obj: Living) -> Iterable[AuditEntry]:
@@ -314,4 +297,4 @@ def _decisions(obj: Living) -> Iterable[AuditEntry]:
 def _agree(entry: AuditEntry, record: AuditRecordSpec) -> bool:
     facts = _DECISIVE_FACTS if entry.by else ("phase",)
     same_author = (entry.by, entry.groups) == (record.by, record.groups)
-    return same_author and all(entry.facts.get(name) == record.facts.get(name) for name in facts)
+    return same_author and entry.says(Event).only(*facts) == Event.of(record).only(*facts)

@@ -1,31 +1,39 @@
 """Tells whoever restores a hub what ran in each environment, and how it gets running again."""
 
-from collections.abc import Collection, Iterator, Mapping, Sequence
+from collections.abc import Collection, Iterable, Iterator, Mapping, Sequence
 from contextlib import suppress
 from dataclasses import dataclass
 from graphlib import CycleError, TopologicalSorter
 
 from lockflight.api.address import cluster_of
-from lockflight.api.auditrecord import AuditAction, AuditRecordSpec
+from lockflight.api.auditrecord import AuditRecordSpec
 from lockflight.api.environment import Environment, TargetStatus
+from lockflight.api.promotion import Action
 from lockflight.api.release import Release
+from lockflight.policy.audit.events import Applied, Finished, PromotionEvent
 from lockflight.policy.backup.proof import Trail
 from lockflight.policy.terms.commands import promote_command
 
 _Requirements = Mapping[str, Sequence[str]]
 
 
-def last_deployments(trail: Trail, environment: Environment) -> dict[str, AuditRecordSpec]:
+def of_promotions(records: Iterable[AuditRecordSpec]) -> Iterator[PromotionEvent]:
+    """The records of promotions that name their release and environment. The entries of people do not."""
+    events = (PromotionEvent.of(each) for each in records if each.subject.kind == "Promotion")
+    return (each for each in events if each.release)
+
+
+def last_deployments(trail: Trail, environment: Environment) -> dict[str, PromotionEvent]:
     """By application: the last record of the last promotion that changed the environment after the backup."""
     stack, name = environment.metadata.namespace, environment.metadata.name
-    starts: list[tuple[int, str, AuditRecordSpec]] = []
+    starts: list[tuple[int, str, PromotionEvent]] = []
     for uid, records in trail.later_by_uid.items():
-        own = [each for each in records if each.subject.kind == "Promotion" and "release" in each.facts]
-        start = next((each for each in own if each.action is AuditAction.APPLIED), None) or trail.applied(uid)
-        if not own or start is None or (own[-1].stack, own[-1].facts.get("environment")) != (stack, name):
+        own = list(of_promotions(records))
+        start = next(filter(None, (Applied.at(each.record) for each in own)), None) or trail.applied(uid)
+        if not own or start is None or (own[-1].record.stack, own[-1].environment) != (stack, name):
             continue
-        if not any(each.facts.get("leftChanges") is False for each in own):
-            starts.append((start.sequence, str(start.facts.get("application")), own[-1]))
+        if not any(end and end.left_changes is False for end in (Finished.at(each.record) for each in own)):
+            starts.append((start.record.sequence, start.application, own[-1]))
     return {application: last for _, application, last in sorted(starts, key=lambda each: each[0])}
 
 
@@ -51,7 +59,7 @@ class WhatRan:
     takes_emergencies: bool
     releases: Mapping[str, Release]
     """Those of its stack in the backup, by name."""
-    later: Mapping[str, AuditRecordSpec]
+    later: Mapping[str, PromotionEvent]
     """See ``last_deployments``."""
     lost: Collection[str]
     """The applications whose Helm releases were lost with the hub."""
@@ -99,7 +107,7 @@ class WhatRan:
     def _requirements(self, rows: Mapping[str, TargetStatus]) -> dict[str, list[str]]:
         """By application of this environment: the others that it requires."""
         names = {each: row.release for each, row in rows.items()}
-        names |= {each: spec.facts["release"] for each, spec in self.later.items()}
+        names |= {each: last.release for each, last in self.later.items()}
         applications, requirements = sorted({*names, *self.unknown}), {}
         for application in applications:
             # A release that the backup lacks probably requires what the one before it did.
@@ -109,18 +117,18 @@ class WhatRan:
             requirements[application] = [each for each in required if each in applications]
         return requirements
 
-    def _describe_later(self, application: str, last: AuditRecordSpec, requirements: _Requirements) -> str:
-        release = last.facts["release"]
-        if last.facts.get("action") == "Remove":
+    def _describe_later(self, application: str, last: PromotionEvent, requirements: _Requirements) -> str:
+        release = last.release
+        if last.action is Action.REMOVE:
             return f"had a removal of {application} after the backup: nothing is deployed"
-        what = f"got {release} ({last.facts.get('releaseDigest')}) after the backup"
+        what = f"got {release} ({last.release_digest}) after the backup"
         again = "end its hold" if release in self.releases else "create it again with that digest"
         if lost := [each for each in _required_by(application, requirements) if each in self.lost]:
             again = f"bring back {', '.join(lost)} in the test environments, which its tests need, then {again}"
         deploy = f"{again}, test it again, and run {self._command(release)}"
         if application in self.lost:
             return f"{what}, which was lost with the hub: {deploy}"
-        if not cluster_of(last.facts.get("namespace", "")):
+        if not last.cluster:
             return f"{what}, on the hub: unless it still runs, {deploy}"
         return (
             f"{what}, which may still run, so nothing is deployed: to have it on record, {again}, test it again, and "

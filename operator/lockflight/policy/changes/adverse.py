@@ -18,6 +18,7 @@ from lockflight.api.release_record import UNKNOWN, UNKNOWN_DIGEST, AdverseEvent
 from lockflight.policy.approvals.failures import failed_evidence
 from lockflight.policy.approvals.lasting import digest_subject
 from lockflight.policy.audit.chain import AuditEntry
+from lockflight.policy.audit.events import AdverseEventRecorded
 from lockflight.policy.changes.base_failures import bases_brought
 from lockflight.policy.changes.past import decision_events, promotion_events, rollback_event
 from lockflight.policy.changes.pauses import PAUSES, pause_events, with_ends_elsewhere, with_open_holds
@@ -167,7 +168,9 @@ def adverse_entries(
             AuditAction.ADVERSE_EVENT,
             digest_subject(release),
             key=f"{each.id}/{each.revision}",
-            facts={"release": release.metadata.name, "adverseEvent": each.with_fields(at=each.at or now).dump()},
+            facts=AdverseEventRecorded(
+                release=release.metadata.name, adverse_event=each.with_fields(at=each.at or now)
+            ).dump(),
         )
         for each in _news(recorded, shown)
     ]

@@ -1,14 +1,13 @@
 """The approvals that counted, according to the status of a change or to an audit record."""
 
-from collections.abc import Iterable, Mapping, Sequence
-from typing import Any
+from collections.abc import Iterable, Sequence
 
-from lockflight.api.authorization import CountedApproval, as_inferred
+from lockflight.api.authorization import CountedApproval
 from lockflight.api.changerequest import Approval, ChangeRequest
 from lockflight.api.common import ChangeType
 from lockflight.policy.approvals.conditions import condition_of
 from lockflight.policy.approvals.required import same_person
-from lockflight.policy.audit.chain import PERSON, REPRESENTED_PERSON
+from lockflight.policy.audit.events import RecordedDecision
 from lockflight.policy.changes.emergency import emergency_approvers
 from lockflight.policy.terms.persons import BUILT_IN
 
@@ -56,43 +55,49 @@ def approvals_at_stake(change: ChangeRequest) -> list[Approval]:
     return [entry for entry in counted if entry.decision == "Approved" and entry.generation in current]
 
 
-def approvals_in_status(change: ChangeRequest) -> Sequence[Mapping[str, Any]]:
+def approvals_in_status(change: ChangeRequest) -> Sequence[RecordedDecision]:
     """The approvals that counted when the change was used, or else those that count now."""
     status = change.status
     sealed = {*(index for use in status.used_by for index in use.approvals or ()), *(status.counted_approvals or ())}
     if sealed:
-        return [each.dump() for each in counted_approvals(change, sealed)]
+        return RecordedDecision.like_each(counted_approvals(change, sealed))
     uncounted = {each.index for each in status.uncounted_approvals or ()}
     roles = {need.role for need in status.required_approvals or ()} or {entry.role for entry in status.approvals}
-    entries = [{**entry.dump(), "index": index} for index, entry in status.decisions.items()]
-    current = {"generation": change.metadata.generation, "planDigest": status.plan_digest, "approvals": entries}
-    standing = [
-        each for each in standing_approvals(current) if each["index"] not in uncounted and each["role"] in roles
-    ]
+    entries = RecordedDecision.like_each({**entry.dump(), "index": index} for index, entry in status.decisions.items())
+    standing = standing_approvals(entries, change.metadata.generation, status.plan_digest)
+    standing = [each for each in standing if each.index not in uncounted and each.role in roles]
     # Where one board approves and ratifies, only the time tells them apart.
     if change.spec.type is ChangeType.EMERGENCY and (started_it := emergency_approvers(change)):
-        standing = [each for each in standing if same_person(each.get("onBehalfOf") or each["by"]) in started_it]
-    return as_inferred(standing) if change.lacks_counted_approvals else standing
+        standing = [each for each in standing if same_person(each.on_behalf_of or each.by or "") in started_it]
+    return [each.as_inferred() for each in standing] if change.lacks_counted_approvals else standing
 
 
-def standing_approvals(change: Mapping[str, Any]) -> list[Mapping[str, Any]]:
-    last_decisions = {(decider(entry), str(entry.get("role"))): entry for entry in change.get("approvals") or ()}
+def standing_approvals(
+    decisions: Iterable[RecordedDecision], generation: int | None = None, plan_digest: str | None = None
+) -> list[RecordedDecision]:
+    """The approvals that nobody has withdrawn; if a generation or a plan is given, only those for it."""
     return [
         entry
-        for entry in last_decisions.values()
-        if entry.get("decision") == "Approved"
-        and change.get("planDigest") in (None, entry.get("planDigest"))
-        and (change.get("generation") is None or entry.get("generation") in (None, change["generation"]))
+        for entry in {(decider(entry), entry.role): entry for entry in decisions}.values()
+        if entry.decision == "Approved"
+        and plan_digest in (None, entry.plan_digest)
+        and (generation is None or entry.generation in (None, generation))
     ]
 
 
-def people_behind(entry: Mapping[str, Any]) -> frozenset[str]:
+def people_behind(entry: RecordedDecision) -> frozenset[str]:
     """The IDs of the person whose decision an entry is, and of the deputy who entered it."""
-    return frozenset({decider(entry), decider({**entry, "onBehalfOf": None})})
+    return frozenset({decider(entry), entry.person or person_id(entry.by)})
 
 
-def decider(entry: Mapping[str, Any]) -> str:
+def decider(entry: RecordedDecision) -> str:
     """The ID of the person whose decision an entry is: as it was recorded, or else by the built-in forms of names."""
-    name, fact = (entry["onBehalfOf"], REPRESENTED_PERSON) if entry.get("onBehalfOf") else (entry.get("by"), PERSON)
+    if entry.on_behalf_of:
+        return entry.on_behalf_of_person or person_id(entry.on_behalf_of)
+    return entry.person or person_id(entry.by)
+
+
+def person_id(name: str | None) -> str:
+    """By the built-in forms of names. The name of a program stands for itself."""
     identity = BUILT_IN.identify(str(name))
-    return str(entry.get(fact) or (identity.id if identity.is_person else name))
+    return identity.id if identity.is_person else str(name)

@@ -16,6 +16,7 @@ from lockflight.api.release import Release
 from lockflight.policy.approvals.decisions import change_approvals_for_target
 from lockflight.policy.approvals.required import Count, merge_role_counts, required_rule_approvals
 from lockflight.policy.audit.chain import AuditEntry
+from lockflight.policy.audit.events import Overridden, RecordedDecision
 from lockflight.policy.calendar.freezes import FreezeStatus, freeze_key, freeze_name, freezes_for_target
 from lockflight.policy.calendar.recurrence import Span
 from lockflight.policy.calendar.unplaced import UnplacedStop, stand_ins_for
@@ -229,13 +230,13 @@ def override_record(
         AuditAction.OVERRIDDEN,
         AuditSubject(kind="FreezeWindow", namespace=meta.namespace, name=meta.name, uid=meta.uid),
         key=promotion.metadata.uid,
-        facts={
-            "reason": freeze.spec.reason,
-            "change": change.metadata.name,
-            "justification": override.justification if override else "",
-            "environment": promotion.spec.environment_ref.name,
-            "promotion": promotion.metadata.name,
-            "release": promotion.spec.release_ref.name,
-            "approvals": [each.dump() for each in permit.approvals or () if each.index in indexes],
-        },
+        facts=Overridden(
+            reason=freeze.spec.reason,
+            change=change.metadata.name,
+            justification=override.justification if override else "",
+            environment=promotion.spec.environment_ref.name,
+            promotion=promotion.metadata.name,
+            release=promotion.spec.release_ref.name,
+            approvals=RecordedDecision.like_each(each for each in permit.approvals or () if each.index in indexes),
+        ).dump(),
     )

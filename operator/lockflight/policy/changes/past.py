@@ -21,6 +21,7 @@ from lockflight.api.promotion import Action, Phase, Promotion
 from lockflight.api.release import Release
 from lockflight.api.tickets import TicketApproval
 from lockflight.policy.approvals.conditions import condition_of, state_of_condition
+from lockflight.policy.audit.events import Decided, Event
 from lockflight.policy.changes.route_status import places_behind
 from lockflight.policy.changes.stages import failed_tests, for_status, stages_of, standing_sign_offs
 from lockflight.policy.history.outcome import Outcome
@@ -347,7 +348,7 @@ def recorded_rejections(
     ``marker`` is its record ReleaseRejected, which names the first change. ``refusals`` are the records Refused of the
     changes that could have brought it, oldest first. Later rejections are found by their plan.
     """
-    stack, name = release.metadata.namespace, marker.facts.get("changeName")
+    stack, name = release.metadata.namespace, Event.of(marker).change_name
     following = (
         each for each in refusals if (each.sequence > marker.sequence if each.stack == stack else each.at >= marker.at)
     )
@@ -355,18 +356,18 @@ def recorded_rejections(
     unnamed = HistoryEvent(type=EventType.REJECTED, stack=stack, release=release.metadata.name, change=name)
     if first is None:
         yield unnamed.with_fields(at=marker.instant)
-    plans = {plan_digest, first.facts.get("planDigest") if first else None} - {None}
+    plans = {plan_digest, Event.of(first).plan_digest if first else None} - {None}
     for refusal in refusals:
-        if refusal is first or refusal.facts.get("planDigest") in plans:
-            is_by_deputy = refusal.facts.get("onBehalfOf") and not refusal.facts.get("ticket")
+        said = Decided.of(refusal)
+        if refusal is first or said.plan_digest in plans:
             event = unnamed.with_fields(
                 change=refusal.subject.name,
                 at=refusal.instant,
-                by=refusal.facts.get("onBehalfOf") or refusal.by,
-                deputy=refusal.by if is_by_deputy else None,
-                role=refusal.facts.get("role"),
-                comment=refusal.facts.get("comment"),
-                plan_digest=refusal.facts.get("planDigest"),
+                by=said.on_behalf_of or refusal.by,
+                deputy=refusal.by if said.on_behalf_of and not said.ticket else None,
+                role=said.role or None,
+                comment=said.comment,
+                plan_digest=said.plan_digest,
             )
             yield event if refusal.stack == stack else event.with_fields(stack=None, release=None)
 

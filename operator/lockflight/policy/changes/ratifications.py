@@ -3,14 +3,15 @@
 An approval lets an emergency start. A ratification lets nothing start: the CAB accepts what was done.
 """
 
-from collections.abc import Iterable, Mapping, Sequence
+from collections.abc import Iterable, Sequence
 from dataclasses import dataclass
-from typing import Any, Final
+from typing import Final
 
 from lockflight.api.changerequest import ChangeRequest
 from lockflight.api.common import ChangeType
-from lockflight.api.environment_rules import RATIFICATION
-from lockflight.policy.changes.counted import approvals_in_status, decider
+from lockflight.api.environment_rules import RATIFICATION, Debt
+from lockflight.policy.audit.events import RecordedDecision
+from lockflight.policy.changes.counted import approvals_in_status, person_id
 
 RATIFIED: Final = "Ratified"
 WITHDRAWN: Final = "Ratification withdrawn"
@@ -22,14 +23,12 @@ VOID_WITHDRAWAL: Final = "Withdrawal not counted"
 """Somebody wrote it for another person, without a delegation."""
 _WORDS: Final = {"Approved": RATIFIED, "Rejected": REFUSED, "Withdrawn": WITHDRAWN, "Deferred": DEFERRED}
 
-_Entry = Mapping[str, Any]
-
 
 @dataclass(frozen=True, slots=True)
 class UsedEmergency:
     """An emergency change that was used."""
 
-    counted: Sequence[_Entry]
+    counted: Sequence[RecordedDecision]
     """The approvals that counted for its starts."""
     first_later: int
     """Index of the first entry that came after the first start."""
@@ -37,16 +36,16 @@ class UsedEmergency:
     """The roles that ratify it. Empty if they are not known."""
     generation: int | None
 
-    def word(self, entry: _Entry, index: int, choice: str) -> str:
+    def word(self, entry: RecordedDecision, index: int, choice: str) -> str:
         """What a decision is called."""
         if any(_signature(entry) == _signature(approval) for approval in self.counted):
             return choice
-        role, is_later = entry.get("role"), index >= self.first_later
+        role, is_later = entry.role, index >= self.first_later
         # The board may ratify while the emergency still waits for its approval, unless it is the one to approve.
         is_in_advance = (
             role in self.roles
-            and role not in {approval.get("role") for approval in self.counted}
-            and entry.get("generation") in (None, self.generation)
+            and role not in {approval.role for approval in self.counted}
+            and entry.generation in (None, self.generation)
         )
         may_ratify = role in self.roles or not self.roles
         if not (is_in_advance or (is_later and may_ratify)):
@@ -55,14 +54,14 @@ class UsedEmergency:
         return NOT_COUNTED if has_approved and choice == "Approved" else _WORDS[choice]
 
 
-def _signature(entry: _Entry) -> tuple[object, ...]:
-    return entry.get("by"), entry.get("onBehalfOf"), entry.get("role")
+def _signature(entry: RecordedDecision) -> tuple[object, ...]:
+    return entry.by, entry.on_behalf_of, entry.role
 
 
-def _persons(entry: _Entry) -> set[str]:
+def _persons(entry: RecordedDecision) -> set[str]:
     """A deputy and whom they represent. The connector relays for everybody, so it is not one of them."""
-    names = (None if entry.get("ticket") else entry.get("by"), entry.get("onBehalfOf"))
-    return {decider({"by": name}) for name in names if name}
+    names = (None if entry.ticket else entry.by, entry.on_behalf_of)
+    return {person_id(name) for name in names if name}
 
 
 def decision_words(change: ChangeRequest) -> tuple[str, ...]:
@@ -80,16 +79,17 @@ def _words(change: ChangeRequest) -> tuple[str, ...]:
     emergency = UsedEmergency(
         counted=approvals_in_status(change),
         first_later=max(earlier, default=-1) + 1,
-        roles=ratifying_roles(debt.dump() for debt in status.debts),
+        roles=ratifying_roles(status.debts),
         generation=change.metadata.generation,
     )
-    return tuple(emergency.word(entry.dump(), index, entry.choice) for index, entry in enumerate(status.approvals))
+    entries = enumerate(status.approvals)
+    return tuple(emergency.word(RecordedDecision.like(entry), index, entry.choice) for index, entry in entries)
 
 
-def ratifying_roles(debts: Iterable[_Entry]) -> frozenset[str]:
+def ratifying_roles(debts: Iterable[Debt]) -> frozenset[str]:
     """The roles that have to ratify, according to the debts of a change."""
-    owed = (debt for debt in debts if debt.get("gate") == RATIFICATION)
-    return frozenset(need["role"] for debt in owed for need in debt.get("approvals") or ())
+    owed = (debt for debt in debts if debt.gate == RATIFICATION)
+    return frozenset(need.role for debt in owed for need in debt.approvals or ())
 
 
 def describe_decision(word: str, who: str) -> str:

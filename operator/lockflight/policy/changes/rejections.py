@@ -18,6 +18,7 @@ from lockflight.api.release_record import AdverseEvent
 from lockflight.policy.approvals.lasting import digest_subject
 from lockflight.policy.approvals.required import is_certainly
 from lockflight.policy.audit.chain import AuditEntry
+from lockflight.policy.audit.events import AdverseEventRecorded
 from lockflight.policy.terms.builds import config_bases
 from lockflight.policy.terms.persons import Persons
 from lockflight.policy.terms.versions import version_order
@@ -141,7 +142,7 @@ def rejections_entry(
         AuditAction.ADVERSE_EVENT,
         digest_subject(tested),
         key=f"{revised.id}/{revised.revision}",
-        facts={"release": tested.metadata.name, "adverseEvent": revised.dump()},
+        facts=AdverseEventRecorded(release=tested.metadata.name, adverse_event=revised).dump(),
     )
 
 

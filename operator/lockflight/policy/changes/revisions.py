@@ -163,7 +163,8 @@ def _new_plan(change: ChangeRequest, before: SeenVersion, seen: SeenVersion, now
 def _differences(old: Mapping[str, Any], new: Mapping[str, Any], path: str = "") -> Iterator[Mapping[str, Any]]:
     """An object that is added or removed is told field by field."""
     for each in json_differences(old, new, path):
-        before, after = each.get("from", {}), each.get("to", {})
+        before: Any = each.get("from", {})
+        after: Any = each.get("to", {})
         is_object = isinstance(before, Mapping) and isinstance(after, Mapping) and (before or after)
         yield from _differences(before, after, each["path"]) if is_object else [each]
 

@@ -179,7 +179,7 @@ def _concern(change: ChangeRequest, event: HistoryEvent, *, is_own: bool) -> Con
 def _is_ratification(change: ChangeRequest, decision: HistoryEvent) -> bool:
     debts = [debt for debt in change.status.debts if debt.gate == RATIFICATION]
     is_after_start = any(decision.at is None or decision.at >= debt.since for debt in debts)
-    roles = ratifying_roles(debt.dump() for debt in debts)
+    roles = ratifying_roles(debts)
     # The rejection of a ticket has no role.
     return is_after_start and (decision.role is None or decision.role in roles or not roles)
 

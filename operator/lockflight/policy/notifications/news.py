@@ -3,7 +3,7 @@
 from collections.abc import Iterable, Iterator, Mapping, Sequence
 from dataclasses import replace
 from datetime import datetime, timedelta
-from typing import Any, Final
+from typing import Final
 
 from lockflight.api.auditrecord import AuditAction, AuditRecordSpec
 from lockflight.api.changerequest import ChangeRequest
@@ -11,7 +11,9 @@ from lockflight.api.freezewindow import FreezePhase, FreezeWindow
 from lockflight.api.notifier import News
 from lockflight.api.promotion import Action, Promotion
 from lockflight.api.releasecalendar import ReleaseCalendar
-from lockflight.policy.audit.chain import STAYS_IN_FORCE
+from lockflight.policy.audit import events
+from lockflight.policy.audit.events import Decided, Finished, Measured, RuleEvent, RulesChanged
+from lockflight.policy.audit.facts import UnreadableRecordError
 from lockflight.policy.changes import ratifications
 from lockflight.policy.notifications.message import Item, item_id, plain
 from lockflight.policy.terms.verdicts import format_utc
@@ -48,11 +50,16 @@ def news_item(
     record: AuditRecordSpec, promotion: Promotion | None = None, change: ChangeRequest | None = None
 ) -> Item | None:
     """The news that an audit record contains; None if it is not reported. The objects are what it is about."""
-    happened = _describe_record(record, promotion, change)
+    event, environment = events.type_of(record).of(record), ""
+    try:
+        happened = _describe_record(event, promotion, change)
+        environment = event.environment if happened else ""
+    except UnreadableRecordError as error:
+        happened = News.UNAUTHORIZED, "record.unreadable", f"{record.action}: {error}", ()
     if happened is None:
         return None
     news, kind, title, details = happened
-    subject, environment = record.subject, record.facts.get("environment")
+    subject = record.subject
     return Item(
         id=record.hash,
         type=kind,
@@ -65,7 +72,7 @@ def news_item(
         page=(_PAGES[subject.kind], subject.namespace, subject.name) if subject.kind in _PAGES else (),
         command=_command(record),
         news=news,
-        environments=((record.stack, environment),) if isinstance(environment, str) else (),
+        environments=((record.stack, environment),) if environment else (),
         data={"auditRecord": f"{record.stack}-{record.sequence:010}"},
     )
 
@@ -74,48 +81,36 @@ _Description = tuple[News, str, str, Iterable[str]]
 
 
 def _describe_record(
-    record: AuditRecordSpec, promotion: Promotion | None, change: ChangeRequest | None
+    event: events.Event, promotion: Promotion | None, change: ChangeRequest | None
 ) -> _Description | None:
-    facts, subject = record.facts, record.subject
-    match record.action, subject.kind:
-        case AuditAction.FINISHED, "Promotion":
-            return _promotion(facts, promotion)
-        case AuditAction.MEASURED, "Promotion":
-            return _measured(facts)
-        case AuditAction.FINISHED, "ChangeRequest" if facts.get("phase") in ("Expired", "Canceled"):
-            phase = str(facts["phase"]).lower()
-            return News.DECIDED, f"change.{phase}", f"{subject.name} {_has(phase)}: {facts.get('title', '')}", ()
-        case action, _ if action in _DECIDED and "noDelegationFrom" not in facts:
-            decision = _ratification(record, change) or _DECIDED[record.action]
-            role = f" as {facts['role']}" if facts.get("role") else ""
+    record, subject = event.record, event.record.subject
+    match event:
+        case Finished():
+            return _promotion(event, promotion)
+        case Measured():
+            return _measured(event)
+        case events.ChangeEnded(phase="Expired" | "Canceled"):
+            phase = event.phase.lower()
+            return News.DECIDED, f"change.{phase}", f"{subject.name} {_has(phase)}: {event.title}", ()
+        case Decided(no_delegation_from=None, relayed_from=ticket):
+            decision = _ratification(event, change) or _DECIDED[record.action]
             kind = f"{_TYPES.get(subject.kind, 'rule')}.{record.action.value[0].lower()}{record.action.value[1:]}"
-            ticket = facts.get("relayedFrom") or {}
-            person = facts.get("onBehalfOf") if ticket else record.by
-            source = f"Relayed from ticket {ticket.get('number')} {ticket.get('url', '')}" if ticket else ""
-            return (
-                News.DECIDED,
-                kind,
-                f"{person or 'somebody'} {decision} {subject.name}{role}",
-                (facts.get("comment", ""), source),
-            )
-        case AuditAction.RULES_CHANGED | AuditAction.TOOK_EFFECT, "FreezeWindow":
-            return _freeze(record)
-        case AuditAction.UNAUTHORIZED, _:
+            person, role = event.on_behalf_of if ticket else record.by, f" as {event.role}" if event.role else ""
+            source = f"Relayed from ticket {ticket.number} {ticket.url or ''}" if ticket else ""
+            title = f"{person or 'somebody'} {decision} {subject.name}{role}"
+            return News.DECIDED, kind, title, (event.comment or "", source)
+        case RuleEvent() if subject.kind == "FreezeWindow":
+            return _freeze(event)
+        case events.Unauthorized():
             # The difference may contain values, so it is not repeated here.
-            object_name, environment = facts.get("object", subject.name), facts.get("environment", "")
-            title = f"Unauthorized change in {environment or record.stack}: {object_name}"
-            return (
-                News.UNAUTHORIZED,
-                "unauthorizedChange.found",
-                title,
-                (f"Recorded in {subject.kind} {subject.name}.",),
-            )
-        case AuditAction.POLICY_TAMPERED, _:
-            return News.UNAUTHORIZED, "policy.tampered", f"Admission policies: {facts.get('problem', subject.name)}", ()
-        case AuditAction.ACCESS_GRANTED, _:
-            subjects = ", ".join(map(str, facts.get("subjects") or ()))
-            title = f"Temporary access to {facts.get('environment')} for {subjects}"
-            return News.UNAUTHORIZED, "access.granted", title, (f"Until {facts.get('until')}, by {subject.name}.",)
+            title = f"Unauthorized change in {event.environment or record.stack}: {event.object or subject.name}"
+            details = (f"Recorded in {subject.kind} {subject.name}.",)
+            return News.UNAUTHORIZED, "unauthorizedChange.found", title, details
+        case events.PolicyTampered():
+            return News.UNAUTHORIZED, "policy.tampered", f"Admission policies: {event.problem or subject.name}", ()
+        case events.Access() if record.action is AuditAction.ACCESS_GRANTED:
+            title = f"Temporary access to {event.environment} for {', '.join(event.subjects)}"
+            return News.UNAUTHORIZED, "access.granted", title, (f"Until {event.until}, by {subject.name}.",)
         case _:
             return None
 
@@ -123,45 +118,41 @@ def _describe_record(
 _TYPES: Final = {"ChangeRequest": "change", "Promotion": "promotion"}
 
 
-def _ratification(record: AuditRecordSpec, change: ChangeRequest | None) -> str | None:
+def _ratification(decision: Decided, change: ChangeRequest | None) -> str | None:
     """What somebody did, if their decision is about a ratification."""
-    if change is None or change.metadata.uid != record.subject.uid:
+    if change is None or change.metadata.uid != decision.record.subject.uid or decision.index is None:
         return None
     words = dict(enumerate(ratifications.decision_words(change)))
-    return _RATIFIED.get(words.get(record.facts.get("index", -1), ""))
+    return _RATIFIED.get(words.get(decision.index, ""))
 
 
-def _promotion(facts: Mapping[str, Any], promotion: Promotion | None) -> _Description | None:
-    phase = str(facts.get("phase"))
+def _promotion(end: Finished, promotion: Promotion | None) -> _Description | None:
+    phase = end.phase.value
     if phase not in _PROMOTED:
         return None
     news, text = _PROMOTED[phase]
-    release, environment, action = facts.get("release"), facts.get("environment"), facts.get("action")
-    if news is News.DEPLOYED and action != "Deploy":
-        text = "is running again" if action == "Rollback" else "was removed"
-    elif news is News.DEPLOYED and facts.get("adoption"):
+    if news is News.DEPLOYED and end.action is not Action.DEPLOY:
+        text = "is running again" if end.action is Action.ROLLBACK else "was removed"
+    elif news is News.DEPLOYED and end.adoption:
         text = "was adopted"
     details = list(_failures(promotion)) if news is News.FAILED and promotion else []
-    if news is News.FAILED and not details and facts.get("reason") not in (None, phase):
-        details.append(f"Reason: {facts['reason']}")
-    if facts.get("changeName"):
-        details.append(f"Change: {facts['changeName']}")
-    kind = f"promotion.{phase[0].lower()}{phase[1:]}"
-    return news, kind, f"{release} {text} in {environment}", details
+    if news is News.FAILED and not details and end.reason not in (None, phase):
+        details.append(f"Reason: {end.reason}")
+    if end.change_name:
+        details.append(f"Change: {end.change_name}")
+    return news, f"promotion.{phase[0].lower()}{phase[1:]}", f"{end.release} {text} in {end.environment}", details
 
 
-def _measured(facts: Mapping[str, Any]) -> _Description | None:
+def _measured(result: Measured) -> _Description | None:
     """A release that is unhealthy after its verification, or that nobody could watch."""
-    period = "watch period" if facts.get("period") == "Watch" else "soak"
-    where = f"{facts.get('release')} in {facts.get('environment')}"
-    details = (str(facts.get("message", "")), f"Change: {facts['changeName']}" if facts.get("changeName") else "")
-    if facts.get("state") == "Failed":
-        outcomes = {"Rollback": ": rolling back", "Hold": ": a person has to decide"}
-        outcome = outcomes.get(facts.get("remediation", ""), "")
-        outcome = ": the rollback has not started" if facts.get("rollbackBlocked") else outcome
-        title = f"{where} is unhealthy in its {period}{outcome}"
-        return News.FAILED, "promotion.unhealthy", title, details
-    if facts.get("state") in ("Running", "Inconclusive"):
+    period = "watch period" if result.period == "Watch" else "soak"
+    where = f"{result.release} in {result.environment}"
+    details = (result.message, f"Change: {result.change_name}" if result.change_name else "")
+    if result.state == "Failed":
+        outcome = {"Rollback": ": rolling back", "Hold": ": a person has to decide"}.get(result.remediation or "", "")
+        outcome = ": the rollback has not started" if result.rollback_blocked else outcome
+        return News.FAILED, "promotion.unhealthy", f"{where} is unhealthy in its {period}{outcome}", details
+    if result.state in ("Running", "Inconclusive"):
         return News.FAILED, "promotion.unmeasured", f"{where} could not be measured in its {period}", details
     return None
 
@@ -180,27 +171,27 @@ def _failures(promotion: Promotion) -> Iterator[str]:
         )
 
 
-def _freeze(record: AuditRecordSpec) -> _Description:
-    facts, name = record.facts, record.subject.name
-    spec = facts.get("spec") or {}
-    diff = {str(row.get("path")) for row in facts.get("diff") or ()}
-    if facts.get("deleted"):
-        kind = "deleted"
-    elif record.action is AuditAction.TOOK_EFFECT:
+def _freeze(version: RuleEvent) -> _Description:
+    spec, name, edit = version.spec, version.record.subject.name, RulesChanged.at(version.record)
+    if edit is None:
         kind = "lifted" if "lift" in spec else "changed"
-    elif STAYS_IN_FORCE in facts:
+    elif edit.deleted:
+        kind = "deleted"
+    elif edit.stays_in_force:
         kind = "changed"
-    elif any(path == "/lift" or path.startswith("/lift/") for path in diff):
+    elif any(row["path"] == "/lift" or row["path"].startswith("/lift/") for row in edit.diff or ()):
         kind = "lifted"
     else:
-        kind = "changed" if "diff" in facts else "declared"
+        kind = "declared" if edit.diff is None else "changed"
     if train := spec.get("train"):
         what = f"{'The drop from' if train.get('drop') else 'The hold of'} train {train.get('name')}"
         concerns = f"It is for {', '.join(spec.get('applications') or ['the whole train'])}."
         return News.FREEZE, f"train.{kind}", f"{what} was {kind}: {spec.get('reason', '')}", (concerns,)
     period = f"From {spec.get('start', '?')} to {spec.get('end', 'further notice')} ({spec.get('timeZone', 'UTC')})"
-    waits = ["Until this is approved, it also holds everything that it held before."] if STAYS_IN_FORCE in facts else []
-    return News.FREEZE, f"freeze.{kind}", f"Freeze {name} was {kind}: {spec.get('reason', '')}", (period, *waits)
+    waits = (
+        "Until this is approved, it also holds everything that it held before." if edit and edit.stays_in_force else ""
+    )
+    return News.FREEZE, f"freeze.{kind}", f"Freeze {name} was {kind}: {spec.get('reason', '')}", (period, waits)
 
 
 def with_held_releases(item: Item, held_releases: Sequence[str]) -> Item:

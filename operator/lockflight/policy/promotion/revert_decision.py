@@ -2,7 +2,7 @@
 
 from collections.abc import Mapping, Sequence
 from datetime import datetime, timedelta
-from typing import Any, Final
+from typing import Final
 
 from lockflight.api import reasons
 from lockflight.api.auditrecord import AuditAction
@@ -11,6 +11,7 @@ from lockflight.api.common import shown
 from lockflight.api.environment import Environment, TargetStatus
 from lockflight.api.environment_rules import DriftMode, DriftState, DriftStatus
 from lockflight.policy.audit.chain import AuditEntry
+from lockflight.policy.audit.events import Component, DriftCorrected
 from lockflight.policy.environments.settings import hold_in_force
 from lockflight.policy.gates import evaluate, gates_where
 from lockflight.policy.history.helm import target_history
@@ -130,15 +131,15 @@ def revert_record(
 ) -> AuditEntry:
     """Return the audit entry to write before Helm starts; ``revisions`` maps Helm releases to their next revision."""
     started_at = f"{row.revert.last_at:%Y-%m-%dT%H:%M:%SZ}" if row.revert else ""
-    facts: Mapping[str, Any] = {
-        "application": row.application,
-        "namespace": row.namespace,
-        "drift": list(shown((str(difference)[:512] for difference in drift.differences), _MAX_RECORDED)),
-        "digest": row.digest,
-        "revisions": row.revisions,
-        "promotion": target.promotion,
-        "components": [{"helmRelease": name, "revision": number} for name, number in sorted(revisions.items())],
-        "asked": f"change {record.metadata.name}" if record is not None else "spec.drift.mode Correct",
-    }
+    revert = DriftCorrected(
+        application=row.application,
+        namespace=row.namespace,
+        drift=shown((str(difference)[:512] for difference in drift.differences), _MAX_RECORDED),
+        digest=row.digest,
+        revisions=row.revisions,
+        promotion=target.promotion,
+        components=tuple(Component(helm_release=name, revision=number) for name, number in sorted(revisions.items())),
+        asked=f"change {record.metadata.name}" if record is not None else "spec.drift.mode Correct",
+    )
     subject = audit_subject(environment)
-    return AuditEntry(AuditAction.DRIFT_CORRECTED, subject, key=f"{row.application} {started_at}", facts=facts)
+    return AuditEntry(AuditAction.DRIFT_CORRECTED, subject, key=f"{row.application} {started_at}", facts=revert.dump())

@@ -12,9 +12,10 @@ from typing import Any, Final
 
 from lockflight.api.auditrecord import AuditAction, AuditRecord, AuditSubject
 from lockflight.api.changerequest import ChangePhase, ChangeRequest
-from lockflight.api.common import GROUP, Meta, Schema
+from lockflight.api.common import GROUP, Meta
 from lockflight.api.release import Release
 from lockflight.policy.audit.chain import AuditEntry, hash_of
+from lockflight.policy.audit.events import Described
 from lockflight.policy.audit.facts import UnreadableRecordError
 from lockflight.policy.plans.whole_difference import MAX_EXCERPT, RANDOM
 from lockflight.policy.terms.debts import open_debts
@@ -31,12 +32,6 @@ _CHANGED_FIELDS: Final = "plans.changes"
 _TOLD_OF_RELEASE: Final = {
     "application", "version", "type", "source", "scope", "based_on", "current_images", "replace", "take_over", "adopts",
 }  # fmt: skip
-
-
-class _Facts(Schema):
-    change_request: ChangeRequest
-    requested_release: Release | None = None
-    omitted: tuple[str, ...] = ()
 
 
 @dataclass(frozen=True, slots=True)
@@ -170,9 +165,9 @@ def read_description(record: AuditRecord) -> Description:
     if hash_of(record.spec) != record.spec.hash:
         msg = f"record {name} was modified: see lockflight -n {stack} audit verify"
         raise UnreadableRecordError(msg)
+    described = Described.of(record.spec)
     try:
-        facts = _Facts.model_validate(record.spec.facts, extra="ignore")
+        return Description(described.change_request, described.requested_release, record, described.omitted)
     except ValueError as error:
         msg = f"the change in record {name} cannot be read: use a newer version of lockflight"
         raise UnreadableRecordError(msg) from error
-    return Description(facts.change_request, facts.requested_release, record, facts.omitted)

@@ -1,16 +1,16 @@
 """What the approvers of a change see of scans: new, fixed, blocking, and waived findings."""
 
 from collections.abc import Iterable, Iterator, Mapping, Sequence
+from datetime import UTC
 from itertools import takewhile
 
-from lockflight.api.auditrecord import AuditAction, AuditRecordSpec
 from lockflight.api.changerequest import ChangeRequest
 from lockflight.api.common import listed
 from lockflight.api.release import Release
 from lockflight.api.scans import MAX_NAMED_FINDINGS, MAX_SHOWN_WAIVERS, ScanReliance, ScanSummary, Severity, Waiver
+from lockflight.policy.audit.events import Scanned, Waived
 from lockflight.policy.scans.findings import Tally, describe_findings
 from lockflight.policy.scans.judgment import Judgment, ScannedImage, findings_of
-from lockflight.policy.scans.keeping import recorded_scans
 from lockflight.policy.snapshot import ApplicationReleases
 from lockflight.policy.terms.helm_history import running_revisions
 from lockflight.policy.terms.plan import Revision
@@ -94,15 +94,16 @@ def scan_topics(change: ChangeRequest) -> tuple[str, ...]:
     return tuple(topic for topic, applies in topics.items() if applies)
 
 
-def describe_record(spec: AuditRecordSpec) -> str:
-    """An audit record Scanned or Waived, on one line."""
-    if spec.action is AuditAction.SCANNED:
-        findings = Tally.of(each for scan in recorded_scans(spec) for each in scan.findings)
-        return f"for {spec.facts['release']}, findings: {describe_findings(findings.listed(0))}"
-    entry = spec.facts["entry"]
-    what = f"until {entry['until']}" if "until" in entry else "withdrawn"
-    reason = f": {entry['reason']}" if "reason" in entry else ""
-    return f"{listed(entry['findings'], 200)} {what}, as {entry['role']}{reason}"
+def describe_record(event: Scanned | Waived) -> str:
+    """An audit record on one line."""
+    if isinstance(event, Scanned):
+        findings = Tally.of(each for scan in event.scans for each in scan.findings)
+        return f"for {event.release}, findings: {describe_findings(findings.listed(0))}"
+    entry = event.entry
+    what = f"until {entry.until.astimezone(UTC):%Y-%m-%dT%H:%M:%SZ}" if entry.until else "withdrawn"
+    return f"{listed(entry.findings or (), 200)} {what}, as {entry.role}" + (
+        f": {entry.reason}" if entry.reason else ""
+    )
 
 
 def describe_reliance(reliance: ScanReliance) -> Iterator[str]:

@@ -14,6 +14,7 @@ from lockflight.api.release import Release
 from lockflight.api.reviews import GapCause, ReviewedRange, ReviewException, Reviews, ReviewState, SourceReading
 from lockflight.policy.approvals.evidence import counted_waivers
 from lockflight.policy.audit.chain import AuditEntry
+from lockflight.policy.audit.events import SourceRead
 from lockflight.policy.environments.waves import environment_targets
 from lockflight.policy.snapshot import EffectiveEnvironment, PartialInput
 from lockflight.policy.source.chain import Chain, History
@@ -185,12 +186,12 @@ def _judge_snapshot(s: PartialInput) -> Iterator[tuple[ReviewedRange, Sequence[S
 # The audit trail
 
 
-def recorded_reviews(s: PartialInput) -> list[dict[str, Any]]:
+def recorded_reviews(s: PartialInput) -> tuple[ReviewedRange, ...]:
     """``reviews_of`` for the record of a deployment, with the digests of the readings that it rests on."""
-    return [
-        judged.with_fields(readings=tuple(canonical_digest(_facts(each)) for each in readings)).dump()
+    return tuple(
+        judged.with_fields(readings=tuple(canonical_digest(_lasting(each).dump()) for each in readings))
         for judged, readings in _judge_snapshot(s)
-    ]
+    )
 
 
 def joined_entries(s: PartialInput) -> Iterator[AuditEntry]:
@@ -203,22 +204,15 @@ def joined_entries(s: PartialInput) -> Iterator[AuditEntry]:
 
 def reading_entry(release: Release, reading: SourceReading) -> AuditEntry:
     """The audit entry of a reading. One that has grown gets another."""
-    meta, spec, facts = release.metadata, release.spec, _facts(reading)
-    digest = canonical_digest(facts)
-    return AuditEntry(
-        AuditAction.SOURCE_READ,
-        AuditSubject(kind=release.kind, namespace=meta.namespace, name=meta.name, uid=meta.uid),
-        key=digest,
-        facts={
-            "application": spec.application,
-            "release": meta.name,
-            "version": spec.version,
-            "digest": digest,
-            "reading": facts,
-        },
+    meta, spec, reading = release.metadata, release.spec, _lasting(reading)
+    digest = canonical_digest(reading.dump())
+    read = SourceRead(
+        application=spec.application, release=meta.name, version=spec.version, digest=digest, reading=reading
     )
+    subject = AuditSubject(kind=release.kind, namespace=meta.namespace, name=meta.name, uid=meta.uid)
+    return AuditEntry(AuditAction.SOURCE_READ, subject, key=digest, facts=read.dump())
 
 
-def _facts(reading: SourceReading) -> dict[str, Any]:
+def _lasting(reading: SourceReading) -> SourceReading:
     """Without what the next attempt may change."""
-    return reading.with_fields(missing_refs=(), problem=None).dump()
+    return reading.with_fields(missing_refs=(), problem=None)

@@ -36,7 +36,7 @@ from lockflight.operations.reports import AuditReport, quarter_period
 from lockflight.operations.trail import read_trail
 from lockflight.policy.account import account_of
 from lockflight.policy.account.statements import by_label
-from lockflight.policy.audit.events import name_in
+from lockflight.policy.audit.events import Decided, name_in
 from lockflight.policy.retention.descriptions import Description
 from lockflight.web import trail
 from lockflight.web.visit import Visit
@@ -204,7 +204,7 @@ def _story(visit: Visit, related: Sequence[AuditRecord], stack: str, name: str) 
     return {
         "people": people,
         "ratifications": [*filter(None, map(ratifications.of, uids))],
-        "rejecters": [] if done else [describe_approval({**r.facts, "by": r.by}) for r in rejections],
+        "rejecters": [] if done else [describe_approval(Decided.of(r)) for r in rejections],
         "done": done,
         "taken_back": describe_taken_back((each.afterward for each in done), visit.zone, visit.now),
         "recorded": _recorded(visit, described) if described else None,

@@ -11,13 +11,13 @@ from datetime import datetime, timedelta
 from typing import Final
 
 import structlog
-from pydantic import ValidationError
 
-from lockflight.api.artifacts import CheckedArtifact
 from lockflight.api.auditrecord import AuditAction, AuditRecordSpec
 from lockflight.api.common import Digest, Schema
 from lockflight.policy.artifacts.facts import document_path, missing_documents_folder
 from lockflight.policy.artifacts.listing import reference_of
+from lockflight.policy.audit.events import Applied
+from lockflight.policy.audit.facts import UnreadableRecordError
 from lockflight.policy.signatures.trust import content_digest
 from lockflight.ports.audit import Archive, ChainStore, DocumentArchive, read_document
 from lockflight.ports.errors import GoneError, PortError
@@ -46,16 +46,12 @@ async def note_missing_documents(archive: Archive, record: AuditRecordSpec, unti
 
 
 def _documents_of(start: AuditRecordSpec) -> set[_Note]:
-    notes: set[_Note] = set()
-    for facts in start.facts.get("artifacts") or ():
-        try:
-            artifact = CheckedArtifact.model_validate(facts)
-        except ValidationError:
-            log.error("an audit record has unreadable signatures", stack=start.stack, sequence=start.sequence)
-            continue
-        for each in artifact.signatures:
-            notes.add(_Note(document=each.document, reference=reference_of(artifact, each.platform)))
-    return notes
+    try:
+        signatures = [(artifact, each) for artifact in Applied.of(start).artifacts for each in artifact.signatures]
+    except UnreadableRecordError:
+        log.error("an audit record has unreadable signatures", stack=start.stack, sequence=start.sequence)
+        return set()
+    return {_Note(document=each.document, reference=reference_of(of, each.platform)) for of, each in signatures}
 
 
 @dataclass(slots=True)

@@ -63,10 +63,11 @@ from lockflight.policy.audit.chain import (
     rule_deleted,
 )
 from lockflight.policy.audit.deliveries import DeliveryRecords
+from lockflight.policy.audit.events import Compared, read
 from lockflight.policy.audit.facts import LOST_KEY, describe_unreadable
 from lockflight.policy.audit.losses import Loss, losses_after
 from lockflight.policy.audit.release_records import ReleaseRecords
-from lockflight.policy.record_comparison import FirstDeployments, count_findings
+from lockflight.policy.record_comparison import FirstDeployments
 from lockflight.policy.records import (
     abort_entry,
     change_entries,
@@ -130,11 +131,7 @@ class _Chain:
             if previous is None or previous.sequence < spec.sequence:
                 self.rules[key] = SealedRule(*key, uid=subject.uid, key=spec.key, sequence=spec.sequence)
         if spec.action is AuditAction.COMPARED and spec.sequence > self.compared_up_to:
-            covered = int((spec.facts.get("upTo") or {}).get("sequence", 0))
-            # Records that were written during the comparison are not covered.
-            self.compared_at, self.findings = spec.instant, count_findings(spec)
-            self.unread = frozenset(str(each["namespace"]) for each in spec.facts.get("notCompared") or ())
-            self.compared_up_to = spec.sequence if covered == spec.sequence - 1 else covered
+            self._add_comparison(spec)
         if spec.by and spec.groups:
             self.accounts[spec.by] = Account.model_construct(user=spec.by, groups=spec.groups, seen_at=spec.instant)
         self.first_deployments.add(spec)
@@ -146,6 +143,15 @@ class _Chain:
         if hold is not None and hold.sequence > self.hold.sequence:
             self.hold = hold
         self._join(spec)
+
+    def _add_comparison(self, spec: AuditRecordSpec) -> None:
+        """One that cannot be read covers nothing, and counts as a finding."""
+        result = found if isinstance(found := read(spec), Compared) else Compared(more_findings=1)
+        self.findings = len(result.findings) + result.more_findings + len(result.not_compared)
+        self.compared_at, self.unread = spec.instant, frozenset(each.namespace for each in result.not_compared)
+        # Records that were written during the comparison are not covered.
+        covered = result.up_to.sequence if result.up_to else 0
+        self.compared_up_to = spec.sequence if covered == spec.sequence - 1 else covered
 
     def stand_in(self, kind: str, stack: str, name: str) -> AuditRecord | None:
         """For a last record that cannot be read: every "no" still counts, and a rule can still be deleted."""

@@ -13,6 +13,7 @@ from lockflight.api.auditrecord import AuditAction, AuditRecord, AuditSubject, r
 from lockflight.api.common import Manifest, shown
 from lockflight.policy.audit.archive import last_legal_hold
 from lockflight.policy.audit.chain import AuditEntry
+from lockflight.policy.audit.events import Lost, Owed, Restored
 from lockflight.policy.audit.losses import Loss, describe_losses, dump_losses, with_loss
 from lockflight.policy.backup.debts import later_changes
 from lockflight.policy.backup.format import SNAPSHOT_PREFIX, Backup, BackupError
@@ -180,23 +181,20 @@ class Restore:
 
     def _entry(self, stack: str, hub_uid: str, objects: int) -> AuditEntry:
         notes = [note.text for note in self.plan.all_notes() if note.stack == stack]
-        facts: dict[str, Any] = {
-            "backup": self.backup.name,
-            "signedUpTo": self._signed_up_to(stack),
-            "objects": objects,
-            "notes": shown(notes, _MAX_RECORDED_NOTES),
-            "owing": [
-                {"change": each.key[2], "debts": list(each.debts), "restored": each.manifest is not None}
-                for each in self.plan.owing
-                if each.key[1] == stack
-            ],
-            "lost": self.plan.lost.get(stack, []),
-            **dump_losses(self._losses(stack)),
-        }
         # A bulk change is decided in the operator's chain, but counts in the stacks.
-        for name in (self.backup.root, stack):
-            if sequence := self._unknown_record(name):
-                facts["unknownRecord"] = record_name(name, sequence)
+        unknown = [record_name(name, n) for name in (stack, self.backup.root) if (n := self._unknown_record(name))]
+        owing = (each for each in self.plan.owing if each.key[1] == stack)
+        restore = Restored(
+            backup=self.backup.name,
+            signed_up_to=self._signed_up_to(stack),
+            objects=objects,
+            notes=shown(notes, _MAX_RECORDED_NOTES),
+            owing=tuple(Owed(change=o.key[2], debts=tuple(o.debts), restored=o.manifest is not None) for o in owing),
+            lost=Lost.like_each(self.plan.lost.get(stack, ())),
+        )
+        if unknown:
+            restore |= Restored(signed_up_to=restore.signed_up_to, unknown_record=unknown[0])
+        facts = restore.dump() | dump_losses(self._losses(stack))
         subject = AuditSubject(kind="Namespace", namespace="", name=stack, uid=hub_uid)
         return AuditEntry(AuditAction.RESTORED, subject, key=self.backup.name, by=self.order.user, facts=facts)
 

@@ -7,6 +7,7 @@ from lockflight.api.changerequest import ChangePlan, ChangeRequest
 from lockflight.api.environment import Environment, EnvironmentSpec
 from lockflight.formats.digests import rules_when_approved, with_added_rules
 from lockflight.policy.approvals.context import context_digest
+from lockflight.policy.audit.events import Decided
 from lockflight.policy.changes.change import current_uses
 from lockflight.policy.snapshot import EffectiveEnvironment
 from lockflight.workflow.audit.reading import stream_records
@@ -51,7 +52,7 @@ async def _rules_when_approved(
     approvals = await records_of(
         deps,
         AuditAction.APPROVED,
-        lambda spec: (spec.subject.uid, spec.facts.get("generation"), spec.facts.get("planDigest")) == version,
+        lambda spec: (spec.subject.uid, *map(Decided.of(spec).stored, ("generation", "plan_digest"))) == version,
     )
     if not approvals:
         return effective.spec

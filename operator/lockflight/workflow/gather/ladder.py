@@ -30,6 +30,7 @@ from lockflight.policy.access.ladder import (
 )
 from lockflight.policy.access.rbac import Holding, RbacSubject, binding_subjects, holdings
 from lockflight.policy.audit.chain import AuditEntry
+from lockflight.policy.audit.events import Access
 from lockflight.policy.changes.emergency import active_grants, grants_access, refused_subjects
 from lockflight.policy.changes.emergency import next_access_change as temporary_access_next_access_change
 from lockflight.policy.records import audit_subject
@@ -93,14 +94,11 @@ async def record_access_granted(deps: Deps, stack: str, environment: str, namesp
     change = deps.store.get(ChangeRequest, stack, grant.change) if grant.change else None
     if change is None:
         return
-    facts = {
-        "environment": environment,
-        "namespace": namespace,
-        "level": grant.level.value,
-        "subjects": sorted(map(str, grant.subjects)),
-        "until": until_text(grant.until),
-    }
-    key = f"{namespace}/{grant.name}/{until_text(grant.until)}"
+    subjects, until = tuple(sorted(map(str, grant.subjects))), until_text(grant.until)
+    facts = Access(
+        environment=environment, namespace=namespace, level=grant.level.value, subjects=subjects, until=until
+    ).dump()
+    key = f"{namespace}/{grant.name}/{until}"
     await deps.audit.seal(stack, AuditEntry(AuditAction.ACCESS_GRANTED, audit_subject(change), key=key, facts=facts))
 
 
@@ -117,13 +115,8 @@ async def record_access_ended(
     if changed_object is None:
         return
     until = notes.get(ACCESS_UNTIL_ANNOTATION, "")
-    facts = {
-        "environment": environment,
-        "namespace": namespace,
-        "change": name,
-        "subjects": sorted(map(str, binding_subjects(binding))),
-        "until": until,
-    }
+    subjects = tuple(sorted(map(str, binding_subjects(binding))))
+    facts = Access(environment=environment, namespace=namespace, change=name, subjects=subjects, until=until).dump()
     key = f"{namespace}/{meta.get('name')}/{until}"
     await deps.audit.seal(
         stack, AuditEntry(AuditAction.ACCESS_ENDED, audit_subject(changed_object), key=key, facts=facts)

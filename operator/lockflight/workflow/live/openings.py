@@ -11,6 +11,7 @@ from lockflight.api.routine import MAX_WRITES, Opening, Write
 from lockflight.policy.access.grants import until_text
 from lockflight.policy.access.guard import BreakGlassSession, TargetNamespace, closed_sessions
 from lockflight.policy.audit.chain import AuditEntry
+from lockflight.policy.audit.events import GuardChanged
 from lockflight.policy.changes.openings import (
     is_opening_of,
     opening_key,
@@ -94,9 +95,11 @@ async def seal_without_environment(
     opening = _opening_of(deps, namespace.name, session)
     if opening is None or await deps.audit.began(stack) is None:
         return
-    uid, facts = canonical_digest(namespace.name)[7:47], opening.with_fields(writes=writes).dump()
+    uid, opening = canonical_digest(namespace.name)[7:47], opening.with_fields(writes=writes)
     subject = AuditSubject(kind="Namespace", namespace="", name=namespace_in(namespace.name), uid=uid)
-    facts |= {"environment": namespace.labels.get(ENVIRONMENT_LABEL, ""), "reason": session.reason}
+    facts = (
+        GuardChanged(environment=namespace.labels.get(ENVIRONMENT_LABEL, ""), reason=session.reason) | opening
+    ).dump()
     await deps.audit.seal(stack, AuditEntry(action, subject, key=until_text(opening.until), facts=facts))
 
 
@@ -104,7 +107,7 @@ async def seal_opening(
     deps: Deps, action: AuditAction, environment: Environment, change: ChangeRequest, opening: Opening, **more: str
 ) -> None:
     """Record that the guard was opened or closed. Raises PortError."""
-    facts = {"environment": environment.metadata.name, **opening.dump(), **more}
+    facts = (GuardChanged(environment=environment.metadata.name) | opening).dump() | more
     entry = AuditEntry(action, audit_subject(change), key=opening_key(opening), facts=facts)
     await deps.audit.seal(change.metadata.namespace, entry)
 

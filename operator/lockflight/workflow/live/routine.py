@@ -14,6 +14,7 @@ from lockflight.api.routine import MAX_SCALED, MAX_WRITES, ScaledWorkload, Write
 from lockflight.api.schema import at
 from lockflight.policy.access.ladder import has_on_call
 from lockflight.policy.audit.chain import AuditEntry
+from lockflight.policy.audit.events import Operated
 from lockflight.policy.changes.openings import is_opening_of
 from lockflight.policy.changes.routine import (
     Operation,
@@ -94,13 +95,11 @@ async def _list_if_open(deps: Deps, environment: Environment, namespace: str, st
 
 
 async def _record(deps: Deps, environment: Environment, namespace: str, operation: Operation) -> None:
-    facts = {
-        "environment": environment.metadata.name,
-        "namespace": namespace,
-        "object": str(operation.ref),
-        "what": operation.what,
-        **({"changedBy": operation.by} if operation.by else {}),
-    }
+    name, written = environment.metadata.name, str(operation.ref)
+    event = Operated(
+        environment=name, namespace=namespace, object=written, what=operation.what, changed_by=operation.by
+    )
+    facts = event.without_empty().dump()
     entry = AuditEntry(AuditAction.OPERATED, audit_subject(environment), key=operation.key, facts=facts)
     await deps.audit.seal(environment.metadata.namespace, entry)
 

@@ -26,6 +26,7 @@ from lockflight.api.notifier import DeferredMail, News, Notifier, NotifierStatus
 from lockflight.api.promotion import Promotion
 from lockflight.memory.places import Places
 from lockflight.policy.approvals.required import is_among
+from lockflight.policy.audit.events import Event, ListEntry
 from lockflight.policy.calendar.times import InvalidTime
 from lockflight.policy.changes.unauthorized import repeats_alert
 from lockflight.policy.notifications.addresses import Address, MailOAuth
@@ -364,7 +365,7 @@ class Delivery:
 
     async def _news(self, record: AuditRecordSpec) -> Item | None:
         """The news in a record. Each changed field of an object has a record, but only the first is news."""
-        subject, index = record.subject, record.facts.get("index")
+        subject, index = record.subject, ListEntry.of(record).stored("index")
         if record.action is AuditAction.UNAUTHORIZED and isinstance(index, int):
             changes = tuple(self.deps.store.list(ChangeRequest, subject.namespace))
             if any(c.metadata.uid == subject.uid and repeats_alert(c, index, changes) for c in changes):
@@ -379,8 +380,7 @@ class Delivery:
             promotion = await self.deps.hub.get(Promotion.__name__, subject.namespace, subject.name)
             if isinstance(promotion, Promotion) and promotion.metadata.uid == subject.uid:
                 item = news_item(record, promotion) or item
-        namespace, _, name = str(record.facts.get("changeName", "")).rpartition("/")
-        change = self.deps.store.get(ChangeRequest, namespace or subject.namespace, name)
+        change = self.deps.store.get(ChangeRequest, *Event.of(record).change_key)
         if change is None or all(use.promotion_uid != subject.uid for use in change.status.used_by):
             return item
         return replace(item, details=(*item.details, *ticket_link(change)))

@@ -7,6 +7,7 @@ import pytest
 from lockflight.api import reasons
 from lockflight.api.ballots import UncountedDecision
 from lockflight.api.changerequest import ChangePhase
+from lockflight.policy.audit.events import RecordedDecision
 from lockflight.policy.changes import override
 from lockflight.policy.changes.authorization import authorization
 from lockflight.policy.changes.counted import approvals_in_status, counted_approvals, decider
@@ -223,14 +224,14 @@ THREE = change(approvals=(ALICE, BOB, CTO))
     ],
 )
 def test_the_authorization_in_the_status_has_the_approvals_that_counted_or_count(made, names):
-    assert [each["by"] for each in approvals_in_status(made)] == names
+    assert [each.by for each in approvals_in_status(made)] == names
 
 
 def test_an_authorization_belongs_to_the_person_for_whom_it_was_given():
     assert (
-        decider({"by": "dan", "onBehalfOf": "oidc:ann@example"})
-        == decider({"by": "ann@example"})
-        != decider({"by": "dan"})
+        decider(RecordedDecision(by="dan", on_behalf_of="oidc:ann@example"))
+        == decider(RecordedDecision(by="ann@example"))
+        != decider(RecordedDecision(by="dan"))
     )
 
 
@@ -265,7 +266,7 @@ def test_the_authorization_has_the_conditions_and_leaves_out_what_does_not_count
     made = with_status(change(approvals=(CONDITIONAL, approval("bob", confirms=[0]))), observed=())
     assert [each.confirmed_by for each in permit(world(changes=(made,))).conditions] == ["bob"]
     uncounted = (UncountedDecision(index=0, role="cab", reason="Barred", message="is an author"),)
-    assert [each["by"] for each in approvals_in_status(with_status(THREE, uncounted_approvals=uncounted))] == [
+    assert [each.by for each in approvals_in_status(with_status(THREE, uncounted_approvals=uncounted))] == [
         "bob",
         "cleo",
     ]
@@ -277,7 +278,7 @@ def test_the_authorization_has_the_conditions_and_leaves_out_what_does_not_count
 def test_the_authorization_of_an_older_emergency_leaves_out_its_ratifiers(kind, names):
     made = change(approvals=(approval("dan", on_behalf_of="alice"), BOB), used_by=(use("old"),), type=kind)
     made = with_status(made, observed=seen_at(ago(3), ago(1)), required_approvals=needs(cab=1))
-    assert [each["by"] for each in approvals_in_status(made)] == names
+    assert [each.by for each in approvals_in_status(made)] == names
 
 
 def test_gate_freeze_minds_the_freeze_that_begins_first_among_windows_and_critical_dates():
