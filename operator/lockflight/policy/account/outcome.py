@@ -21,7 +21,10 @@ from lockflight.policy.terms.status_text import is_in_stack
 def outcome_statements(
     change: ChangeRequest, stages: Sequence[StageResult], zone: tzinfo | None, stack: str | None
 ) -> Iterator[Statement]:
-    """Nothing for a change that has not been used."""
+    """Yield what was done under a change: each use, what it owes, how it was closed, and what was changed by hand.
+
+    With ``stack``, only the uses in that stack are told. There is nothing for a change that has not been used.
+    """
     status = change.status
     for use in (each for each in status.used_by if is_in_stack(each.environment, stack)):
         stage = next((each for each in stages if each.promotion_uid == use.promotion_uid), None)
@@ -33,10 +36,12 @@ def outcome_statements(
             yield unusual(Part.OUTCOME, "During freeze", f"{', '.join(use.freezes)}, in {use.environment}")
     yield from (key(Part.OUTCOME, "Deployed as approved", text) for text in _as_approved(change, zone, stack))
     for debt in status.debts:
+        # The other debts are no skipped gates, but decisions that people still owe.
         if debt.gate in list(Bypass):
             yield unusual(Part.OUTCOME, "Skipped", f"{_describe_skipped(debt, stages)}: {_state_of(debt, zone)}")
         else:
             yield _debt_of_board(debt, zone)
+    # Auditors have to see it if somebody has reviewed a change that they approved, also through a deputy.
     names = (name for each in approvals_in_status(change) for name in (each.by, each.on_behalf_of))
     approvers = {same_person(name) for name in names if name}
     for review in (each for each in status.review if status.used_by and same_person(each.by or "") in approvers):
