@@ -232,7 +232,7 @@ class Reviewed(Said):
     outcome: str = ""
     summary: str = ""
     accepts: tuple[str, ...] = ()
-    revert_drift: bool = False
+    revert_drift: str | None = None
 
     @property
     def words(self) -> tuple[str | None, ...]:
