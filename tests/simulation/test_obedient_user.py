@@ -7,9 +7,11 @@ from unittest.mock import patch
 import pytest
 
 from lockflight.api.next_steps import StepAction
+from lockflight.insight.views import agenda
 from lockflight.policy.changes.rule_steps import rule_steps
 from lockflight.policy.steps import due_dates, walk
 from lockflight.policy.steps.deadlines import deadlines_of
+from lockflight.workflow.notifications import requests as notified
 from tests.simulation.history import Outcome, Step, play
 from tests.simulation.judge.model import UAT
 from tests.simulation.judge.process.facts import SYSTEM_TEST, Settings
@@ -88,6 +90,20 @@ def test_a_deadline_that_loses_the_train_is_noticed():
     with patch.object(due_dates, "deadlines_of", too_late), patch.dict(TEXTS, clear=True):
         outcome = followed(*on_next("build"), *on_next("follow", manner="late"))
     assert [each.kind for each in outcome.findings] == ["steps at their deadlines"], outcome.story
+
+
+@pytest.mark.parametrize(
+    ("module", "name", "fault", "channel"),
+    [
+        (notified, "change_requests", lambda *_: (), "in notifications"),
+        (agenda, "why_board_waits", lambda *_: "Too early", "on the agenda"),
+    ],
+)
+def test_a_channel_that_asks_nobody_for_a_due_approval_is_noticed(module, name, fault, channel):
+    with patch.object(module, name, fault):
+        outcome = followed(*EMERGENCY[:2], step("follow", release="fix"))
+    (finding,) = outcome.findings
+    assert (finding.kind.startswith(StepAction.APPROVE), finding.kind.endswith(channel)) == (True, True), finding
 
 
 def test_a_step_that_asks_those_who_are_barred_is_noticed():

@@ -164,6 +164,9 @@ class _Journey:
             return False
         self._told += json.dumps([{**each, "command": "", "kubectl": ""} for each in user.steps()])
         tested, due = prospects.under_test(model, self._stage.now()), user.due()
+        if self.start() and "Failed" in self._release.evidence.values():
+            # A fix is good advice then, but the other steps have to close the change without one.
+            due = [each for each in due if not asks_for_another_release(each)]
         if due and (due[0]["action"] == "End" or asks_for_another_release(due[0])):
             # Whether that is right is judged by what was said beforehand.
             if not asks_for_another_release(due[0]):
