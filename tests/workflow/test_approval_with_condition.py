@@ -6,7 +6,7 @@ import pytest
 
 from lockflight.api.auditrecord import AuditAction
 from lockflight.api.changerequest import ChangeRequest
-from lockflight.policy.notifications.requests import change_requests
+from tests.asking import requests_of
 from tests.workflow import test_bulk as bulk
 from tests.workflow import test_standard as standard
 from tests.workflow.hubs import backed_up_hub
@@ -43,9 +43,7 @@ async def test_a_confirmation_starts_the_deployment_and_is_sealed(fake, person):
     assert await fake.gate(promotion, "ChangeControl") == "ConditionUnmet"
     assert (status["phase"], status.get("missingApprovals") or None) == ("Authorize", None)
     assert "lockflight -n payments confirm chg --role cab" in status["nextSteps"][0]["command"]
-    (request,) = change_requests(
-        ChangeRequest.model_validate(await fake.raw("ChangeRequest", "chg")), None, meetings=(), steps=None
-    )
+    (request,) = requests_of(ChangeRequest.model_validate(await fake.raw("ChangeRequest", "chg")))
     assert (
         request.command == f"lockflight -n payments confirm chg --role cab --generation 1 --plan {status['planDigest']}"
     )

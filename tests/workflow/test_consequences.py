@@ -3,7 +3,8 @@
 from lockflight.api.changerequest import ChangeRequest
 from lockflight.api.environment import Environment
 from lockflight.policy.notifications.notices import rule_notices
-from lockflight.policy.notifications.requests import change_requests, rule_requests
+from lockflight.policy.notifications.requests import rule_requests
+from tests.asking import requests_of
 from tests.workflow.company import live
 from tests.workflow.fixes import candidate_accepted, candidate_is_live
 from tests.workflow.fleet import small_fleet
@@ -69,7 +70,7 @@ async def test_approvers_read_of_a_hold_until_it_ends_and_keep_their_approvals(t
     assert kinds(bank, "ledger-1.1.0-production", "shop") == []
     held = "api is on hold in production (INC-9)"
     assert held in " ".join((await bank.run("alice", "cab agenda")).split())
-    request = next(change_requests(change_of(bank, "api-1.1.0-production", "shop"), None, meetings=(), steps=None))
+    request = next(requests_of(change_of(bank, "api-1.1.0-production", "shop")))
     assert any(held in line for line in request.details)
 
     said = await bank.run("alice", "cab approve --role cab --yes")

@@ -11,9 +11,9 @@ from lockflight.api.promotion import Promotion
 from lockflight.insight.views import agenda, minutes
 from lockflight.insight.views import change as view
 from lockflight.policy.gates import evaluate_one
-from lockflight.policy.notifications.requests import change_requests
 from lockflight.workflow.gather.gatherer import gather_fresh
 from lockflight.workflow.notifications.requests import decisions
+from tests.asking import requests_of
 from tests.workflow import test_bulk as bulk
 from tests.workflow.reader import facts
 from tests.workflow.test_emergency import RULE
@@ -209,7 +209,7 @@ async def test_approvers_see_all_work_items_and_the_comparison(world: FakeWorld)
     await world.settle()
     shown = (
         list(facts(view.change_diff(waiting, None, {}, []))),
-        [item.details for item in change_requests(waiting, None, meetings=(), steps=None)],
+        [item.details for item in requests_of(waiting)],
         agenda.agenda_document(agenda.agenda([waiting], [], now.date(), zone), now, ""),
         minutes.minutes_document(agenda.agenda([await change(world)], [], now.date(), zone), now, ""),
     )
@@ -249,9 +249,7 @@ async def test_a_bulk_change_bars_the_authors_of_every_stack_and_keeps_the_stack
     bulk.put(fake, "Release", "cards", "cards-1.0.0", spec | earlier)
     bulk.raised(fake, "cards", "loans")
     await fake.settle()
-    (request,) = change_requests(
-        ChangeRequest.model_validate(fake.cluster.raw("ChangeRequest", ROOT, "cve")), None, meetings=(), steps=None
-    )
+    (request,) = requests_of(ChangeRequest.model_validate(fake.cluster.raw("ChangeRequest", ROOT, "cve")))
     assert "CARD-1" in str(request.seen_from("cards").details)
     assert "CARD-1" not in str(request.seen_from("loans").details)
     await bulk.approve(fake, "kim")

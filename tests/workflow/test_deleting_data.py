@@ -15,9 +15,9 @@ from lockflight.insight.views import change as view
 from lockflight.policy.live.facts import ref_of
 from lockflight.policy.live.manifest_comparison import as_helm_applies
 from lockflight.policy.live.ownership import SPARED
-from lockflight.policy.notifications.requests import change_requests
 from lockflight.ports.errors import UnreachableError
 from lockflight.ports.helm import HelmJob, Rendered
+from tests.asking import requests_of
 from tests.fakes.helm import rendering
 from tests.workflow import reader
 from tests.workflow.test_standard import PATTERN, stack
@@ -223,7 +223,7 @@ async def test_approvers_read_it_everywhere_and_approve_exactly_that(production:
     assert "deletes data" in agenda.to_discuss(change)
     assert "Deletes data: PersistentVolumeClaim uploads" in brief.what_changes(change)
     assert line in content.draft(change, "key", pages_url=None).description.splitlines()
-    assert line in next(iter(change_requests(change, None, meetings=(), steps=None))).details
+    assert line in next(iter(requests_of(change))).details
     assert b"The promotion will not start, because" in content.plan_attachment(unnamed, "key").content
 
 

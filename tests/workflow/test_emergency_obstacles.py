@@ -10,7 +10,7 @@ from lockflight.api.common import API_VERSION
 from lockflight.policy.changes.obstacles import describe_closed_gates
 from lockflight.policy.notifications import payloads
 from lockflight.policy.notifications.message import Message
-from lockflight.policy.notifications.requests import change_requests
+from tests.asking import requests_of
 from tests.workflow.test_emergency import PRODUCTION, RELEASE, TO_PRODUCTION
 from tests.workflow.world import ROOT, SMOKE, UAT, FakeWorld
 
@@ -80,7 +80,7 @@ async def test_all_obstacles_are_named_before_the_approval(world: FakeWorld, pro
 
 async def test_every_channel_tells_the_approver(world: FakeWorld) -> None:
     company_freeze(world, override=OVERRIDE)
-    items = tuple(change_requests(await raised(world), None, meetings=(), steps=None))
+    items = tuple(requests_of(await raised(world)))
     message, base = Message(items, items), "https://lockflight.example"
     mail = payloads.email(message, base, "a@bank.example", ["b@bank.example"], world.clock.now()).get_content()
     posts = [each(message, base).body.decode() for each in (payloads.slack, payloads.teams, payloads.webhook)]

@@ -13,11 +13,12 @@ from lockflight.connector.tasks import MAX_REPORTED_HISTORIES, Report, tasks
 from lockflight.insight.decisions import comment_with_condition
 from lockflight.insight.views.agenda import agenda_facts, to_discuss
 from lockflight.policy.changes.story import story_of
-from lockflight.policy.notifications.requests import change_requests, review_requests
+from lockflight.policy.notifications.requests import review_requests
 from lockflight.policy.terms.persons import BUILT_IN
 from lockflight.ports.errors import UnreachableError
 from lockflight.workflow.audit.trail import seal_change
 from lockflight.workflow.gather.snapshot import effective_environment
+from tests.asking import requests_of
 from tests.workflow.bank import BOARD, Bank
 from tests.workflow.tickets import waiting_for_ticket
 from tests.workflow.world import PRODUCTION, ROOT, FakeWorld, World
@@ -68,7 +69,7 @@ async def test_a_rejected_plan_comes_back_with_its_rejection_everywhere(fake: Fa
 
     (topic,) = to_discuss(change)
     assert topic.startswith(REJECTED)
-    (request,) = change_requests(change, None, meetings=(), steps=None)
+    (request,) = requests_of(change)
     assert topic in request.details
     assert f"History: {topic}" in content.draft(change, "key", pages_url=None).description
     assert f"History: {topic}".encode() in content.plan_attachment(change, "key").content

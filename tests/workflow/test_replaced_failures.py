@@ -5,8 +5,8 @@ import json
 from lockflight.api.auditrecord import AuditAction
 from lockflight.api.changerequest import ChangeRequest
 from lockflight.insight.views.audit import basis
-from lockflight.policy.notifications.requests import change_requests
 from lockflight.workflow.notifications.requests import decisions
+from tests.asking import requests_of
 from tests.unit.cli.fakes import FakeApi, run
 from tests.workflow.test_external_verification import attest, started
 from tests.workflow.world import INTEGRATION, PRODUCTION, FakeWorld
@@ -43,9 +43,7 @@ async def test_approvers_and_auditors_see_the_failure_and_the_reason(fake: FakeW
         ("report", "release", release),
     ):
         assert REPLACED in printed(fake, *command), command
-    (request,) = change_requests(
-        ChangeRequest.model_validate(await fake.raw("ChangeRequest", "chg-1")), None, meetings=(), steps=None
-    )
+    (request,) = requests_of(ChangeRequest.model_validate(await fake.raw("ChangeRequest", "chg-1")))
     assert f"Replaced failures: {REPLACED}" in request.details
 
     await fake.approve("chg-1")

@@ -17,8 +17,8 @@ from lockflight.policy.backup.orders import State
 from lockflight.policy.changes.tickets import checked_url
 from lockflight.policy.changes.unauthorized import Finding
 from lockflight.policy.notifications.news import news_item
-from lockflight.policy.notifications.requests import change_requests
 from lockflight.workflow.live.unauthorized import record_findings
+from tests.asking import requests_of
 from tests.workflow import test_activity, test_bulk, test_forecast, test_governance, test_waves
 from tests.workflow.hubs import backed_up_hub
 from tests.workflow.played_once import played_once
@@ -463,12 +463,9 @@ async def test_people_see_the_ticket_and_which_approvals_were_relayed(fake: Fake
     def change() -> ChangeRequest:
         return ChangeRequest.model_validate(fake.cluster.raw(*connector.place))
 
-    assert not list(change_requests(change(), None, meetings=(), steps=None)), "the request waits for the link"
+    assert not list(requests_of(change())), "the request waits for the link"
     await connector.approve()
-    assert (
-        f"Ticket CHG1 in snow {URL}/change/CHG1"
-        in next(change_requests(change(), None, meetings=(), steps=None)).details
-    )
+    assert f"Ticket CHG1 in snow {URL}/change/CHG1" in next(requests_of(change())).details
     await fake.approve("chg-1", "bob")
     await fake.settle()
     found = change_view.ChangeDiff(change(), None, (), {})

@@ -5,7 +5,7 @@ import pytest
 from lockflight.api.changerequest import ChangeRequest
 from lockflight.insight.views.agenda import to_discuss
 from lockflight.operations.errors import ForbiddenError
-from lockflight.policy.notifications.requests import change_requests
+from tests.asking import requests_of
 from tests.unit.cli.fakes import OTHER, STACK, Clock, FakeApi, change, environment, obj, release, run
 
 APPROVED = {"role": "cab", "decision": "Approved", "by": "bob", "generation": 3, "planDigest": OTHER}
@@ -63,16 +63,14 @@ def test_an_answer_stands_next_to_its_deferral_once_and_is_no_edit() -> None:
 
 def test_an_answer_asks_the_board_again() -> None:
     api = FakeApi(change(approvals=[DEFERRED], submissions=[], missingApprovals=[{"role": "cab", "count": 2}]))
-    (before,) = change_requests(stored(api), None, meetings=(), steps=None)
+    (before,) = requests_of(stored(api))
     run(api, "change", "answer", "chg-1042", "--comment", "Done")
-    (after,) = change_requests(stored(api), None, meetings=(), steps=None)
+    (after,) = requests_of(stored(api))
     assert (after.id != before.id, "dora" in after.not_for) == (True, False)
     assert "Deferred by dora: Load test?\nAnswer of alice to a deferral: Done" in "\n".join(after.details)
 
     api.objects["ChangeRequest", STACK, "chg-1042"]["status"]["approvals"].append(APPROVED | {"by": "dora"})
-    assert [each.id for each in change_requests(stored(api), None, meetings=(), steps=None)] == [after.id], (
-        "the others are not asked once more"
-    )
+    assert [each.id for each in requests_of(stored(api))] == [after.id], "the others are not asked once more"
 
 
 def test_an_answer_does_not_void_the_approval_of_whoever_gives_it() -> None:

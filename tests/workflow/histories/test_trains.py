@@ -7,7 +7,7 @@ import pytest
 
 from lockflight.api.changerequest import ChangeRequest
 from lockflight.insight.views.agenda import can_be_decided
-from lockflight.policy.notifications.requests import change_requests
+from tests.asking import requests_of
 from tests.workflow.bank import BOARD, rows
 from tests.workflow.company import Company, beginning, live
 from tests.workflow.fixes import candidate_accepted, candidate_approved
@@ -25,7 +25,7 @@ async def is_asked(company: Company) -> bool:
     change = await change_of(company)
     (answer,) = {
         can_be_decided(change),
-        any(change_requests(change, None, meetings=(), steps=None)),
+        any(requests_of(change)),
         bool(change.status.how_to_approve),
     }
     return answer

@@ -39,7 +39,6 @@ from lockflight.policy.notifications.message import Item, item_id, plain
 from lockflight.policy.promotion.attesting import results_to_report
 from lockflight.policy.promotion.canaries.requests import running_canaries
 from lockflight.policy.snapshot import EffectiveEnvironment
-from lockflight.policy.steps.changes import steps_to_authorize
 from lockflight.policy.terms.debts import describe_debt, open_debts
 from lockflight.policy.terms.persons import Persons
 from lockflight.policy.terms.rights import AssumedRights
@@ -67,16 +66,16 @@ def change_requests(
     change: ChangeRequest,
     release: Release | None,
     meetings: Iterable[Meeting],
-    steps: Iterable[NextStep] | None,
+    steps: Iterable[NextStep],
 ) -> Iterator[Item]:
-    """The decisions among the ``steps`` of a change, except its review. Without them, its own status tells.
+    """The decisions among the ``steps`` of a change, except its review.
 
     ``meetings`` are the board's next ones in its environments.
     """
     meeting, use = _deciding_meeting(change, meetings), change.status.change_system
     # People are asked once, so the request waits for the link to the ticket. An emergency does not.
     lacks_link = use is not None and use.needs_ticket and use.ticket is None and change.spec.type is ChangeType.NORMAL
-    for step in steps_to_authorize(change, release) if steps is None else steps:
+    for step in steps:
         if not step.is_on(change.kind, change.metadata) or step.at is not None:
             continue
         if step.action in (StepAction.APPROVE, StepAction.RATIFY) and not lacks_link:
