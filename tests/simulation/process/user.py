@@ -98,7 +98,7 @@ class User:
         kind, excluded = kind_of(step), {*step.get("barred", ()), *self.model.leavers}
         # Only a decision says who is barred from it.
         people = BOARD if (step["action"], step.get("who")) == ("Unhold", "cab") else _PEOPLE.get(step.get("who"), ())
-        named = [each for each in people if step["what"].startswith(f"have {each} ")]
+        named = [each for each in (*people, "ci") if step["what"].startswith(f"have {each} ")]
         person = next((each for each in named or people if each not in excluded), None)
         line = step.get("kubectl" if self._prefers_kubectl and "kubectl" in step else "command", "")
         if choice := re.search(r"several changes match \(.*, (\S+)\)", step.get("why", "")):
