@@ -339,6 +339,8 @@ async def test_a_late_fix_inherits_the_pause_of_its_candidate(tmp_path, kind, li
     await company.until("2027-02-23")
     assert await company.running("production") == {"app": "1.0.0"}
     assert await company.gate(f"{late}-production", "ChangeControl") == PAUSES[kind]
+    # Of these pauses, only a condition is for the CAB to end.
+    assert (f"{late}-production:" in await company.run("cora", "cab agenda")) is (kind == "condition")
 
     await company.run(ENDS[kind][0], ENDS[kind][1].replace("new", f"{late}-production").replace("ANSWER", "Olga"))
     assert await company.running("production") == {"app": "1.1.1"}

@@ -82,9 +82,9 @@ def can_be_decided(change: ChangeRequest) -> bool:
 
 
 def _is_asked_by_steps(change: ChangeRequest) -> bool:
-    """A change that has its approvals may need more, such as for a freeze, or the acceptance of a loss."""
+    """A change that has its approvals may need more, as for a freeze, a loss, or an inherited condition."""
     own = (each for each in change.status.next_steps or () if each.is_on(change.kind, change.metadata))
-    return any(each.action in (StepAction.APPROVE, StepAction.ACCEPT_LOSS) for each in own)
+    return any(each.action in (StepAction.APPROVE, StepAction.ACCEPT_LOSS, StepAction.CONFIRM) for each in own)
 
 
 def why_board_waits(change: ChangeRequest, steps: Sequence[NextStep], now: datetime, zone: tzinfo) -> str:
