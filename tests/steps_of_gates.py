@@ -2,9 +2,16 @@
 
 Its message must not have the step's command, which channels add."""
 
+import re
+
 import pytest
 
 from lockflight.policy import gates
+
+
+def _has_command(message: str, command: str | None) -> bool:
+    """With further options, it is another command."""
+    return bool(command and re.search(f"{re.escape(command)}(?! -)", message))
 
 
 @pytest.fixture(autouse=True)
@@ -14,7 +21,7 @@ def _closed_gates_have_steps():
     def checked(rows):
         lacking.update((row.gate, row.verdict.reason) for row in rows if not (row.verdict.open or row.verdict.steps))
         verdicts = (row.verdict for row in rows)
-        repeated.update(v.message for v in verdicts for each in v.steps if each.command and each.command in v.message)
+        repeated.update(v.message for v in verdicts for each in v.steps if _has_command(v.message, each.command))
         return original(rows)
 
     gates.without_consequences = checked

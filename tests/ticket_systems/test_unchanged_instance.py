@@ -66,8 +66,9 @@ async def test_the_gate_says_that_the_ticket_has_not_waited_for_the_quorum(rig):
     await rig.run(20)
     (condition,) = [each for each in rig.change["conditions"] if each["type"] == "Approved"]
     for message in (rig.closed_gates["ChangeControl"][1], condition["message"]):
-        assert "lockflight -n payments approve chg-1 --role cab" in message
+        assert "approve the change in Lockflight" in message
         assert "wait for 2 from cab" in message
+    assert "lockflight -n payments approve chg-1 --role cab" in rig.change["nextSteps"][0]["command"]
     await rig.fake.approve("chg-1", "bob")
     await rig.deployed()
 

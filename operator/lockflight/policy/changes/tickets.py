@@ -16,7 +16,6 @@ from lockflight.api.changesystem import ChangeSystem
 from lockflight.api.common import RoleCount
 from lockflight.api.tickets import ChangeSystemUse, TicketApproval, TicketRecord, TicketStage
 from lockflight.policy.snapshot import EffectiveEnvironment
-from lockflight.policy.terms.approving import approve_command
 
 MAX_READING_AGE: Final = timedelta(seconds=60)
 
@@ -155,10 +154,9 @@ def why_ticket_falls_short(change: ChangeRequest, lacking: Sequence[RoleCount]) 
     if not lacking or ticket is None or ticket.reading is None or ticket.reading.stage is TicketStage.OPEN:
         return ""
     quorums = " and ".join(f"{need.count} from {need.role}" for need in lacking)
-    command = approve_command(change, f"--role {lacking[0].role}")
     return (
-        f"; {describe_ticket(ticket)} is approved and asks nobody else: approve with {command}, or have the approval "
-        f"rule in {ticket.system} wait for {quorums} at this risk, and request approval there again"
+        f"; {describe_ticket(ticket)} is approved and asks nobody else: approve the change in Lockflight, or "
+        f"have the approval rule in {ticket.system} wait for {quorums} at this risk, and request approval there again"
     )
 
 
