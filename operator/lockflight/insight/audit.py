@@ -6,7 +6,7 @@ from collections import Counter, deque
 from collections.abc import Callable, Container, Iterable, Iterator, Mapping, Sequence
 from dataclasses import dataclass
 from datetime import UTC, datetime
-from typing import Any, Final
+from typing import Any, Final, NamedTuple
 
 import rfc8785
 
@@ -318,9 +318,17 @@ def versions_that_took_effect(records: Iterable[AuditRecord], instant: datetime)
     ]
 
 
-_IN_FORCE: Final = "in force"
-_ENDED: Final = "ended"
-_LIFTED: Final = "lifted"
+class RuleState(NamedTuple):
+    """Whether a version of a rule applied."""
+
+    text: str
+    is_approved: bool = True
+    """Whether it had the approvals that it needed."""
+    is_over: bool = False
+    """Whether it is a freeze that had ended, or was lifted."""
+
+
+_IN_FORCE: Final = RuleState("in force")
 _GOVERNED: Final = ("ChangeSystem", "Environment", "FreezeWindow", "ReleaseCalendar")
 """Kinds for which governance requires approvals."""
 
@@ -331,7 +339,7 @@ class RuleVersion:
 
     record: AuditRecord
     approvers: tuple[str, ...]
-    state: str
+    standing: RuleState
     changes: tuple[str, ...]
     """The differences from the version that was in force before."""
     took_effect: datetime | None = None
@@ -354,14 +362,19 @@ class RuleVersion:
         return RulesChanged.of(self.record.spec).generation
 
     @property
+    def state(self) -> str:
+        """Its standing in words."""
+        return self.standing.text
+
+    @property
     def is_in_force(self) -> bool:
         """Whether it had the approvals that it needed."""
-        return self.state.startswith((_IN_FORCE, _ENDED, _LIFTED))
+        return self.standing.is_approved
 
     @property
     def is_over(self) -> bool:
         """Whether it is a freeze that had ended, or was lifted."""
-        return self.state.startswith((_ENDED, _LIFTED))
+        return self.standing.is_over
 
     def data(self) -> dict[str, Any]:
         """What the record itself does not say."""
@@ -394,7 +407,7 @@ def rule_version(record: AuditRecord, records: Sequence[AuditRecord], instant: d
     if state == _IN_FORCE and spec.subject.kind == "FreezeWindow":
         state = _state_of_freeze(version.spec, decisions, instant)
     if edits and (latest := edits[-1].generation) not in generations:
-        state += f"; version {latest} was not approved"
+        state = state._replace(text=f"{state.text}; version {latest} was not approved")
     return RuleVersion(record, approvers(decisions), state, changes, effect.record.instant if effect else None)
 
 
@@ -403,7 +416,7 @@ def _has_same_spec(one: RulesChanged, other: RulesChanged) -> bool:
     return one.spec == other.spec or (one.digest is not None and one.digest == other.digest)
 
 
-def _state_of_freeze(recorded: Mapping[str, Any], decisions: Sequence[Decided], instant: datetime) -> str:
+def _state_of_freeze(recorded: Mapping[str, Any], decisions: Sequence[Decided], instant: datetime) -> RuleState:
     """Whether a freeze that had its approvals still applied, or would."""
     try:
         spec = FreezeWindowSpec.model_validate(recorded, extra="ignore")
@@ -413,12 +426,12 @@ def _state_of_freeze(recorded: Mapping[str, Any], decisions: Sequence[Decided], 
     except ValueError:
         return _IN_FORCE
     if spec.train is not None and spec.lift is None:
-        return f"{_IN_FORCE} for train {spec.train.name}"
+        return RuleState(f"in force for train {spec.train.name}")
     approved = Counter(each.role for each in standing_approvals(decisions))
     needs = spec.override.approvals if spec.override else ()
     if spec.lift is not None and all(approved[need.role] >= need.count for need in needs):
-        return _LIFTED
-    return _IN_FORCE if nearest.current or nearest.next else _ENDED
+        return RuleState("lifted", is_over=True)
+    return _IN_FORCE if nearest.current or nearest.next else RuleState("ended", is_over=True)
 
 
 def _differences(version: RulesChanged, effect: TookEffect | None, own: Sequence[AuditRecord]) -> Iterable[Difference]:
@@ -444,18 +457,18 @@ def _digest_with_identities(version: RulesChanged, records: Sequence[AuditRecord
     return None
 
 
-def _state(version: RulesChanged, decisions: Sequence[Decided], needs: Mapping[str, int]) -> str:
+def _state(version: RulesChanged, decisions: Sequence[Decided], needs: Mapping[str, int]) -> RuleState:
     """Whether the version was in force. New freezes are in force at once."""
     kind, new, holds_train = version.record.subject.kind, version.generation == 1, "train" in version.spec
     if kind in CHART_VALUES_KINDS and needs:
-        return f"{_IN_FORCE} where the baseline is approved"
+        return RuleState("in force where the baseline is approved")
     if kind not in _GOVERNED or not needs or (kind == "FreezeWindow" and (new or holds_train)):
         return _IN_FORCE
     if any(each.decision == "Rejected" for each in decisions):
-        return "rejected: nothing could be promoted under it"
+        return RuleState("rejected: nothing could be promoted under it", is_approved=False)
     counts = Counter(each.role for each in standing_approvals(decisions))
     missing = [f"{count - counts[role]} of {role}" for role, count in needs.items() if counts[role] < count]
-    return f"not approved: lacked {', '.join(missing)}" if missing else _IN_FORCE
+    return RuleState(f"not approved: lacked {', '.join(missing)}", is_approved=False) if missing else _IN_FORCE
 
 
 def _required(version: RulesChanged, records: Iterable[AuditRecord], instant: datetime) -> dict[str, int]:
