@@ -1557,6 +1557,10 @@ spec:
                             description: The closed gate that asks for it.
                             maxLength: 32
                             type: string
+                          insteadOf:
+                            description: 'After a setback: the release in whose place another version may have to go on.'
+                            maxLength: 253
+                            type: string
                           kubectl:
                             description: How to do it with kubectl. Replace the words in capitals.
                             maxLength: 4096
@@ -1825,6 +1829,10 @@ spec:
                     gate:
                       description: The closed gate that asks for it.
                       maxLength: 32
+                      type: string
+                    insteadOf:
+                      description: 'After a setback: the release in whose place another version may have to go on.'
+                      maxLength: 253
                       type: string
                     kubectl:
                       description: How to do it with kubectl. Replace the words in capitals.
@@ -3168,6 +3176,10 @@ spec:
                     maxLength: 40
                     minLength: 1
                     pattern: ^[a-z0-9]([-a-z0-9]*[a-z0-9])?$
+                    type: string
+                  command:
+                    description: 'If a person has to decide: the command that goes back to that release.'
+                    maxLength: 256
                     type: string
                   finishedAt:
                     description: When the result was known.

@@ -1700,6 +1700,10 @@ spec:
                       description: The closed gate that asks for it.
                       maxLength: 32
                       type: string
+                    insteadOf:
+                      description: 'After a setback: the release in whose place another version may have to go on.'
+                      maxLength: 253
+                      type: string
                     kubectl:
                       description: How to do it with kubectl. Replace the words in capitals.
                       maxLength: 4096

@@ -3564,6 +3564,14 @@ spec:
                         such as sign-off on approvalroles/qa.'
                       maxLength: 256
                       type: string
+                    role:
+                      description: The role or the type of evidence of that permission.
+                      maxLength: 253
+                      type: string
+                    verb:
+                      description: The verb of that permission.
+                      maxLength: 16
+                      type: string
                   required:
                   - name
                   - givenBy
@@ -3878,6 +3886,14 @@ spec:
                       description: 'If people provide it: the permission they need,
                         such as sign-off on approvalroles/qa.'
                       maxLength: 256
+                      type: string
+                    role:
+                      description: The role or the type of evidence of that permission.
+                      maxLength: 253
+                      type: string
+                    verb:
+                      description: The verb of that permission.
+                      maxLength: 16
                       type: string
                   required:
                   - name
