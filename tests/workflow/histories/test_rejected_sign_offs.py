@@ -8,6 +8,7 @@ import pytest
 
 from lockflight.api.auditrecord import AuditAction
 from lockflight.insight.views.audit import record_row
+from lockflight.workflow.notifications.requests import decisions
 from tests.workflow.bank import BOARD
 from tests.workflow.company import Company, beginning, live
 from tests.workflow.fixes import NEW, candidate_accepted, candidate_in_uat
@@ -168,6 +169,8 @@ async def test_an_approver_accepts_it_by_name_and_not_by_approving(company, tool
     (accept,) = (each for each in await steps(company, SECOND) if each["action"] == "AcceptLoss")
     plan = (await company.status("ChangeRequest", CHANGE))["planDigest"]
     assert (accept["who"], accept["command"]) == ("cab", f"{ACCEPT} --generation 1 --plan {plan}")
+    (request,) = (each for each in decisions(company.process.deps, "payments") if each.command == accept["command"])
+    assert request.title.startswith(f"Decide whether {CHANGE} may go on despite a rejected sign-off")
     if tool == "kubectl":
         await with_kubectl(company, "carl", accept, "approvals")
     else:

@@ -75,15 +75,16 @@ def change_requests(
     meeting, use = _deciding_meeting(change, meetings), change.status.change_system
     # People are asked once, so the request waits for the link to the ticket. An emergency does not.
     lacks_link = use is not None and use.needs_ticket and use.ticket is None and change.spec.type is ChangeType.NORMAL
-    for step in steps:
-        if not step.is_on(change.kind, change.metadata) or step.at is not None:
-            continue
+    own = [each for each in steps if each.is_on(change.kind, change.metadata) and each.at is None]
+    is_approved = change.status.phase in _APPROVED
+    asks_for_approval = any(each.action is StepAction.APPROVE and not each.later for each in own)
+    for step in own:
         if step.action in (StepAction.APPROVE, StepAction.RATIFY) and not lacks_link:
             yield _approval_request(change, release, step, meeting)
         elif step.action is StepAction.CONFIRM:
             yield _confirmation_request(change, step)
-        elif step.action is StepAction.ACCEPT_LOSS and change.status.phase in _APPROVED:
-            # Until the change is approved otherwise, the request for its approval names the loss.
+        elif step.action is StepAction.ACCEPT_LOSS and (is_approved or not (asks_for_approval or step.later)):
+            # Otherwise, the request for its approval names the loss.
             yield _acceptance_request(change, step)
 
 
@@ -163,7 +164,9 @@ def _confirmation_request(change: ChangeRequest, step: NextStep) -> Item:
 
 
 def _acceptance_request(change: ChangeRequest, step: NextStep) -> Item:
-    losses = awaiting_acceptance(change)
+    if not (losses := awaiting_acceptance(change)):
+        heading = f"Decide whether {change.metadata.name} may go on despite a rejected sign-off"
+        return replace(_change_request(change, step, heading, "accept"), details=(plain(step.why or "", _MAX_LINE),))
     heading = f"Decide whether {change.metadata.name} may {what_it_would_do(losses)}"
     ways = "It waits until the team replaces the release, or one approver accepts the loss."
     return replace(

@@ -19,6 +19,7 @@ from lockflight.api.environment import Environment
 from lockflight.api.freezewindow import FreezeWindow
 from lockflight.api.in_force import InForce
 from lockflight.api.models import AnyObject, Rule
+from lockflight.api.next_steps import StepAction
 from lockflight.api.notifier import Notifier
 from lockflight.api.promotion import Phase, Promotion
 from lockflight.api.release import Release
@@ -176,7 +177,8 @@ def _entries_for_notifications(change: ChangeRequest) -> Iterable[tuple[Index, s
     status = change.status
     if status.phase is ChangePhase.SCHEDULED:
         yield Index.CHANGES_APPROVED, ""
-    is_asked = status.missing_approvals or status.unmet_conditions
+    may_accept = any(each.action is StepAction.ACCEPT_LOSS for each in status.next_steps or ())
+    is_asked = status.missing_approvals or status.unmet_conditions or may_accept
     concerns_somebody = is_asked or status.uncounted_approvals or status.missing_statements
     if status.phase in _UNDECIDED or concerns_somebody or awaiting_acceptance(change) or open_debts(change):
         yield Index.CHANGES_TO_DECIDE, ""
