@@ -15,8 +15,8 @@ from lockflight.insight.documents.overview import Completeness, audit_overview
 from lockflight.insight.population import RecordedChange, recorded_changes
 from lockflight.insight.views import board
 from lockflight.insight.views.audit import Scope
-from lockflight.policy.audit.deliveries import DeliveryRecords
 from lockflight.policy.delivery import recent_figures
+from lockflight.policy.history.deliveries import DeliveryRecords
 from lockflight.policy.record_comparison import ActualState, Deployed, compare
 from tests.simulation.judge import starts, statements
 from tests.simulation.judge.model import PRODUCTION, UAT
@@ -115,7 +115,7 @@ async def read_reports(stage: Stage) -> None:
     statements.check_exceptions(model, exceptions)
 
     history = DeliveryRecords(each.spec for each in records).history(promotions, releases, changes)
-    figures = recent_figures(history.promotions, history.releases, history.changes, [PRODUCTION], now)[-1].figures
+    figures = recent_figures(history, [PRODUCTION], now)[-1].figures
     failures = round((figures.failure_ratio or 0) * figures.deployments)
     statements.check_figures(model, statements.Figures(figures.deployments, failures, figures.recovery_time))
 

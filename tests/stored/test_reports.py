@@ -16,9 +16,9 @@ from lockflight.insight.population import (
     people_in,
     recorded_changes,
 )
-from lockflight.policy.audit.deliveries import DeliveryRecords
 from lockflight.policy.audit.events import Applied, Overridden
 from lockflight.policy.delivery import recent_figures
+from lockflight.policy.history.deliveries import DeliveryRecords
 from tests.stored.fixtures import EVERYTHING, FORMATS, Stored
 
 ALWAYS = datetime(2000, 1, 1, tzinfo=UTC), datetime(2999, 1, 1, tzinfo=UTC)
@@ -124,7 +124,7 @@ def test_the_records_give_the_delivery_figures_of_the_objects(format_: str) -> N
         open_changes = [each for each in changes if not (each.status.phase and each.status.phase.ended)]
         environments = sorted({each.spec.environment_ref.name for each in promotions})
         of_objects, of_trail = (
-            recent_figures(history.promotions, history.releases, history.changes, environments, now)
+            recent_figures(history, environments, now)
             for history in (
                 DeliveryRecords().history(promotions, releases, changes),
                 recorded.history(kept, releases, open_changes),

@@ -11,8 +11,9 @@ from lockflight.api.release import Release
 from lockflight.insight.population import recorded_changes
 from lockflight.operations.deployed import why_deploy_again
 from lockflight.policy.analysis.servers import MetricsServer
-from lockflight.policy.delivery import deployments, recoveries
+from lockflight.policy.delivery import deliveries, recoveries
 from lockflight.policy.environments.queue import expected_duration
+from lockflight.policy.history.deliveries import DeliveryRecords
 from lockflight.policy.terms.request import Request
 from lockflight.ports.metrics_servers import InvalidQueryError
 from lockflight.workflow.gather.snapshot import build_snapshot
@@ -460,8 +461,12 @@ async def test_figures_and_auditors_count_a_failed_watch_period_as_a_failure(wor
     await world.advance(hours=1)
     await world.deploy("1.2.0", "production")
     promotions, now = list(world.process.deps.store.list(Promotion, "payments")), world.clock.now()
-    assert [each.failed for each in deployments(promotions, {}, {}, ["production"])] == [False, True, False]
-    (recovery,) = recoveries(promotions, {}, ["production"])
+    assert [each.failed for each in deliveries(DeliveryRecords().history(promotions, (), ()), ["production"])] == [
+        False,
+        True,
+        False,
+    ]
+    (recovery,) = recoveries(DeliveryRecords().history(promotions, (), ()), ["production"])
     assert timedelta(hours=1) <= recovery.took < timedelta(minutes=62)
     population = recorded_changes(world.records(*AuditAction), now - timedelta(days=1), now + timedelta(days=1))
     assert [each.outcome for each in population] == ["Succeeded", "Unhealthy", "Succeeded"]

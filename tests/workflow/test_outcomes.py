@@ -122,6 +122,28 @@ async def test_a_rollback_stays_one_when_its_promotion_is_deleted():
     assert (words(world, "1.0.0"), words(world, "1.1.0")) == ("Runs", "Rolled back at TIME")
 
 
+async def test_a_release_does_not_run_again_when_the_promotion_that_removed_it_is_deleted():
+    world = await deployed("1.0.0")
+    await world.change("off", "payments-1.0.0", "Manual", action="Remove")
+    await act(world, "Remove", "1.0.0", "off", role="cab")
+    await world.delete("Promotion", "under-off-remove")
+    assert words(world, "1.0.0") == "Not known to run"
+
+
+async def test_a_release_keeps_running_while_the_environment_still_shows_one_that_was_backed_out():
+    world = await deployed("1.0.0")
+    world.helm.fail("payments-app")
+    await approved(world, "1.1.0", strategy="HelmRollback")
+    failed = outcome(world, "1.1.0").promotion
+    environment = world.process.store.get(Environment, "payments", "production")
+    row = environment.status.targets[0].with_fields(
+        release="payments-1.1.0", promotion_uid=failed.metadata.uid, deployed_at=failed.status.finished_at
+    )
+    behind = environment.with_fields(status=environment.status.with_fields(targets=(row,)))
+    outcomes = Outcomes((*world.cluster.everything(), behind)).of_application("payments", "payments", "production")
+    assert [each.state for each in outcomes] == [State.RUNS, State.BACKED_OUT]
+
+
 async def test_the_day_is_named_unless_it_is_today():
     replaced, zone = outcome(await deployed("1.0.0", "1.1.0"), "1.0.0"), ZoneInfo("Asia/Tokyo")
     local = replaced.at.astimezone(zone)

@@ -1,8 +1,7 @@
 """What a promotion or its rollback removes, and the permission to delete data."""
 
-from collections.abc import Mapping
 from enum import StrEnum
-from typing import TYPE_CHECKING, Annotated, Any, Final, Literal
+from typing import TYPE_CHECKING, Annotated, Final, Literal
 
 from pydantic import Field
 
@@ -133,9 +132,3 @@ class WithRemovalOptions(Schema):
 
 UNINSTALL: Final = RemovalOptions.model_construct()
 """What a removal does without options."""
-
-
-def recorded_options(facts: Mapping[str, Any]) -> RemovalOptions:
-    """The options of a removal, from the facts of an audit record about its promotion."""
-    recorded = facts.get("removal") or {}
-    return RemovalOptions.model_construct(keep_running=recorded.get("keepRunning"), left_in=recorded.get("leftIn"))

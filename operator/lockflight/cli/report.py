@@ -55,10 +55,10 @@ from lockflight.operations.reports import CHANGE_SIGNATURES, change_document
 from lockflight.operations.stacks import calendars_of_stack
 from lockflight.operations.strategy import process_document
 from lockflight.operations.trail import delivery_records
-from lockflight.policy.audit.deliveries import DeliveryHistory, DeliveryRecords
 from lockflight.policy.calendar.times import InvalidTime
 from lockflight.policy.calendar.trains import past_trains
 from lockflight.policy.delivery import RecentFigures, recent_figures
+from lockflight.policy.history.deliveries import DeliveryHistory, DeliveryRecords
 from lockflight.ports.audit import Archive
 
 
@@ -238,7 +238,7 @@ def cadence(
     recorded, names = delivery_records(app, root, archive), [e.metadata.name for e in environments]
     stack = app.namespace
     history = _history(app, root, recorded or DeliveryRecords(), names, archive)
-    recent = recent_figures(history.promotions, history.releases, history.changes, names, app.now())
+    recent = recent_figures(history, names, app.now())
     trains = _last(app, calendars[0], count) if calendars else ()
     since = counted_since(calendars[0], trains, app.now()) if calendars else None
     gap = describe_gap(recorded, first_counted(trains, app.now(), since))
@@ -248,7 +248,7 @@ def cadence(
         _without_trains(app, recent, delivery, gap)
         return
     calendar = calendars[0]
-    metrics = maturity(trains, history.promotions, history.releases, history.changes, names, limits, since=since)
+    metrics = maturity(trains, history, names, limits, since=since)
     if delivery.form or delivery.target:
         cadence_report = cadence_document(stack, calendar, metrics, recent, app.now(), gap=gap)
         deliver(app, cadence_report, delivery, ZoneInfo(calendar.spec.time_zone))

@@ -1,15 +1,13 @@
 """What the audit records of earlier versions lack, derived from what they have. No record is changed or made here."""
 
 import re
-from collections.abc import Callable, Iterable, Mapping, Sequence
-from typing import Any, Final
+from collections.abc import Callable, Iterable, Sequence
+from typing import Final
 
 from lockflight.api import reasons
-from lockflight.api.auditrecord import AuditRecordSpec
-from lockflight.api.promotion import Action, Phase
-from lockflight.policy.audit.events import Applied, ChangeEnded, Overridden, RecordedDecision, Start
-
-_Facts = Mapping[str, Any]
+from lockflight.api.promotion import Action, Execution, Phase, WaveStatus
+from lockflight.policy.audit.events import Applied, ChangeEnded, Course, Finished, Overridden, RecordedDecision, Start
+from lockflight.policy.history.deployment import Deployment
 
 _APPROVERS: Final = re.compile(r" is approved by (.+?)(?:, until .*)?$")
 _EXEMPTION: Final = re.compile(r"(?:^exempt from|\);) freeze (\S+) \(")
@@ -69,41 +67,48 @@ def freezes(start: Start) -> tuple[str, ...]:
     return tuple(_EXEMPTION.findall(start.verdict_of(reasons.FREEZE).message))
 
 
-def authorization(start: AuditRecordSpec) -> _Facts:
-    """Under which kind of change it started. What is not known is None."""
-    change = start.facts.get("change") or {}
-    is_back_out = any(each.get("reason") == reasons.BACK_OUT for each in start.facts.get("verdicts") or ())
-    return {"changeType": change.get("type"), "incident": change.get("incident"), "backOut": is_back_out or None}
-
-
 # Other records
 
 
-def course(status: _Facts, end: AuditRecordSpec) -> dict[str, Any]:
-    """The fact ``course`` for a record without it, from the history of phases and from the records before."""
-    facts = end.facts
-    history = [(step["phase"], step["at"]) for step in facts.get("history") or ()]
-    starts = [at for phase, at in history if phase == Phase.DEPLOYING]
-    found: dict[str, Any] = {"finishedAt": history[-1][1] if history else end.at}
-    if not starts and "execution" not in status:
-        return found
-    execution = status.get("execution") or {"holder": "", "fencing": 0}
-    found["execution"] = execution | ({"startedAt": starts[0]} if starts else {})
-    states = [each["state"] for each in facts.get("components") or ()]
-    has_stopped = facts["phase"] in (Phase.FAILED, Phase.ABORTED)
-    if has_stopped and "remediation" not in execution and all(state == "Pending" for state in states):
-        found["execution"]["remediation"] = "None"
-    begun = {wave["cluster"]: wave for wave in status.get("waves", ())}
-    found["waves"] = [
-        begun.get(cluster, {}) | {"cluster": cluster, "state": state, "planDigest": facts["planDigest"]}
-        for cluster, state in (facts.get("clusters") or {}).items()
-    ]
-    verified = (at for phase, at in history if phase in _AFTER_VERIFICATION)
-    verified_at = status.get("verifiedAt") or next(verified, None)
-    last_start = max((index for index, (phase, _) in enumerate(history) if phase == Phase.DEPLOYING), default=0)
-    deployed_at = next((at for phase, at in history[last_start:] if phase == Phase.VERIFYING), verified_at)
-    known = {"deployedAt": deployed_at, "verifiedAt": verified_at, "verification": status.get("verification")}
-    return found | {name: value for name, value in known.items() if value is not None}
+def course(end: Finished, begun: Deployment | None) -> Course:
+    """The fact ``course`` for a record without it, from the history of phases and from what earlier records tell."""
+    starts = [index for index, each in enumerate(end.history) if each.phase is Phase.DEPLOYING]
+    started_at = end.history[starts[0]].at if starts else begun.started_at if begun else None
+    finished_at = end.history[-1].at if end.history else end.record.instant
+    if started_at is None:
+        return Course(finished_at=finished_at)
+    remediation = begun.remediation if begun else None
+    if end.phase in (Phase.FAILED, Phase.ABORTED) and all(each.state == "Pending" for each in end.components):
+        remediation = remediation or "None"
+    verified = (each.at for each in end.history if each.phase in _AFTER_VERIFICATION)
+    verified_at = (begun.verified_at if begun else None) or next(verified, None)
+    since_last_start = end.history[max(starts, default=0) :]
+    known = {wave.cluster: wave.dump() for wave in (begun.waves if begun else ())}
+    waves = (
+        known.get(cluster, {}) | {"cluster": cluster, "state": state, "planDigest": end.plan_digest}
+        for cluster, state in end.clusters.items()
+    )
+    execution = {"holder": "", "fencing": 0, "started_at": started_at, "remediation": remediation}
+    return Course(
+        execution=Execution.model_validate(execution),
+        deployed_at=next((each.at for each in since_last_start if each.phase is Phase.VERIFYING), verified_at),
+        verified_at=verified_at,
+        finished_at=finished_at,
+        waves=tuple(map(WaveStatus.model_validate, waves)),
+    )
+
+
+def left_changes(end: Finished, its_course: Course) -> bool:
+    """Whether the promotion has not taken everything back. Without the fact, as ``has_left_changes`` would say."""
+    if end.left_changes is not None:
+        return end.left_changes
+    if end.phase is Phase.ROLLED_BACK or its_course.execution is None:
+        return False
+    if any(wave.state == "Deployed" for wave in its_course.waves):
+        return True
+    if its_course.execution.remediation in ("Rollback", "Uninstall"):
+        return any(each.state in ("Deployed", "Failed", "Aborted") for each in end.components)
+    return its_course.execution.remediation != "None"
 
 
 def decisions_behind(end: ChangeEnded, decided: Sequence[RecordedDecision]) -> Sequence[RecordedDecision]:

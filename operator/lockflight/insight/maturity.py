@@ -1,25 +1,17 @@
 """Calculates delivery metrics per release train, and whether they justify a faster release cadence."""
 
-from collections.abc import Iterable, Iterator, Mapping, Sequence
+from collections.abc import Iterator, Sequence
 from dataclasses import dataclass, replace
 from datetime import datetime, timedelta
 from typing import Final
 
-from lockflight.api.changerequest import ChangeRequest
-from lockflight.api.promotion import Action, Phase, Promotion
-from lockflight.api.release import Release
+from lockflight.api.promotion import Action, Phase
 from lockflight.api.releasecalendar import ReleaseCalendar, TrainStatus
 from lockflight.api.routes import RouteKind
 from lockflight.policy.calendar.trains import past_trains
-from lockflight.policy.delivery import (
-    Deployment,
-    Rollback,
-    deployments,
-    median_duration,
-    per_deployment,
-    rollbacks,
-    started_at,
-)
+from lockflight.policy.delivery import Delivery, deliveries, median_duration, per_deployment, rollbacks
+from lockflight.policy.history.deliveries import DeliveryHistory
+from lockflight.policy.history.deployment import Deployment
 
 WITHOUT_TRAIN: Final = "outside trains"
 """The row for deployments that do not belong to a train, such as emergencies."""
@@ -104,12 +96,10 @@ def counted_since(calendar: ReleaseCalendar, trains: Sequence[TrainStatus], now:
     return calendar.metadata.creation_timestamp if len(trains) == len(past_trains(calendar, now)) else None
 
 
-def maturity(  # noqa: PLR0913
+def maturity(
     trains: Sequence[TrainStatus],
-    promotions: Iterable[Promotion],
-    releases: Mapping[str, Release],
-    changes: Mapping[str, ChangeRequest],
-    production: Iterable[str],
+    history: DeliveryHistory,
+    production: Sequence[str],
     thresholds: Thresholds,
     *,
     since: datetime | None,
@@ -120,33 +110,25 @@ def maturity(  # noqa: PLR0913
     that train is in production. Passages belong to the train that deployed the release to production. What began
     before the first train counts only from ``since`` on.
     """
-    all_promotions, production = tuple(promotions), tuple(production)
     rows = {t.name: TrainMetrics(t.name) for t in trains} | {WITHOUT_TRAIN: TrainMetrics(WITHOUT_TRAIN)}
     train_by_release: dict[str, str] = {}
     first = min((*(train.production for train in trains), *filter(None, [since])), default=None)
-    placed = [
-        (each, _train_of(each, releases.get(each.promotion.spec.release_ref.name), _open_at(trains, each.started_at)))
-        for each in deployments(all_promotions, releases, changes, production)
-    ]
-    for deployment, train in placed:
-        if first is not None and first <= deployment.started_at:
-            rows[train] = _add_deployment(rows[train], deployment)
-            train_by_release.setdefault(deployment.promotion.spec.release_ref.name, train)
-    for rollback in rollbacks(all_promotions, changes, production):
+    placed = [(each, _train_of(each.deployment, trains)) for each in deliveries(history, production)]
+    for delivery, train in placed:
+        if first is not None and first <= delivery.started_at:
+            rows[train] = _add_delivery(rows[train], delivery)
+            train_by_release.setdefault(delivery.deployment.release, train)
+    for rollback in rollbacks(history, production):
         if first is not None and first <= rollback.started_at:
-            so_far = rows[_train_of_rollback(rollback, placed, _open_at(trains, rollback.started_at))]
-            rows[so_far.train] = replace(
-                so_far, rollbacks=so_far.rollbacks + 1, emergencies=so_far.emergencies + rollback.emergency
+            row = rows[_train_of_rollback(rollback, placed, _open_at(trains, rollback.started_at))]
+            rows[row.train] = replace(
+                row, rollbacks=row.rollbacks + 1, emergencies=row.emergencies + rollback.is_emergency
             )
-    for promotion in all_promotions:
-        train_name = train_by_release.get(promotion.spec.release_ref.name)
-        deployed = (
-            promotion.spec.action is Action.DEPLOY
-            and not promotion.status.adoption
-            and started_at(promotion) is not None
-        )
-        if train_name is not None and deployed and promotion.status.phase is Phase.SUCCEEDED:
-            rows[train_name] = _add_passage(rows[train_name], promotion)
+    for each in history.started_in():
+        has_passed = each.action is Action.DEPLOY and each.phase is Phase.SUCCEEDED and not each.is_adoption
+        if has_passed and each.release in train_by_release:
+            row = rows[train_by_release[each.release]]
+            rows[row.train] = replace(row, passages=row.passages + 1, automated=row.automated + each.is_checked)
     metrics = tuple(rows.values())
     total = _total(metrics)
     return Maturity(metrics, total, tuple(_reasons_against(metrics, total, thresholds)))
@@ -157,46 +139,37 @@ def _open_at(trains: Sequence[TrainStatus], instant: datetime) -> list[TrainStat
     return [train for train in trains if train.production <= instant < train.production_until]
 
 
-def _train_of(deployment: Deployment, release: Release | None, open_trains: Sequence[TrainStatus]) -> str:
+def _train_of(deployment: Deployment, trains: Sequence[TrainStatus]) -> str:
     """The one in which it replaced a candidate, or that it names, or else the first whose cut-off it has met."""
-    route = deployment.promotion.status.route
+    route, open_trains = deployment.route, _open_at(trains, deployment.started_at)
     takes_train = route is None or route.kind is RouteKind.TRAIN or route.needs_train
-    if deployment.emergency or not takes_train or not open_trains:
+    if deployment.is_emergency or not takes_train or not open_trains:
         return WITHOUT_TRAIN
     if route and route.replaces and any(train.name == route.replaces.train for train in open_trains):
         return route.replaces.train
-    created, named = (release.metadata.creation_timestamp, release.spec.train) if release else (None, None)
+    created, named = deployment.origin.created_at, deployment.origin.train
     met = [train.name for train in open_trains if created is None or created < train.cut_off]
     return named if named is not None and named in met else next(iter(met), open_trains[-1].name)
 
 
 def _train_of_rollback(
-    rollback: Rollback, placed: Sequence[tuple[Deployment, str]], open_trains: Sequence[TrainStatus]
+    rollback: Deployment, placed: Sequence[tuple[Delivery, str]], open_trains: Sequence[TrainStatus]
 ) -> str:
-    target = rollback.environment, rollback.promotion.status.application
-    earlier = (
-        train
-        for each, train in reversed(placed)
-        if each.started_at <= rollback.started_at and (each.environment, each.promotion.status.application) == target
-    )
-    train = next(earlier, WITHOUT_TRAIN)
+    target = rollback.environment, rollback.application
+    earlier = ((each.deployment, train) for each, train in reversed(placed) if each.started_at <= rollback.started_at)
+    train = next((train for each, train in earlier if (each.environment, each.application) == target), WITHOUT_TRAIN)
     return train if any(each.name == train for each in open_trains) else WITHOUT_TRAIN
 
 
-def _add_deployment(row: TrainMetrics, deployment: Deployment) -> TrainMetrics:
+def _add_delivery(row: TrainMetrics, delivery: Delivery) -> TrainMetrics:
     return replace(
         row,
         deployments=row.deployments + 1,
-        failed=row.failed + deployment.failed,
-        emergencies=row.emergencies + deployment.emergency,
-        hotfixes=row.hotfixes + deployment.hotfix,
-        leads=(*row.leads, deployment.lead_time) if deployment.lead_time is not None else row.leads,
+        failed=row.failed + delivery.failed,
+        emergencies=row.emergencies + delivery.deployment.is_emergency,
+        hotfixes=row.hotfixes + delivery.is_hotfix,
+        leads=(*row.leads, delivery.lead_time) if delivery.lead_time is not None else row.leads,
     )
-
-
-def _add_passage(row: TrainMetrics, promotion: Promotion) -> TrainMetrics:
-    checked = any(check.state == "Passed" for check in promotion.status.verification)
-    return replace(row, passages=row.passages + 1, automated=row.automated + checked)
 
 
 def _total(rows: Sequence[TrainMetrics]) -> TrainMetrics:

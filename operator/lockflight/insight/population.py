@@ -15,7 +15,6 @@ from lockflight.api.changerequest import ChangeRequest
 from lockflight.api.promotion import Action, Phase, Promotion
 from lockflight.api.reasons import STANDARD_PATTERN
 from lockflight.formats import records as older
-from lockflight.insight.recorded_fates import RecordedFates
 from lockflight.policy.analysis.watch import is_inconclusive
 from lockflight.policy.audit.events import (
     LOCKFLIGHT,
@@ -40,6 +39,7 @@ from lockflight.policy.audit.events import (
 from lockflight.policy.changes.counted import approvals_in_status, standing_approvals
 from lockflight.policy.changes.removal_words import removal_noun
 from lockflight.policy.history.outcome import Outcome
+from lockflight.policy.history.trail import SealedOutcomes
 
 HEADERS: Final = ("Raised by", "Approved by", "Released by", "Reviewed by")
 """The columns of ``people`` and ``people_in``."""
@@ -488,7 +488,7 @@ class _Context:
         self._last_starts: dict[tuple[str, str], AuditRecordSpec] = {}
         self._under_change: dict[tuple[str, str, str], list[AuditRecordSpec]] = {}
         self._targets: set[tuple[str, str, str]] = set()
-        self._outcomes = RecordedFates(records)
+        self._outcomes = SealedOutcomes(records)
         for record in records:
             spec = record.spec
             change_key = spec.stack, spec.subject.uid

@@ -118,7 +118,7 @@ class Sources:
         m = self._completed(m, records, [*(deleted.objects if deleted else ()), *archived])
         if deleted is not None:
             outcomes = (
-                self._recorded_fates(change, m) if change.status.used_by and not m.outcomes.of_change(change) else ()
+                self._sealed_outcomes(change, m) if change.status.used_by and not m.outcomes.of_change(change) else ()
             )
             m = replace(m, remarks=[*deleted.remarks, *outcomes], described_release=deleted.release)
         for stack in sorted({row.stack for row in change.spec.releases or ()} - {self._stack}):
@@ -178,7 +178,7 @@ class Sources:
             return None
         return _Deleted(described.change, [*objects, described.change], remarks, described.release)
 
-    def _recorded_fates(self, change: ChangeRequest, m: Material) -> list[str]:
+    def _sealed_outcomes(self, change: ChangeRequest, m: Material) -> list[str]:
         """Without the promotions, only the records tell that a deployment was taken back after its change had ended."""
         choice = record_choice.about_change(self._stack, change.metadata.name, with_outcomes=True)
         created = change.metadata.creation_timestamp or m.now

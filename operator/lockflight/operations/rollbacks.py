@@ -313,11 +313,11 @@ def refuse_closed_way(app: Session, target: Environment, running: TargetStatus, 
 
 def expected_reversals(app: Session, release: Release, target: Environment) -> list[Reversal]:
     """What gate RollbackPlan will find for a deployment in each cluster, as far as people can read it."""
-    application, meta = release.spec.application, target.metadata
+    application = release.spec.application
     try:
         history = history_of(app, target, application)
     except ForbiddenError:
-        history = HelmHistory(meta.name, meta.uid, TargetPromotions(), ApplicationReleases())
+        history = HelmHistory(target)
     rows = {row.namespace: row for row in target.installed if row.application == application}
     return [
         Reversal.expected(replace(history, shown=rows.get(each.target_namespace(application))), release, each)
@@ -338,7 +338,7 @@ def history_of(app: Session, target: Environment, application: str, running: Tar
         for p in list_for_application(app, Promotion, application)
         if p.spec.environment_ref.name == name and p.application == application and not p.spec.left_in
     )
-    return HelmHistory(name, target.metadata.uid, promotions, ApplicationReleases(releases), shown=running)
+    return HelmHistory(target, promotions, ApplicationReleases(releases), shown=running)
 
 
 def covering_change(

@@ -37,8 +37,8 @@ from lockflight.operations.session import Session, StreamingApi
 from lockflight.operations.shelf import Shelf, whole
 from lockflight.policy.audit.archive import read_record, record_path, stack_folder
 from lockflight.policy.audit.chain import Finding, Flaw
-from lockflight.policy.audit.deliveries import DeliveryRecords
 from lockflight.policy.audit.losses import GapFinder, Loss, is_accepted, losses_in, unaccepted
+from lockflight.policy.history.deliveries import DeliveryRecords
 from lockflight.policy.record_comparison import ALL, HELM_FLAWS, ActualState, Deployed
 from lockflight.ports.audit import Archive, RestrictedArchive, archived_numbers, read_files, stacks_in_archive
 from lockflight.ports.errors import PortError

@@ -1,10 +1,10 @@
 """Delivery figures: how often, how fast, and how well releases reach production (DORA).
 
 The report on release cadence and the metrics use the same functions, so that they agree. Their input comes from
-``policy.audit.deliveries``: a field that is used here has to be in its outlines.
+``policy.history.deliveries``.
 """
 
-from collections.abc import Container, Iterable, Mapping, Sequence
+from collections.abc import Collection, Iterable, Mapping, Sequence
 from dataclasses import dataclass
 from datetime import datetime, timedelta
 from enum import Enum, auto
@@ -12,13 +12,12 @@ from math import ceil
 from statistics import median
 from typing import Final
 
-from lockflight.api.changerequest import ChangeRequest
-from lockflight.api.common import ChangeType
-from lockflight.api.promotion import Action, Phase, Promotion
-from lockflight.api.release import Release, ReleaseType
+from lockflight.api.promotion import Action, Phase
+from lockflight.api.release import ReleaseType
+from lockflight.policy.history.deliveries import DeliveryHistory
+from lockflight.policy.history.deployment import Deployment
 from lockflight.policy.history.outcome import State
-from lockflight.policy.history.outcomes import Outcomes
-from lockflight.policy.terms.progress import clusters_with_release, failed_watch
+from lockflight.policy.terms.progress import clusters_with_release
 
 WINDOWS: Final = {"30d": timedelta(days=30), "90d": timedelta(days=90)}
 """For how long back the figures are computed."""
@@ -50,89 +49,44 @@ ENDS: Final[Mapping[Phase, End]] = {
 
 
 @dataclass(frozen=True, slots=True)
-class Deployment:
+class Delivery:
     """A deployment to production that was started."""
 
-    promotion: Promotion
-    started_at: datetime
+    deployment: Deployment
     failed: bool
     """Whether it failed, also in its watch period, was aborted, or was rolled back later."""
-    emergency: bool
-    """Whether it was made under an emergency change."""
-    hotfix: bool
-    """Whether it deployed a release of type Hotfix."""
-    lead_time: timedelta | None
-    """From the commit, or else the creation of the release, until it was deployed. None if it failed."""
 
     @property
-    def environment(self) -> str:
-        """The name of the environment."""
-        return self.promotion.spec.environment_ref.name
+    def started_at(self) -> datetime:
+        """When it began to deploy."""
+        return self.deployment.started_at
+
+    @property
+    def is_hotfix(self) -> bool:
+        """Whether it deployed a release of type Hotfix."""
+        return self.deployment.origin.type is ReleaseType.HOTFIX
+
+    @property
+    def lead_time(self) -> timedelta | None:
+        """From the commit, or else the creation of the release, until it was deployed. None if it failed."""
+        origin, deployed_at = self.deployment.origin, self.deployment.deployed_at
+        was_created_again = origin.created_at is not None and origin.created_at > self.started_at
+        began = origin.committed_at or (None if was_created_again else origin.created_at)
+        return deployed_at - began if began and deployed_at and not self.failed else None
 
 
-def started_at(promotion: Promotion) -> datetime | None:
-    """When it began to deploy; None if it has not."""
-    return promotion.status.execution.started_at if promotion.status.execution else None
-
-
-def deployments(
-    promotions: Iterable[Promotion],
-    releases: Mapping[str, Release],
-    changes: Mapping[str, ChangeRequest],
-    environments: Iterable[str],
-) -> list[Deployment]:
+def deliveries(history: DeliveryHistory, environments: Collection[str]) -> list[Delivery]:
     """The deployments of one stack to these environments, the earliest first."""
-    started = _started(promotions, environments)
-    outcomes = Outcomes((*(promotion for _, promotion in started), *releases.values()))
-    failed = failed_deployments([promotion for _, promotion in started], changes, outcomes)
-    return [
-        _deployment(promotion, started_at, releases, changes, failed)
-        for started_at, promotion in started
-        if promotion.spec.action is Action.DEPLOY
-    ]
+    started = _started(history, environments)
+    outcomes = (each for target in history.targets if target.environment in environments for each in target.outcomes)
+    undone = {each.deployment.uid for each in outcomes if each.deployment and each.state is State.ROLLED_BACK}
+    undone |= _rolled_back_under_change(history, started)
+    return [Delivery(each, _has_failed(each) or each.uid in undone) for each in started if each.action is Action.DEPLOY]
 
 
-def failed_deployments(
-    promotions: Sequence[Promotion], changes: Mapping[str, ChangeRequest], outcomes: Outcomes
-) -> frozenset[str]:
-    """The UIDs of the deployments that have failed, or were rolled back later. A change knows of deleted rollbacks."""
-    started = _started(promotions, (each.spec.environment_ref.name for each in promotions))
-    taken_back = _rolled_back_later(started, changes)
-
-    def was_rolled_back(promotion: Promotion) -> bool:
-        outcome = outcomes.of_promotion(promotion)
-        return promotion.metadata.uid in taken_back or (outcome is not None and outcome.state is State.ROLLED_BACK)
-
-    deployed = (promotion for _, promotion in started if promotion.spec.action is Action.DEPLOY)
-    return frozenset(each.metadata.uid for each in deployed if has_failed(each) or was_rolled_back(each))
-
-
-@dataclass(frozen=True, slots=True)
-class Rollback:
-    """A rollback in production that was started. What a failed deployment takes back by itself is none."""
-
-    promotion: Promotion
-    started_at: datetime
-    emergency: bool
-    """Whether it had an emergency change of its own."""
-
-    @property
-    def environment(self) -> str:
-        """The name of the environment."""
-        return self.promotion.spec.environment_ref.name
-
-
-def rollbacks(
-    promotions: Iterable[Promotion], changes: Mapping[str, ChangeRequest], environments: Iterable[str]
-) -> list[Rollback]:
-    """The rollbacks of one stack in these environments, the earliest first."""
-    started = _started(promotions, environments)
-    outcomes = Outcomes((*(promotion for _, promotion in started), *changes.values()))
-    return [
-        Rollback(promotion, began, outcomes.is_emergency(promotion))
-        for began, promotion in started
-        if promotion.rolls_back
-    ]
+def rollbacks(history: DeliveryHistory, environments: Collection[str]) -> list[Deployment]:
+    """The rollbacks in these environments, the earliest first. What a failed deployment takes back itself is none."""
+    return [each for each in _started(history, environments) if each.rolls_back]
 
 
 def per_deployment(count: int, deployments: int) -> float | None:
@@ -140,96 +94,45 @@ def per_deployment(count: int, deployments: int) -> float | None:
     return min(count / deployments, 1) if deployments else None
 
 
-def _started(promotions: Iterable[Promotion], environments: Iterable[str]) -> list[tuple[datetime, Promotion]]:
-    """What was started in these environments, the earliest first. An adoption delivers nothing."""
-    goals, delivering = frozenset(environments), (each for each in promotions if not each.status.adoption)
-    started_promotions = [
-        (began, p) for p in delivering if p.spec.environment_ref.name in goals and (began := started_at(p))
-    ]
-    return sorted(started_promotions, key=lambda row: row[0])
+def _started(history: DeliveryHistory, environments: Collection[str]) -> list[Deployment]:
+    """An adoption delivers nothing."""
+    return [each for each in history.started_in(environments) if not each.is_adoption]
 
 
-def _target(promotion: Promotion) -> tuple[str, str]:
-    return promotion.spec.environment_ref.name, promotion.status.application or ""
+def _target(each: Deployment) -> tuple[str, str]:
+    return each.environment, each.application
 
 
-def _rolled_back_later(
-    started: Sequence[tuple[datetime, Promotion]], changes: Mapping[str, ChangeRequest]
-) -> frozenset[str]:
+def _rolled_back_under_change(history: DeliveryHistory, started: Sequence[Deployment]) -> frozenset[str]:
     """The UIDs of the deployments that were rolled back under their change, or under another before it closed."""
-    last_rollbacks = {
-        (*_target(promotion), promotion.status.change): began
-        for began, promotion in started
-        if promotion.rolls_back and promotion.status.change is not None
-    }
-    under_same_change = (
-        promotion.metadata.uid
-        for began, promotion in started
-        if last_rollbacks.get((*_target(promotion), promotion.status.change or ""), began) > began
+    last = {(_target(each), each.change): each.started_at for each in started if each.rolls_back and each.change}
+    earlier = (
+        each for each in started if last.get((_target(each), each.change or ""), each.started_at) > each.started_at
     )
-    uses = (use for change in changes.values() for use in change.status.used_by)
-    return frozenset((*under_same_change, *(use.promotion_uid for use in uses if use.rolled_back_by)))
+    return history.rolled_back.union(each.uid for each in earlier)
 
 
-def _remediation(promotion: Promotion) -> str | None:
-    return promotion.status.execution.remediation if promotion.status.execution else None
-
-
-def _was_backed_out(promotion: Promotion) -> bool:
-    """Whether the promotion itself has taken back what it did in the cluster in which it stopped."""
-    status = promotion.status
-    if _remediation(promotion) not in ("Rollback", "Uninstall") or status.finished_at is None:
+def _was_backed_out(each: Deployment) -> bool:
+    """Whether it has taken back what it did in the cluster in which it stopped."""
+    if each.remediation not in ("Rollback", "Uninstall") or each.finished_at is None:
         return False
-    if status.left:
-        return all(each.verified for each in status.left)
-    return status.phase is Phase.ROLLED_BACK or all(c.state in ("RolledBack", "Pending") for c in status.components)
+    if each.left:
+        return all(part.verified for part in each.left)
+    return each.is_undone or any(wave.state == "RolledBack" for wave in each.waves)
 
 
-def has_failed(promotion: Promotion) -> bool:
-    """Whether a promotion that was started has failed, also in its watch period."""
-    status = promotion.status
-    if failed_watch(promotion) is not None:
+def _has_failed(each: Deployment) -> bool:
+    if each.unhealthy_at is not None:
         return True
-    match ENDS[status.phase] if status.phase is not None and status.phase.final else None:
+    match ENDS[each.phase] if each.phase is not None and each.phase.final else None:
         case End.FAILURE:
             return True
         case End.STOPPED:
-            return _remediation(promotion) != "None" or bool(clusters_with_release(status.waves))
+            return each.remediation != "None" or bool(clusters_with_release(each.waves))
         case End.REFUSED:
-            return status.verified_at is not None
+            return each.verified_at is not None
         case End.SUCCESS | End.UNFINISHED | None:
             return False
-
-
-def change_type(promotion: Promotion, change: ChangeRequest | None) -> ChangeType | None:
-    """The type of the change under which it started. ``change`` answers for what an older operator started."""
-    if promotion.status.authorization is not None:
-        return promotion.status.authorization.change_type
-    return change.spec.type if change is not None else None
-
-
-def _deployment(
-    promotion: Promotion,
-    began: datetime,
-    releases: Mapping[str, Release],
-    changes: Mapping[str, ChangeRequest],
-    failures: Container[str],
-) -> Deployment:
-    change, release = changes.get(promotion.status.change or ""), releases.get(promotion.spec.release_ref.name)
-    failed = promotion.metadata.uid in failures
-    source = release.spec.source if release else None
-    created_at = release.metadata.creation_timestamp if release else None
-    was_created_again = created_at is not None and created_at > began
-    created_at = (source.committed_at if source else None) or (None if was_created_again else created_at)
-    deployed = promotion.status.deployed_at
-    return Deployment(
-        promotion=promotion,
-        started_at=began,
-        failed=failed,
-        emergency=change_type(promotion, change) is ChangeType.EMERGENCY,
-        hotfix=release is not None and release.spec.type is ReleaseType.HOTFIX,
-        lead_time=deployed - created_at if created_at and deployed and not failed else None,
-    )
 
 
 @dataclass(frozen=True, slots=True)
@@ -241,32 +144,30 @@ class Recovery:
     took: timedelta
 
 
-def recoveries(
-    promotions: Iterable[Promotion], changes: Mapping[str, ChangeRequest], environments: Iterable[str]
-) -> list[Recovery]:
+def recoveries(history: DeliveryHistory, environments: Collection[str]) -> list[Recovery]:
     """How long applications were broken, until a deployment or rollback succeeded, or one had backed out.
 
     The time begins when the incident was opened for which the change was made, or else when a deployment failed.
     For one that backed out, that is its start.
     """
-    started = _started(promotions, environments)
-    taken_back, outages = _rolled_back_later(started, changes), _Outages()
-    for began, promotion in started:
-        deploys = promotion.spec.action is Action.DEPLOY
-        if deploys and _remediation(promotion) == "None":
+    started = _started(history, environments)
+    taken_back, outages = _rolled_back_under_change(history, started), _Outages()
+    for each in started:
+        deploys = each.action is Action.DEPLOY
+        if deploys and each.remediation == "None":
             # It failed before it had changed anything.
             continue
-        if deploys and _was_backed_out(promotion):
-            outages.note_back_out(promotion, began)
-        elif deploys and (has_failed(promotion) or promotion.metadata.uid in taken_back):
-            outages.note_failure(promotion, began)
-        elif promotion.status.phase is Phase.SUCCEEDED and (deploys or promotion.rolls_back):
-            outages.note_success(promotion, began, changes.get(promotion.status.change or ""))
+        if deploys and _was_backed_out(each):
+            outages.note_back_out(each)
+        elif deploys and (_has_failed(each) or each.uid in taken_back):
+            outages.note_failure(each)
+        elif each.phase is Phase.SUCCEEDED and (deploys or each.rolls_back):
+            outages.note_success(each)
     return outages.recoveries
 
 
 class _Outages:
-    """Follows promotions in the order of their starts, and knows since when each target is broken."""
+    """Follows deployments in the order of their starts, and knows since when each target is broken."""
 
     def __init__(self) -> None:
         self.recoveries: list[Recovery] = []
@@ -274,33 +175,29 @@ class _Outages:
         self._verified_but_bad: set[tuple[str, str]] = set()
         self._resolved_incidents: set[tuple[str, str, str]] = set()
 
-    def note_back_out(self, promotion: Promotion, began: datetime) -> None:
+    def note_back_out(self, each: Deployment) -> None:
         """It returns to the last verified release, which only helps if that one is good."""
-        status, target = promotion.status, _target(promotion)
-        if target not in self._verified_but_bad and status.finished_at is not None:
-            last_start = max([began, *(wave.started_at for wave in status.waves if wave.started_at)])
-            self._recover(promotion, self._broken_since.pop(target, last_start), status.finished_at)
+        if _target(each) not in self._verified_but_bad and each.finished_at is not None:
+            last_start = max([each.started_at, *(wave.started_at for wave in each.waves if wave.started_at)])
+            self._recover(each, self._broken_since.pop(_target(each), last_start), each.finished_at)
 
-    def note_failure(self, promotion: Promotion, began: datetime) -> None:
-        status, target, watch = promotion.status, _target(promotion), failed_watch(promotion)
-        self._broken_since.setdefault(target, (watch.finished_at if watch else None) or status.finished_at or began)
-        if status.verified_at is not None or watch is not None:
-            self._verified_but_bad.add(target)
+    def note_failure(self, each: Deployment) -> None:
+        self._broken_since.setdefault(_target(each), each.unhealthy_at or each.finished_at or each.started_at)
+        if each.verified_at or each.unhealthy_at:
+            self._verified_but_bad.add(_target(each))
 
-    def note_success(self, promotion: Promotion, began: datetime, change: ChangeRequest | None) -> None:
-        status, target = promotion.status, _target(promotion)
+    def note_success(self, each: Deployment) -> None:
+        target, incident = _target(each), each.incident
         self._verified_but_bad.discard(target)
         since = self._broken_since.pop(target, None)
-        source = status.authorization or (change.spec if change else None)
-        incident = source.incident if source else None
         if incident is not None and (*target, incident.id) not in self._resolved_incidents:
             self._resolved_incidents.add((*target, incident.id))
             since = incident.opened_at
         if since is not None:
-            self._recover(promotion, since, status.verified_at or status.finished_at or began)
+            self._recover(each, since, each.verified_at or each.finished_at or each.started_at)
 
-    def _recover(self, promotion: Promotion, since: datetime, ended: datetime) -> None:
-        self.recoveries.append(Recovery(promotion.spec.environment_ref.name, ended, max(ended - since, timedelta())))
+    def _recover(self, each: Deployment, since: datetime, ended: datetime) -> None:
+        self.recoveries.append(Recovery(each.environment, ended, max(ended - since, timedelta())))
 
 
 @dataclass(frozen=True, slots=True)
@@ -322,26 +219,12 @@ class DeliveryFigures:
     """Deployments and rollbacks under an emergency change."""
 
 
-def delivery_figures(
-    all_deployments: Iterable[Deployment],
-    recovered: Iterable[Recovery],
-    environment: str,
-    since: datetime,
-    all_rollbacks: Iterable[Rollback],
-) -> DeliveryFigures:
-    """The figures of an environment for the deployments and rollbacks that began after ``since``."""
-    return combined_figures(
-        [each for each in all_deployments if each.environment == environment and each.started_at >= since],
-        [each for each in recovered if each.environment == environment and each.at >= since],
-        [each for each in all_rollbacks if each.environment == environment and each.started_at >= since],
-    )
-
-
 def combined_figures(
-    recent: Sequence[Deployment], recovered: Iterable[Recovery], went_back: Sequence[Rollback]
+    recent: Sequence[Delivery], recovered: Iterable[Recovery], went_back: Sequence[Deployment]
 ) -> DeliveryFigures:
     """The figures of exactly these deployments, recoveries, and rollbacks, of any environments and stacks."""
-    emergency_rollbacks = sum(each.emergency for each in went_back)
+    emergency_rollbacks = sum(each.is_emergency for each in went_back)
+    rework = sum(each.is_hotfix or each.deployment.is_emergency for each in recent) + emergency_rollbacks
     leads = sorted(each.lead_time for each in recent if each.lead_time is not None)
     count = len(recent)
     return DeliveryFigures(
@@ -350,9 +233,9 @@ def combined_figures(
         lead_time=median_duration(leads),
         slow_lead_time=leads[ceil(len(leads) * _SLOW_QUANTILE) - 1] if leads else None,
         recovery_time=median_duration([each.took for each in recovered]),
-        rework_ratio=per_deployment(sum(each.hotfix or each.emergency for each in recent) + emergency_rollbacks, count),
+        rework_ratio=per_deployment(rework, count),
         rollbacks=len(went_back),
-        emergencies=sum(each.emergency for each in recent) + emergency_rollbacks,
+        emergencies=sum(each.deployment.is_emergency for each in recent) + emergency_rollbacks,
     )
 
 
@@ -365,21 +248,24 @@ class RecentFigures:
     figures: DeliveryFigures
 
 
-def recent_figures(
-    promotions: Sequence[Promotion],
-    releases: Mapping[str, Release],
-    changes: Mapping[str, ChangeRequest],
-    environments: Sequence[str],
-    now: datetime,
-) -> list[RecentFigures]:
+def recent_figures(history: DeliveryHistory, environments: Sequence[str], now: datetime) -> list[RecentFigures]:
     """The figures of a stack as metrics, the report on release cadence, and the page Delivery show them."""
-    all_deployments = deployments(promotions, releases, changes, environments)
-    recovered, went_back = recoveries(promotions, changes, environments), rollbacks(promotions, changes, environments)
-    return [
-        RecentFigures(name, window, delivery_figures(all_deployments, recovered, name, now - length, went_back))
-        for name in environments
-        for window, length in WINDOWS.items()
-    ]
+    rows = []
+    for name in environments:
+        delivered, recovered, went_back = (
+            deliveries(history, [name]),
+            recoveries(history, [name]),
+            rollbacks(history, [name]),
+        )
+        for window, length in WINDOWS.items():
+            since = now - length
+            figures = combined_figures(
+                [each for each in delivered if each.started_at >= since],
+                [each for each in recovered if each.at >= since],
+                [each for each in went_back if each.started_at >= since],
+            )
+            rows.append(RecentFigures(name, window, figures))
+    return rows
 
 
 def median_duration(durations: Sequence[timedelta]) -> timedelta | None:

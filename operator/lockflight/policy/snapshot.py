@@ -6,7 +6,7 @@ from dataclasses import KW_ONLY, dataclass, field, replace
 from datetime import timedelta
 from enum import Flag, auto
 from functools import cached_property, wraps
-from typing import Any, Self, TypeGuard, cast
+from typing import Any, NamedTuple, Self, TypeGuard, cast
 
 from lockflight.api.changerequest import ChangeRequest
 from lockflight.api.changesystem import ChangeSystem
@@ -82,6 +82,15 @@ class TargetPromotions(tuple[Promotion, ...]):
         return tuple(length for _, length in sorted(rows, reverse=True))
 
 
+class BuildId(NamedTuple):
+    """Equal for the same build: the same content with the same images. A digest does not cover what tags resolve to."""
+
+    digest: str
+    """The short one, as in the labels of Helm's storage."""
+    images: frozenset[str] = frozenset()
+    """Those that it names by tag, with their digests. A deleted release has lost them."""
+
+
 class ApplicationReleases(dict[str, Release]):
     """The releases of one application by name, with cached lookups. Never modify it."""
 
@@ -104,31 +113,30 @@ class ApplicationReleases(dict[str, Release]):
                 releases[version_label(release.spec.version), short_digest(release.status.digest)].append(release)
         return dict(releases)
 
-    @cached_property
-    def with_tags(self) -> frozenset[str]:
-        """The short digests of the releases that name an image by tag."""
-        return frozenset(short_digest(each.status.digest or "") for each in self.values() if each.status.images)
-
     def behind(self, revision: Revision) -> Release | None:
         """The release that a revision has deployed or, if that was deleted, another one with its digest."""
         own = self.by_labels.get((revision.version, revision.release_digest))
         return own[-1] if own else self.by_digest.get(revision.release_digest)
 
-    def same_images(self, digest: str, *versions: str) -> bool:
-        """Whether these versions with one short digest deploy the same images. A tag may have moved between them.
+    def build_id(self, digest: str, version: str) -> BuildId:
+        """The build with this digest and version, each in full or as a label."""
+        digest = short_digest(digest)
+        own = self.by_labels.get((version_label(version), digest))
+        release = own[-1] if own else None if version else self.by_digest.get(digest)
+        return BuildId(digest, frozenset(each.reference for each in release.status.images) if release else frozenset())
 
-        A deleted release has lost its images, so it only equals one that names none by tag.
-        """
-        labels = {version_label(each) for each in versions if each}
-        found = [self.by_labels.get((each, digest)) for each in labels]
-        return (
-            len({frozenset(i.reference for i in each[-1].status.images) if each else frozenset() for each in found}) < 2
-        )
+    def build_of(self, release: Release) -> BuildId:
+        """The build of one of these releases."""
+        return self.build_id(release.status.digest or "", release.spec.version)
+
+    @cached_property
+    def by_build(self) -> Mapping[BuildId, Release]:
+        """Releases by build. Of several, the last."""
+        return {self.build_of(each): each for each in self.values() if each.status.digest}
 
     def is_build(self, release: Release, digest: str, version: str) -> bool:
-        """Whether this digest and version, in full or as labels, stand for the release's content and images."""
-        own = short_digest(release.status.digest or "")
-        return short_digest(digest) == own and self.same_images(own, release.spec.version, version)
+        """Whether this digest and version stand for the release's build."""
+        return self.build_id(digest, version) == self.build_of(release)
 
     def has_deployed(self, release: Release, revision: Revision) -> bool:
         """The same for a revision."""
@@ -152,22 +160,19 @@ class ApplicationReleases(dict[str, Release]):
         """Existing Helm releases that any of the releases takes over."""
         return frozenset(name for r in self.values() for name in r.spec.adopted_helm_releases())
 
-    def verified(self, environment: str, *, promotion_uid: str, release_digest: str) -> bool:
-        """Whether this promotion, or any with this short release digest, was verified in the environment."""
-        uids, digests = self._proofs.get(environment, (frozenset(), frozenset()))
-        return promotion_uid in uids or release_digest in digests
+    def verified(self, environment: str, build: BuildId, promotion_uid: str = "") -> bool:
+        """Whether a passage says that this build, or this promotion, was verified in the environment."""
+        return (environment, build) in self._proofs or (environment, promotion_uid or None) in self._proofs
 
     @cached_property
-    def _proofs(self) -> Mapping[str, tuple[frozenset[str], frozenset[str]]]:
-        rows = defaultdict(list)
-        for release in self.values():
-            for row in release.status.environments:
-                if row.verified_at is not None:
-                    rows[row.name].append((row.promotion_uid, short_digest(row.digest)))
-        return {
-            name: (frozenset(uid for uid, _ in proofs if uid), frozenset(digest for _, digest in proofs if digest))
-            for name, proofs in rows.items()
-        }
+    def _proofs(self) -> frozenset[tuple[str, BuildId | str]]:
+        return frozenset(
+            (passage.name, proven)
+            for release in self.values()
+            for passage in release.status.environments
+            if passage.verified_at is not None
+            for proven in (self.build_id(passage.digest, release.spec.version), passage.promotion_uid)
+        )
 
 
 @dataclass(frozen=True, slots=True)

@@ -1,6 +1,6 @@
 """Which upstream environments a release has passed, and the proofs of it in the Release's status."""
 
-from collections.abc import Collection, Iterable, Iterator, Mapping, Sequence
+from collections.abc import Collection, Iterator, Mapping, Sequence
 from dataclasses import dataclass, replace
 from datetime import datetime
 from typing import Final
@@ -20,7 +20,7 @@ from lockflight.policy.changes.checks import emergency_owing_checks, step_to_che
 from lockflight.policy.changes.route import route_of
 from lockflight.policy.environments.related_applications import merge_neighbors
 from lockflight.policy.environments.soak_time import with_soak
-from lockflight.policy.environments.targets import running_periods
+from lockflight.policy.history.history import History
 from lockflight.policy.snapshot import EffectiveEnvironment, GateInput, PartialInput
 from lockflight.policy.terms.build_steps import (
     after_ill_health,
@@ -34,9 +34,8 @@ from lockflight.policy.terms.build_steps import (
 )
 from lockflight.policy.terms.gate_steps import new_version
 from lockflight.policy.terms.persons import BUILT_IN, Persons
-from lockflight.policy.terms.progress import failed_watch, start_order
+from lockflight.policy.terms.progress import failed_watch
 from lockflight.policy.terms.rights import AssumedRights
-from lockflight.policy.terms.same_second import without_counted
 from lockflight.policy.terms.status_text import describe_missing_check, ways_to_a_check
 from lockflight.policy.terms.verdicts import Verdict, denied, passed, waiting
 
@@ -434,11 +433,15 @@ def updated_passages(  # noqa: PLR0913
     }
     result = {row.name: row for row in rows if row.name not in environments}
     for name in environments.keys() | current.keys():
-        environment = environments.get(name)
-        into_environment = [p for p in promotions if p.spec.environment_ref.name == name and _ran_in(p, environment)]
-        row = current.get(name)
+        environment, stored = environments.get(name), current.get(name)
+        there = [p for p in promotions if p.spec.environment_ref.name == name and _ran_in(p, environment)]
+        if stored is None and not any(_is_of_release(each, release, digest) for each in there):
+            continue
+        history, row = History(name, there), stored
         uid = environment.metadata.uid if environment else ""
-        for promotion in sorted((p for p in into_environment if _is_of_release(p, release, digest)), key=start_order):
+        for promotion in (each.promotion for each in history.known):
+            if promotion is None or not _is_of_release(promotion, release, digest):
+                continue
             if promotion.status.deployed_at is None:
                 row = _with_unhealthy_cluster(row, promotion, uid, digest)
                 continue
@@ -446,16 +449,17 @@ def updated_passages(  # noqa: PLR0913
             row = _with_withdrawal(row, promotion, release, (needs or {}).get(name), persons)
             row = row and _with_watch(row, promotion)
         if row is not None:
-            row = _with_later_return(row, current.get(name))
-            uncounted = without_counted(into_environment, current.get(name))
-            row = with_soak(row, running_periods(row, release, uncounted), environment)
-            others = (p for p in into_environment if not _is_of_release(p, release, digest))
-            result[name] = row.with_fields(rolled_back_at=_rolled_back_at(row, current.get(name), others, now))
+            periods = history.running_periods(release.metadata.name, digest, stored)
+            row = with_soak(_with_later_return(row, stored), periods, environment)
+            rolled_back_at = _rolled_back_at(release, row, stored, history, now)
+            result[name] = (
+                row if rolled_back_at == row.rolled_back_at else row.with_fields(rolled_back_at=rolled_back_at)
+            )
     return tuple(row for _, row in sorted(result.items()))
 
 
 def _rolled_back_at(
-    row: Passage, stored: Passage | None, others: Iterable[Promotion], now: datetime
+    release: Release, row: Passage, stored: Passage | None, history: History, now: datetime
 ) -> datetime | None:
     """When it was first seen that a rollback has replaced its last deployment.
 
@@ -465,10 +469,9 @@ def _rolled_back_at(
         return None
     if stored is not None and stored.rolled_back_at is not None and stored.deployed_at == row.deployed_at:
         return stored.rolled_back_at
-    for each in sorted(others, key=start_order):
-        if each.status.deployed_at is not None and each.status.deployed_at >= row.deployed_at:
-            return now if each.spec.action is Action.ROLLBACK else None
-    return None
+    others = (each for each in history.known if (each.release, each.digest) != (release.metadata.name, row.digest))
+    successor = next((each for each in others if each.deployed_at and each.deployed_at >= row.deployed_at), None)
+    return now if successor is not None and successor.action is Action.ROLLBACK else None
 
 
 def _with_later_return(passage: Passage, stored: Passage | None) -> Passage:

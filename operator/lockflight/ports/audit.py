@@ -20,9 +20,9 @@ from lockflight.policy.audit.archive import (
     stack_of_path,
 )
 from lockflight.policy.audit.chain import AuditEntry, Head, SealedRule
-from lockflight.policy.audit.deliveries import DeliveryRecords
 from lockflight.policy.audit.losses import Loss
 from lockflight.policy.audit.release_records import ReleaseRecords
+from lockflight.policy.history.deliveries import DeliveryRecords
 from lockflight.policy.retention.archived import ArchivedObjects, archived_path, read_archived_file
 from lockflight.policy.signatures.trust import content_digest
 from lockflight.ports.errors import TamperedError, UnreachableError

@@ -21,7 +21,7 @@ from lockflight.api.models import AnyObject
 from lockflight.api.schema import METADATA_LIST, TOO_DEEP
 from lockflight.api.unreadable import advice, stack_of_record
 from lockflight.operations.manifests import edit_patch, trial_promotion
-from lockflight.policy.audit.deliveries import DELIVERY_ACTIONS, DeliveryRecords
+from lockflight.policy.history.deliveries import DELIVERY_ACTIONS, DeliveryRecords
 from lockflight.policy.terms.rights import APPROVAL_ROLES
 from lockflight.ports.errors import GoneError, RefusedError
 

@@ -167,9 +167,9 @@ class Figures:
             await asyncio.sleep(0)
             recorded = await self.deps.audit.deliveries(stack)
             history = recorded.history(
-                store.list(Promotion, stack), store.list(Release, stack), store.list(ChangeRequest, stack)
+                store.list(Promotion, stack), store.list(Release, stack), store.list(ChangeRequest, stack), names
             )
-            for row in recent_figures(history.promotions, history.releases, history.changes, names, now):
+            for row in recent_figures(history, names, now):
                 figures, labels = row.figures, {"stack": stack, "environment": row.environment, "window": row.window}
                 rows["deployments"].append((figures.deployments, labels))
                 _add(rows["change_failure_ratio"], figures.failure_ratio, labels)

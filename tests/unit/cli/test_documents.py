@@ -408,7 +408,7 @@ def _sealed(*entries: AuditEntry) -> list[Manifest]:
 def test_the_history_includes_deployments_of_deleted_promotions() -> None:
     api = _history()
     subject = AuditSubject(kind="Promotion", namespace=STACK, name="long-ago", uid="uid-long-ago")
-    common = {"environment": "production", "changeName": "chg-1"}
+    common = {"environment": "production", "release": "payments-1.9.0", "changeName": "chg-1"}
     applied = {**common, "application": "payments", "version": "1.9.0", "action": "Deploy", "tier": "Production"}
     for record in _sealed(
         AuditEntry(AuditAction.APPLIED, subject, facts=applied),

@@ -6,9 +6,9 @@ import pytest
 
 from lockflight.api.promotion import Phase, Promotion
 from lockflight.api.release import Source
-from lockflight.policy.delivery import DeliveryFigures, deployments, recent_figures, recoveries
+from lockflight.policy.delivery import DeliveryFigures, deliveries, recent_figures, recoveries
 from tests.unit.policy.builders import NOW, change, hours
-from tests.unit.policy.test_maturity import made, went
+from tests.unit.policy.test_maturity import made, of_objects, went
 
 DAY = timedelta(days=1)
 
@@ -20,8 +20,11 @@ def test_delivery_figures_count_only_production() -> None:
         went("1.1.1", NOW + DAY + hours(3)),
         went("1.2.0", NOW + 2 * DAY, to="uat"),
     ]
-    releases = {r.metadata.name: r for r in (made("1.0.0", NOW - hours(1)), made("1.1.1", NOW + DAY - hours(1)))}
-    month, quarter = recent_figures(promotions, releases, {}, ["production"], NOW + 31 * DAY)
+    releases = {
+        r.metadata.name: r
+        for r in (made("1.0.0", NOW - hours(1)), made("1.1.0", NOW), made("1.1.1", NOW + DAY - hours(1)))
+    }
+    month, quarter = recent_figures(of_objects(promotions, releases.values()), ["production"], NOW + 31 * DAY)
     assert (month.window, month.figures.deployments) == ("30d", 2)
     assert quarter.figures == DeliveryFigures(
         deployments=3,
@@ -62,7 +65,7 @@ def test_recovery_begins_with_the_incident_or_else_with_the_failed_deployment(
 ) -> None:
     incident = {"id": "INC-77", "severity": "Sev1", "openedAt": NOW + hours(opened)} if opened is not None else None
     given = {"type": "Emergency", "incident": incident} if incident else {}
-    found = recoveries(promotions, {"chg-1042": change(**given)}, ["production"])
+    found = recoveries(of_objects(promotions, (), [change(**given)]), ["production"])
     assert [recovery.took for recovery in found] == ([hours(took)] if took is not None else [])
 
 
@@ -70,11 +73,11 @@ def test_lead_times_start_at_the_commit() -> None:
     release = made("1.0.0", NOW)
     committed = Source(committed_at=NOW - DAY)
     release = release.with_fields(spec=release.spec.with_fields(source=committed))
-    (only,) = deployments([went("1.0.0", NOW)], {release.metadata.name: release}, {}, ["production"])
+    (only,) = deliveries(of_objects([went("1.0.0", NOW)], [release]), ["production"])
     assert only.lead_time == DAY + hours(1)
 
 
 def test_a_release_that_was_created_again_after_its_deployment_has_no_lead_time() -> None:
     release = made("1.0.0", NOW + DAY)
-    (deployment,) = deployments([went("1.0.0", NOW)], {release.metadata.name: release}, {}, ["production"])
+    (deployment,) = deliveries(of_objects([went("1.0.0", NOW)], [release]), ["production"])
     assert deployment.lead_time is None

@@ -10,6 +10,7 @@ from lockflight.api.release import Release
 from lockflight.api.routes import RouteKind, RouteStatus
 from lockflight.insight.maturity import WITHOUT_TRAIN, Maturity, Thresholds, maturity
 from lockflight.policy.calendar.trains import train_status, trains
+from lockflight.policy.history.deliveries import DeliveryHistory, DeliveryRecords
 from tests.unit.policy.builders import calendar, change, hours, promotion, release
 
 TRAINS = [train_status(trains(calendar()).train(index)) for index in range(3)]
@@ -40,12 +41,14 @@ def made(version: str, at: datetime) -> Release:
     return found.model_copy(update={"metadata": found.metadata.model_copy(update={"creation_timestamp": at})})
 
 
+def of_objects(promotions: Any, releases: Any = (), changes: Any = ()) -> DeliveryHistory:
+    return DeliveryRecords().history(promotions, releases, changes)
+
+
 def judge(*promotions: Promotion, changes: Any = (), releases: Any = (), **limits: Any) -> Maturity:
     return maturity(
         TRAINS,
-        promotions,
-        {r.metadata.name: r for r in releases},
-        {c.metadata.name: c for c in changes},
+        of_objects(promotions, releases, changes),
         ["production"],
         Thresholds(**limits),
         since=None,
@@ -135,7 +138,9 @@ def test_where_trains_overlap_a_deployment_and_its_rollback_count_for_the_train_
     ]
     built = [made("2.0.0", long.cut_off - hours(1)), made("2.1.0", long.cut_off), made("2.1.1", long.cut_off)]
     releases = {each.metadata.name: each for each in built}
-    found = maturity([long, TRAINS[1]], promotions, releases, {}, ["production"], Thresholds(), since=None)
+    found = maturity(
+        [long, TRAINS[1]], of_objects(promotions, releases.values()), ["production"], Thresholds(), since=None
+    )
     assert [(row.train, row.deployments, row.failed, row.rollbacks) for row in found.trains] == [
         ("2026.12", 1, 0, 0), ("2026.13", 1, 1, 1), (WITHOUT_TRAIN, 1, 0, 0),
     ]  # fmt: skip

@@ -9,11 +9,11 @@ from hypothesis import strategies as st
 
 from lockflight.api.common import parse_duration
 from lockflight.api.environment import Environment
-from lockflight.api.promotion import Phase, Promotion
+from lockflight.api.promotion import Phase, Promotion, WaveStatus
 from lockflight.api.release import Passage, Release
 from lockflight.policy.changes.automatic import automatic_promotions
 from lockflight.policy.environments.effective import merge_baseline
-from lockflight.policy.environments.targets import target_statuses
+from lockflight.policy.history.targets import target_statuses
 from lockflight.policy.terms.names import promotion_name
 from lockflight.policy.terms.persons import BUILT_IN
 from lockflight.policy.upstream import updated_passages, withdrawn_results
@@ -33,6 +33,7 @@ from tests.unit.policy.builders import (
 UAT = FIVE[3]
 OURS = "payments-2.4.0"
 OTHER = "payments-2.5.0"
+STOPPED = {"eu": "Deployed", "us": "RolledBack"}
 
 
 def ran(
@@ -179,6 +180,14 @@ def test_soak_time_ends_with_the_next_deployment_and_the_longest_is_kept(
     found = row(ran(30), *others)
     assert found.running_since == (NOW - hours(since) if since is not None else None)
     assert found.longest_soak == longest
+
+
+def test_soak_does_not_resume_after_an_abort_that_has_left_the_other_release_in_a_cluster() -> None:
+    aborted = ran(10, OTHER, Phase.ABORTED, verified=None, remediation="Rollback")
+    waves = (WaveStatus(cluster=name, state=state, plan_digest=digest(name)) for name, state in STOPPED.items())
+    assert (
+        row(ran(30), aborted.with_fields(status=aborted.status.with_fields(waves=tuple(waves)))).running_since is None
+    )
 
 
 def test_the_longest_soak_time_is_kept_when_later_ones_are_shorter() -> None:

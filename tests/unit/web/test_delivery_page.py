@@ -7,10 +7,10 @@ from zoneinfo import ZoneInfo
 import pytest
 
 from lockflight.api.auditrecord import AuditAction, AuditSubject
-from lockflight.api.promotion import Promotion
 from lockflight.insight.views import delivery as view
 from lockflight.policy.audit.chain import AuditEntry, genesis, head_of, next_record
-from lockflight.policy.delivery import Deployment
+from lockflight.policy.delivery import Delivery
+from lockflight.policy.history.deployment import Deployment, Origin
 from lockflight.ports.errors import UnreachableError
 from lockflight.web.person import Person
 from lockflight.workflow.audit.trail import record_manifest
@@ -86,10 +86,12 @@ async def test_figures_that_lack_an_object_say_so(api: KubeApi, opened: Open) ->
 @pytest.mark.parametrize("days", view.PERIODS)
 @pytest.mark.parametrize("count", [0, 1, 1500])
 def test_the_charts_have_each_deployment_of_the_period_once_and_stay_within_their_frame(days: int, count: int) -> None:
-    promotion = Promotion.model_validate(deployment("cards", "1.0.0", 1, 1)[1])
+    starts = [NOW - timedelta(hours=6 * n) for n in range(count)]
     deployments = [
-        Deployment(promotion, NOW - timedelta(hours=6 * n), n % 5 == 1, False, False, timedelta(hours=n - 1))
-        for n in range(count)
+        Delivery(
+            Deployment("cards", at, deployed_at=at, origin=Origin(committed_at=at - timedelta(hours=n - 1))), n % 5 == 1
+        )
+        for n, at in enumerate(starts)
     ]
     columns = view.columns(view.combine([view.Activity(deployments)]), NOW, days, ZoneInfo("Europe/Berlin"))
     assert sum(len(column.activity.deployments) for column in columns) == min(count, 4 * days + 1)

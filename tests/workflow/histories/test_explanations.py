@@ -10,7 +10,7 @@ from lockflight.api.auditrecord import AuditAction
 from lockflight.insight.population import recorded_changes
 from lockflight.operations.errors import ForbiddenError
 from lockflight.operations.reports import population_csv
-from lockflight.policy.audit.deliveries import DeliveryRecords
+from lockflight.policy.history.deliveries import DeliveryRecords
 from tests.unit.cli.fakes import FakeApi, data
 from tests.workflow.company import Company, live
 from tests.workflow.world import ROOT
@@ -82,8 +82,8 @@ async def test_the_auditor_sees_the_pattern_of_a_standard_change_and_who_approve
     assert normal.pre_approval is None
     assert re.fullmatch("standard change patch-upgrade covers it: .* approved by carl, cora", standard.pre_approval)
     assert f'"{standard.pre_approval}"' in population_csv([standard], None, "")
-    outlines = DeliveryRecords([each.spec for each in company.records()]).history((), (), ()).promotions
-    assert next(each for each in outlines if each.status.change == "std").status.route.kind == "Standard"
+    started = DeliveryRecords([each.spec for each in company.records()]).history((), (), ()).started_in()
+    assert next(each for each in started if each.change == standard.change_uid).route.kind == "Standard"
 
 
 async def test_an_emergency_says_what_it_owes_and_its_record_what_was_never_assessed(company: Company) -> None:

@@ -15,8 +15,8 @@ from lockflight.api.auditrecord import AuditRecord
 from lockflight.api.reviews import GapCause, Merge, ReviewedRange, Reviews, ReviewState
 from lockflight.insight.custody.commits import SealedHistories, SealedHistory
 from lockflight.insight.population import RecordedChange, RecordedKind, recorded_changes
-from lockflight.insight.recorded_fates import RecordedFates
 from lockflight.policy.audit.events import Applied, ReviewRule
+from lockflight.policy.history.trail import SealedOutcomes
 from lockflight.policy.source.commits import JudgedCommit, dropping_pull_requests, judge_commits
 from lockflight.policy.terms.persons import Persons
 
@@ -114,7 +114,7 @@ def deployments_in(
         brings_release = change.start and not change.start.is_uninstall_rollback
         if change.kind in (RecordedKind.DEPLOYMENT, RecordedKind.ROLLBACK) and brings_release:
             by_place[_place(change)].append(change)
-    trail = _Trail(SealedHistories(records), RecordedFates(records), persons_at)
+    trail = _Trail(SealedHistories(records), SealedOutcomes(records), persons_at)
     found = (each for starts in by_place.values() for each in _Follower(trail).follow(starts, begin))
     return tuple(sorted(found, key=lambda each: (each.first.at, each.place, each.first.record.spec.sequence)))
 
@@ -139,7 +139,7 @@ def _event(start: RecordedChange) -> Applied:
 @dataclass(frozen=True, slots=True)
 class _Trail:
     histories: SealedHistories
-    outcomes: RecordedFates
+    outcomes: SealedOutcomes
     persons_at: Callable[[datetime], Persons]
 
 

@@ -9,9 +9,9 @@ from lockflight.api.common import format_duration
 from lockflight.api.releasecalendar import DEFAULT_SPRINTS, Every, ReleaseCalendar, TrainRule, TrainStatus
 from lockflight.insight.documents.model import Document, Section, document, section, table, text
 from lockflight.insight.maturity import Maturity, TrainMetrics
-from lockflight.policy.audit.deliveries import DeliveryRecords
 from lockflight.policy.audit.losses import describe_losses
 from lockflight.policy.delivery import WINDOWS, RecentFigures
+from lockflight.policy.history.deliveries import DeliveryRecords
 
 HEADERS: Final = ("train", "deployments", "failed", "emergencies", "hotfixes", "automated", "lead time", "rollbacks")
 RECENT: Final = (

@@ -40,13 +40,12 @@ from lockflight.insight.documents.tools import artifacts
 from lockflight.insight.population import recorded_changes
 from lockflight.insight.views.board import running_version
 from lockflight.insight.views.drift import drift_in, drift_lines
-from lockflight.policy.audit.deliveries import DeliveryRecords
 from lockflight.policy.audit.events import Event, Unauthorized
 from lockflight.policy.changes.following import followed_destination
-from lockflight.policy.delivery import ENDS, End, change_type, failed_deployments
+from lockflight.policy.delivery import ENDS, End, deliveries
 from lockflight.policy.environments.effective import merge_baseline
+from lockflight.policy.history.deliveries import DeliveryRecords
 from lockflight.policy.history.outcome import Outcome
-from lockflight.policy.history.outcomes import Outcomes
 from lockflight.policy.promotion.stage import entry_facts, exit_facts
 from lockflight.policy.terms.baselines import baseline_for_tier
 from lockflight.policy.terms.status_text import when_verified
@@ -232,26 +231,22 @@ def _drift(environment: Environment) -> tuple[Block | None, Block | None]:
 def _figures(name: str, m: Material, inside: Callable[[datetime | None], bool]) -> Facts:
     own_records = [each.spec for each in m.records or () if each.spec.stack == m.stack]
     history = DeliveryRecords(own_records).history(m.promotions, m.releases, m.changes, [name])
-    promotions = [p for p in history.promotions if p.spec.environment_ref.name == name and inside(_when(p))]
-    started = [p for p in promotions if began(p) is not None]
-    types = [change_type(p, m.change(p.status.change)) for p in started]
-    actions = [Action.ROLLBACK if p.rolls_back else p.spec.action for p in started if not p.spec.hands_over]
-    deployed = [p for p in started if p.spec.action is Action.DEPLOY and not p.status.adoption]
-    outcomes = Outcomes((*m.environments, *history.releases.values(), *history.promotions))
-    failed = failed_deployments(started, history.changes, outcomes)
-    others = (p.status.phase for p in deployed if p.metadata.uid not in failed)
+    started = [each for each in history.started_in([name]) if inside(each.started_at)]
+    actions = [Action.ROLLBACK if each.rolls_back else each.action for each in started if not each.hands_over]
+    deployed = [each for each in deliveries(history, [name]) if inside(each.started_at)]
+    others = (each.deployment.phase for each in deployed if not each.failed)
     ends = [ENDS[phase] for phase in others if phase and phase.final]
     return facts(
         ("Deployments started", len(deployed)),
         ("Succeeded", ends.count(End.SUCCESS)),
-        ("Failed or rolled back", len(failed)),
+        ("Failed or rolled back", sum(each.failed for each in deployed)),
         ("Ended unfinished", len(ends) - ends.count(End.SUCCESS) or None),
-        ("Adoptions started", sum(bool(p.status.adoption) for p in started) or None),
+        ("Adoptions started", sum(each.is_adoption for each in started) or None),
         ("Rollbacks started", actions.count(Action.ROLLBACK) or None),
         ("Removals started", actions.count(Action.REMOVE) or None),
         ("Handovers started", len(started) - len(actions) or None),
-        *((f"Under {kind.value} changes", sum(t is kind for t in types)) for kind in ChangeType),
-        ("Ended before they started", sum(_gave_up(p) for p in promotions)),
+        *((f"Under {kind.value} changes", sum(each.change_type is kind for each in started)) for kind in ChangeType),
+        ("Ended before they started", sum(place == name and inside(at) for place, at in history.never_started)),
         ("Unauthorized changes found", len(_unauthorized(name, m.changes, own_records, inside))),
     )
 
@@ -269,11 +264,6 @@ def _unauthorized(
     return recorded | {
         each.metadata.uid for each in here if any(inside(row.first_seen) for row in each.status.findings)
     }
-
-
-def _gave_up(promotion: Promotion) -> bool:
-    phase = promotion.status.phase
-    return phase is not None and phase.final and began(promotion) is None
 
 
 def _sealed(

@@ -8,7 +8,8 @@ from itertools import pairwise
 from math import ceil
 from typing import Final, Literal
 
-from lockflight.policy.delivery import DeliveryFigures, Deployment, Recovery, Rollback, combined_figures
+from lockflight.policy.delivery import Delivery, DeliveryFigures, Recovery, combined_figures
+from lockflight.policy.history.deployment import Deployment
 
 Unit = Literal["day", "week", "month"]
 
@@ -24,9 +25,9 @@ _MINUTE, _HOUR, _DAY = timedelta(minutes=1), timedelta(hours=1), timedelta(days=
 class Activity:
     """Deployments, recoveries, and rollbacks, each the earliest first."""
 
-    deployments: Sequence[Deployment] = ()
+    deployments: Sequence[Delivery] = ()
     recoveries: Sequence[Recovery] = ()
-    rollbacks: Sequence[Rollback] = ()
+    rollbacks: Sequence[Deployment] = ()
 
     def __bool__(self) -> bool:
         """Whether anything has happened."""

@@ -304,7 +304,7 @@ def _ended(promotion: Promotion, outcome: DeploymentOutcome | None) -> Headline:
     match status.phase:
         case Phase.SUCCEEDED if promotion.rolls_back:
             by_operator = promotion.metadata.creator is not None and promotion.metadata.may_be_by_operator
-            is_automatic = by_operator or (outcome is not None and outcome.came_automatically)
+            is_automatic = by_operator or bool(outcome and outcome.deployment and outcome.deployment.is_automatic)
             return Headline("Automatic rollback" if is_automatic else "Manual rollback", Tone.ROLLBACK)
         case Phase.SUCCEEDED if status.adoption:
             return Headline("Adopted", Tone.QUIET)

@@ -8,48 +8,8 @@ from lockflight.api.promotion import Action, Phase, Promotion
 from lockflight.api.release import Release
 from lockflight.policy.analysis.measuring import Subject
 from lockflight.policy.analysis.queries import Placeholders
+from lockflight.policy.history.history import History
 from lockflight.policy.terms.progress import failed_watch, start_order
-
-
-def previous_promotion(promotion: Promotion, peers: Iterable[Promotion]) -> Promotion | None:
-    """The last verified promotion to the same target before this one; None for a first deployment."""
-    last = _last_change(promotion, peers)
-    return last if last is not None and last.spec.action is not Action.REMOVE else None
-
-
-def previous_release(promotion: Promotion, peers: Iterable[Promotion], releases: Mapping[str, Release]) -> str | None:
-    """The name of the verified release that ran before, even if its promotion was deleted; None if there was none."""
-    own, last = promotion.status.execution, _last_change(promotion, peers)
-    name = last.spec.release_ref.name if last is not None and last.spec.action is not Action.REMOVE else None
-    components = (*promotion.status.components, *(each for wave in promotion.status.waves for each in wave.components))
-    if own is None or not any(each.previous_revision for each in components):
-        return name
-    since = (last.status.verified_at or last.status.finished_at) if last is not None else None
-    verified_since = [
-        (passage.verified_at, release.metadata.name)
-        for release in releases.values()
-        for passage in release.status.environments
-        if passage.name == promotion.spec.environment_ref.name
-        and passage.promotion_uid != promotion.metadata.uid
-        and passage.verified_at is not None
-        and passage.verified_at <= own.started_at
-        and (since is None or passage.verified_at > since)
-    ]
-    return max(verified_since)[1] if verified_since else name
-
-
-def _last_change(promotion: Promotion, peers: Iterable[Promotion]) -> Promotion | None:
-    """The last verified promotion or removal before this one."""
-    if promotion.status.execution is None:
-        return None
-    changes = (peer for peer in peers if peer.status.verified_at is not None or _has_removed(peer))
-    earlier = (peer for peer in changes if start_order(peer) < start_order(promotion))
-    return max(earlier, key=start_order, default=None)
-
-
-def _has_removed(promotion: Promotion) -> bool:
-    has_removed_part = any(each.state == "Removed" for each in promotion.status.components)
-    return promotion.spec.action is Action.REMOVE and (promotion.status.phase is Phase.SUCCEEDED or has_removed_part)
 
 
 def subjects(
@@ -60,7 +20,8 @@ def subjects(
     if plan is None or execution is None:
         return
     peers = tuple(peers)
-    before = releases.get(previous_release(promotion, peers, releases) or "")
+    last = History(promotion.spec.environment_ref.name, peers, releases).before(promotion)
+    before = releases.get(last.release) if last is not None else None
     failed_before = tuple(_failed_deployments(peers, execution.started_at))
     starts: dict[str, datetime | None] = {wave.cluster: wave.started_at for wave in promotion.status.waves}
     for cluster, started_at in (starts or {cluster_of(plan.namespace): None}).items():

@@ -26,13 +26,13 @@ from lockflight.policy.environments.way_back import (
     way_back,
 )
 from lockflight.policy.history.helm import HelmHistory, target_history
+from lockflight.policy.history.order import in_start_order
 from lockflight.policy.observed import if_read
 from lockflight.policy.snapshot import PartialInput, TargetPromotions, with_observed
 from lockflight.policy.terms.helm_history import is_complete
 from lockflight.policy.terms.plan import HelmStatus, PlanProblem, Revision
 from lockflight.policy.terms.progress import failed_watch, is_backed_out, start_order
 from lockflight.policy.terms.request import Request
-from lockflight.policy.terms.same_second import in_start_order
 from lockflight.policy.terms.versions import version_order
 
 DEFAULT_BACK_OUT: Final = timedelta(hours=24)

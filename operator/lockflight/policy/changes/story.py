@@ -7,12 +7,14 @@ from datetime import UTC, datetime, tzinfo
 from typing import Final
 
 from lockflight.api.changerequest import ChangeRequest, Strategy
+from lockflight.api.common import ChangeType
 from lockflight.api.environment_rules import RATIFICATION
 from lockflight.api.history import ChangeHistory, EventType, HistoryEvent
 from lockflight.policy.approvals.conditions import describe_end
 from lockflight.policy.changes.answers import all_deferrals, answers_to
 from lockflight.policy.changes.past import decision_events, in_order
 from lockflight.policy.changes.ratifications import ratifying_roles
+from lockflight.policy.history.deployment import Deployment
 from lockflight.policy.history.outcome import Outcome, State
 from lockflight.policy.terms.long_lists import describe_unlisted
 
@@ -67,11 +69,9 @@ class Concern:
                 f"Contains {event.release}. {replace(self, event=event.with_fields(predecessor=None)).title(zone, now)}"
             )
         if self.has_time_in_title and event.at is not None:
-            outcome = Outcome(event.environment or "", event.release or "", "", State(event.type.value), event.at)
-            outcome = replace(
-                outcome, by=event.by, is_automatic=bool(event.automatic), is_emergency=bool(event.emergency)
-            )
-            return outcome.describe(zone, now)
+            kind = ChangeType.EMERGENCY if event.emergency else None
+            cause = Deployment("", event.at, creator=event.by, is_automatic=bool(event.automatic), change_type=kind)
+            return Outcome("", "", "", State(event.type.value), event.at, cause=cause).describe(zone, now)
         if event.type is EventType.CONDITION:
             return f"Condition of {event.who or 'an unknown user'}"
         if event.type is EventType.SIGN_OFF_WITHDRAWN and event.ended:

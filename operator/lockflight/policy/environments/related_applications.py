@@ -82,7 +82,9 @@ def _verified(revision: Revision, environment: str, visits: TargetPromotions, re
     peer = visits.by_uid.get(revision.promotion_uid)
     if peer is not None:
         return peer.status.verified_at is not None
-    return releases.verified(environment, promotion_uid=revision.promotion_uid, release_digest=revision.release_digest)
+    return releases.verified(
+        environment, releases.build_id(revision.release_digest, revision.version), revision.promotion_uid
+    )
 
 
 def related_applications(release: Release, running: Iterable[Release]) -> tuple[str, ...]:

@@ -12,8 +12,8 @@ from lockflight.api.common import duration_field, parse_duration
 from lockflight.api.environment import Environment
 from lockflight.api.health import HealthState, Interruption, InterruptionCause, TargetHealth
 from lockflight.api.release import Passage
+from lockflight.policy.history.history import RunningPeriod
 from lockflight.policy.live.interruptions import merge_interruptions
-from lockflight.policy.terms.progress import RunningPeriod
 
 _MAX_PAUSE: Final = timedelta(hours=1)
 """The longest time between two crashes of one series."""
@@ -74,32 +74,39 @@ def crashing_until_gone(interruptions: Iterable[Interruption], gone_at: datetime
 
 def with_soak(passage: Passage, periods: Sequence[RunningPeriod], environment: Environment | None) -> Passage:
     """The proof with the periods in which the release ran, and with its health in all clusters."""
-    rows = [each for each in (environment.status.health or () if environment else ()) if each.digest == passage.digest]
-    reported = [interruption for each in rows for interruption in interruptions_of(each)]
-    stored = [each for each in passage.interruptions or () if each.until is not None or not rows]
-    known = merge_interruptions((*stored, *reported))
-    ended = [(each.since, each.until) for each in periods if each.until is not None]
-    longest = max([parse_duration(passage.longest_soak), *(_counted(known, *each) for each in ended)])
-    running_since = next((period.since for period in periods if period.until is None), None)
-    kept = [each for each in known if each.until is not None]
-    if ended and (running_since is None or not rows):
-        kept += _ended((each for each in known if each.until is None), ended[-1][1])
+    health = [each for each in (environment and environment.status.health) or () if each.digest == passage.digest]
+    # While its health is reported, that knows better than the passage whether an interruption still lasts.
+    stored = (each for each in passage.interruptions or () if each.until is not None or not health)
+    interruptions = merge_interruptions((*stored, *(each for row in health for each in interruptions_of(row))))
+    soaks = (_counted(interruptions, each.since, each.until) for each in periods if each.until is not None)
+    running_since = periods[-1].since if periods and periods[-1].until is None else None
+
+    kept = [each for each in interruptions if each.until is not None]
+    last_end = next((each.until for each in reversed(periods) if each.until is not None), None)
+    if last_end is not None and (running_since is None or not health):
+        # An interruption that had not ended lasted as long as the release ran.
+        kept += _ended((each for each in interruptions if each.until is None), last_end)
     if running_since is not None and environment is not None:
-        promotions = {each.promotion_uid for each in rows}
-        targets = (each for each in environment.status.targets if each.promotion_uid in promotions)
-        current = filter(None, map(environment.health_of, targets))
-        kept += (each for row in current if row in rows for each in interruptions_of(row))
+        kept += (each for row in _of_what_runs(health, environment) for each in interruptions_of(row))
     # Those of earlier deployments are in the longest soak.
-    interruptions = merge_interruptions(each for each in kept if each.until is None or each.until > passage.deployed_at)
+    kept = [each for each in kept if each.until is None or each.until > passage.deployed_at]
+
     # Its health is forgotten cluster by cluster when it is replaced.
-    crashes = (*map(crashing_since, rows), passage.crashing_since if running_since is None else None)
+    crashes = (*map(crashing_since, health), passage.crashing_since if running_since is None else None)
     return passage.with_fields(
         running_since=running_since,
         crashing_since=max(filter(None, crashes), default=None),
         replaced_at=periods[-1].until if periods else passage.replaced_at,
-        longest_soak=duration_field(longest),
-        interruptions=interruptions or None,
+        longest_soak=duration_field(max([parse_duration(passage.longest_soak), *soaks])),
+        interruptions=merge_interruptions(kept) or None,
     )
+
+
+def _of_what_runs(health: Sequence[TargetHealth], environment: Environment) -> Iterator[TargetHealth]:
+    """Without the rows that are about an earlier deployment of the release."""
+    promotions = {each.promotion_uid for each in health}
+    targets = (each for each in environment.status.targets if each.promotion_uid in promotions)
+    return (row for row in map(environment.health_of, targets) if row is not None and row in health)
 
 
 def _ended(interruptions: Iterable[Interruption], at: datetime) -> Iterator[Interruption]:

@@ -11,7 +11,7 @@ from lockflight.policy.plans.adoption import withholds_secrets
 from lockflight.policy.snapshot import PartialInput
 from lockflight.policy.terms.helm_history import running_revisions
 from lockflight.policy.terms.plan import PlanProblem, Revision, short_digest
-from lockflight.policy.terms.progress import has_left_changes, is_in_all_clusters
+from lockflight.policy.terms.progress import is_in_all_clusters
 from lockflight.policy.terms.request import Request
 
 
@@ -32,12 +32,11 @@ def _was_managed(history: HelmHistory, request: Request) -> bool:
     unfinished = {
         *request.own_uids,
         *(each.metadata.uid for each in history.promotions if _is_unfinished_adoption(each)),
-        *(each.promotion_uid for each in history.recorded if each.is_adoption and each.verified_at is None),
+        *(each.uid for each in history.known if each.summary and each.is_adoption and each.verified_at is None),
     }
     known = {
         *(each.promotion_uid for each in history.revisions if each.promotion_uid),
-        *(each.metadata.uid for each in history.promotions if has_left_changes(each)),
-        *(each.promotion_uid for each in history.recorded if each.left_changes),
+        *(each.uid for each in history.known if each.has_left_changes),
         *(passage.promotion_uid for each in history.releases.values() for passage in history.passages(each)),
     }
     return bool(known - unfinished)

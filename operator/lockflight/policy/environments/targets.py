@@ -1,22 +1,19 @@
-"""Tracks what Lockflight deployed to an environment's targets, and which Helm revisions and releases are its own."""
+"""Which Helm revisions and releases are Lockflight's own, and which of them live objects are compared with."""
 
 import hashlib
-from collections import defaultdict
 from collections.abc import Collection, Iterable, Mapping, Sequence
 from dataclasses import dataclass, field, replace
-from datetime import datetime
 from typing import Final
 
-from lockflight.api.environment import HelmRevision, TargetStatus
+from lockflight.api.environment import TargetStatus
 from lockflight.api.promotion import Action, ComponentStatus, Phase, Promotion
-from lockflight.api.release import Passage, Release
-from lockflight.api.running import RunningComponent
-from lockflight.policy.history.helm import is_mixed
+from lockflight.api.release import Release
+from lockflight.policy.history.order import in_start_order
+from lockflight.policy.history.targets import removes
 from lockflight.policy.snapshot import ApplicationReleases
 from lockflight.policy.terms.helm_history import is_complete, settled_revision
-from lockflight.policy.terms.plan import DIGEST_VERSION, HelmStatus, Revision, short_digest
-from lockflight.policy.terms.progress import PARTLY_REMOVED, RunningPeriod, execution_start, has_left_changes
-from lockflight.policy.terms.same_second import in_start_order, ran_within
+from lockflight.policy.terms.plan import DIGEST_VERSION, HelmStatus, Revision
+from lockflight.policy.terms.progress import execution_start
 
 # A revision is Lockflight's own if its number was recorded in a status before Helm started. Labels prove nothing:
 # `helm upgrade` copies them to the next revision, whoever runs it, and a chart can contain a Secret that looks alike.
@@ -115,15 +112,6 @@ def without_foreign_labels(revisions: Iterable[Revision], ledger: RevisionLedger
     return tuple(_without_labels(r) if r.revision <= given_up.get(r.helm_release, 0) else r for r in result)
 
 
-def newest_own_revisions(promotions: Sequence[Promotion], before: Mapping[str, int]) -> Mapping[str, int]:
-    """The newest revision of each Helm release that Lockflight made, starting from those recorded in ``before``."""
-    newest = dict(before)
-    for promotion in promotions:
-        for row in promotion.status.components:
-            newest[row.helm_release] = max((newest.get(row.helm_release, 0), *row.numbers))
-    return {name: number for name, number in newest.items() if number}
-
-
 def _made_by_lockflight(revision: Revision, ledger: RevisionLedger, first: Mapping[tuple[str, str], int]) -> bool:
     own_revisions = ledger.revisions.get(revision.helm_release, {})
     if own_revisions.get(revision.revision) in ("", revision.promotion_uid):
@@ -151,203 +139,13 @@ def _without_labels(revision: Revision) -> Revision:
     return replace(revision, release_digest="", plan="", promotion_uid="", version="")
 
 
-_REVERTED_PHASES: Final = (Phase.ROLLED_BACK, Phase.ABORTED)
-MIXED: Final = "Mixed"
-"""The state of a target whose components are not those of one release."""
-
-
-def target_statuses(
-    rows: Sequence[TargetStatus], promotions: Sequence[Promotion], releases: Mapping[str, Release]
-) -> tuple[TargetStatus, ...]:
-    """One row an application, by the newest promotion into the environment that left something there.
-
-    Rows survive the promotions and releases they were made from.
-    """
-    promotions = tracked_promotions(promotions)
-    undone = {p.metadata.uid for p in promotions if p.spec.action is not Action.REMOVE and _was_rolled_back(p)}
-    result = {row.application: row for row in rows if row.promotion_uid not in undone}
-    by_uid = {p.metadata.uid: p for p in promotions}
-    names = {p.metadata.name for p in promotions}
-    orphaned = {row.application: row.deployed_at for row in rows if row.promotion not in names}
-    for promotion in in_start_order(promotions):
-        application = promotion.application
-        if application in orphaned and ran_within(promotion, orphaned[application]):
-            # Had it come after the deleted promotion of that second, the status would show it.
-            continue
-        if promotion.spec.action is Action.REMOVE:
-            _apply_removal(result, promotion)
-            continue
-        row = None if promotion.metadata.uid in undone else _target_status(promotion, releases)
-        if row is not None and _replaces(row, result.get(row.application)):
-            result[row.application] = row
-        if promotion.status.left and (row := _after_failure(result.get(application), promotion, by_uid, releases)):
-            result[application] = row
-        elif _has_left_nothing(promotion, result.get(application)):
-            del result[application]
-    before = {row.application: row for row in rows}
-    by_application: defaultdict[str, list[Promotion]] = defaultdict(list)
-    for promotion in promotions:
-        by_application[promotion.application].append(promotion)
-    return tuple(
-        _with_promoted_revisions(row, before.get(name), by_application[name]) for name, row in sorted(result.items())
-    )
-
-
-def _has_left_nothing(promotion: Promotion, current: TargetStatus | None) -> bool:
-    """Whether a back-out has uninstalled what an earlier promotion had left unverified, too."""
-    status, execution = promotion.status, promotion.status.execution
-    if current is None or execution is None or status.finished_at is None or status.left:
-        return False
-    has_uninstalled = execution.remediation == "Uninstall" and status.phase in _REVERTED_PHASES
-    return has_uninstalled and current.verified_at is None and current.deployed_at <= execution.started_at
-
-
-def _replaces(deployed: TargetStatus, previous: TargetStatus | None) -> bool:
-    """Whether a deployment is the later news. It does not know that a later promotion left it mixed."""
-    if previous is None:
-        return True
-    was_mixed_since = previous.components is not None and previous.promotion_uid == deployed.promotion_uid
-    return previous.deployed_at <= deployed.deployed_at and not was_mixed_since
-
-
-def _after_failure(
-    current: TargetStatus | None, failed: Promotion, by_uid: Mapping[str, Promotion], releases: Mapping[str, Release]
-) -> TargetStatus | None:
-    """The target with what a promotion found running when it had failed, and had backed out if it could."""
-    left, finished_at = failed.status.left, failed.status.finished_at
-    if not left or finished_at is None or (current is not None and current.deployed_at > finished_at):
-        return current
-    first = left[0]
-    deployer = by_uid.get(first.promotion_uid)
-    is_incomplete = deployer is not None and deployer.status.deployed_at is None
-    runs_as_shown = current is not None and (current.version, short_digest(current.digest)) == (
-        first.version,
-        first.release_digest,
-    )
-    is_half_applied = any(each.live_versions for each in left)
-    if is_mixed(left) or is_half_applied or (is_incomplete and not runs_as_shown):
-        return _mixed(current, left, failed)
-    if current is not None and runs_as_shown and current.components is None:
-        has_returned = failed.status.execution is not None and failed.status.execution.remediation == "Rollback"
-        if current.verified_at is not None or not has_returned:
-            return current
-    returned = _target_status(deployer, releases) if deployer else None
-    if returned is not None and returned.application != failed.application:
-        # What is left ran under its former name.
-        return current
-    if returned is None and first.verified:
-        returned = _without_promotion(first, failed)
-    if returned is None:
-        return current if runs_as_shown else _mixed(current, left, failed)
-    # With that time, it stays so when the failed promotion is deleted before those that it has undone.
-    return returned.with_fields(deployed_at=finished_at)
-
-
-def _mixed(current: TargetStatus | None, left: Sequence[RunningComponent], failed: Promotion) -> TargetStatus | None:
-    """The target with what runs of each component, also if no deployment there was ever complete."""
-    known = current or next(filter(None, (_without_promotion(each, failed) for each in left)), None)
-    return known.with_fields(state=MIXED, components=tuple(left)) if known is not None else None
-
-
-def _without_promotion(running: RunningComponent, failed: Promotion) -> TargetStatus | None:
-    """The target as a failed promotion found it, if no complete deployment tells more. Its plan digest is cut short."""
-    status = failed.status
-    if not (running.release and running.digest and status.plan and status.finished_at):
-        return None
-    return TargetStatus(
-        application=failed.application,
-        namespace=status.plan.namespace,
-        release=running.release,
-        version=running.version,
-        digest=running.digest,
-        plan_digest=f"sha256:{running.plan:0<64}",
-        promotion_uid=running.promotion_uid,
-        promotion=failed.metadata.name,
-        state=Phase.SUCCEEDED.value,
-        deployed_at=status.finished_at,
-        verified_at=running.verified_at,
-        adopted=running.adopted,
-    )
-
-
-def with_newest_revisions(row: TargetStatus, newest: Mapping[str, int]) -> TargetStatus:
-    """The target's status with the newest revisions that Lockflight made or is about to make."""
-    helm_revisions = tuple(HelmRevision(helm_release=name, revision=number) for name, number in sorted(newest.items()))
-    return row.with_fields(revisions=helm_revisions[:32])
-
-
-def _with_promoted_revisions(
-    row: TargetStatus, before: TargetStatus | None, promotions: Sequence[Promotion]
-) -> TargetStatus:
-    promoted_numbers = {each.helm_release: each.revision for each in before.revisions} if before is not None else {}
-    return with_newest_revisions(
-        row,
-        newest_own_revisions(promotions, promoted_numbers),
-    )
-
-
 def removal_has_begun(row: TargetStatus, promotions: Iterable[Promotion], environment: str) -> bool:
     """Whether a promotion has started to remove the application from the target."""
     return any(
-        p.spec.action is Action.REMOVE and p.spec.environment_ref.name == environment and _removes(row, p)
+        p.spec.action is Action.REMOVE and p.spec.environment_ref.name == environment and removes(p, row)
         for p in promotions
         # What a handover has failed to give away is still watched.
         if not (p.spec.hands_over and p.status.phase in (Phase.FAILED, Phase.ABORTED))
-    )
-
-
-def _apply_removal(rows: dict[str, TargetStatus], promotion: Promotion) -> None:
-    """Delete the target's status once the removal is complete; until then, mark it as partly removed."""
-    for application, row in tuple(rows.items()):
-        if not _removes(row, promotion):
-            continue
-        if promotion.status.phase is Phase.SUCCEEDED:
-            del rows[application]
-        elif not promotion.spec.hands_over and any(
-            component.state != "Pending" for component in promotion.status.components
-        ):
-            rows[application] = row.with_fields(verified_at=None, state=PARTLY_REMOVED, components=None)
-
-
-def _removes(row: TargetStatus, promotion: Promotion) -> bool:
-    """Whether ``promotion`` has started to remove the application in ``row``, and did not end without effect."""
-    execution, plan = promotion.status.execution, promotion.status.plan
-    return (
-        execution is not None
-        and execution.remediation != "None"
-        and plan is not None
-        and plan.namespace == row.namespace
-        and row.application == promotion.application
-        and execution.started_at >= row.deployed_at
-    )
-
-
-def _was_rolled_back(promotion: Promotion) -> bool:
-    """Whether the deployment was rolled back. After an abort it stays, unless the promotion has backed out."""
-    status, execution = promotion.status, promotion.status.execution
-    stays_deployed = status.phase is Phase.ABORTED and execution is not None and execution.remediation in (None, "Hold")
-    return status.phase in _REVERTED_PHASES and status.verified_at is None and not stays_deployed
-
-
-def _target_status(promotion: Promotion, releases: Mapping[str, Release]) -> TargetStatus | None:
-    status, release = promotion.status, releases.get(promotion.spec.release_ref.name)
-    if release is None or status.deployed_at is None or status.plan is None or status.release_digest is None:
-        return None
-    return TargetStatus(
-        application=release.spec.application,
-        namespace=status.plan.namespace,
-        release=release.metadata.name,
-        version=release.spec.version,
-        digest=status.release_digest,
-        plan_digest=status.plan.digest,
-        promotion_uid=promotion.metadata.uid,
-        promotion=promotion.metadata.name,
-        state=(status.phase or Phase.WAITING).value,
-        deployed_at=status.deployed_at,
-        verified_at=status.verified_at,
-        no_tests=status.without_tests or None,
-        unchecked=(status.verified_at is not None and not status.is_checked) or None,
-        adopted=release.spec.adopts is not None or None,
     )
 
 
@@ -518,53 +316,6 @@ def obsolete_helm_releases(
     )
 
 
-def running_periods(row: Passage, release: Release, promotions: Sequence[Promotion]) -> tuple[RunningPeriod, ...]:
-    """The periods in which ``release`` ran in one environment, starting with the one recorded in ``row``.
-
-    Every promotion that starts to change the target ends the period. If it is rolled back, a new period begins.
-    ``promotions`` are the application's promotions into the environment that have started.
-    """
-    since, periods = row.running_since, []
-    # Earlier promotions are in the proof already. Some may have been deleted, so the rest would tell another story.
-    counted_until = row.running_since or row.replaced_at
-    if since is None and any(execution_start(promotion) == counted_until for promotion in promotions):
-        # The one that replaced it may still back out.
-        since = counted_until
-    for promotion in in_start_order(promotions):
-        start = execution_start(promotion)
-        if promotion.spec.left_in or (counted_until is not None and start < counted_until):
-            continue
-        before, verified = since, promotion.status.verified_at
-        if before is not None:
-            periods.append(RunningPeriod(before, start))
-        if verified is not None:
-            since = verified if _belongs_to_release(promotion, release, row.digest) else None
-        else:
-            since = _restored_at(promotion) if before is not None else None
-        if since is not None and (until := _untracked_since(promotion)) is not None:
-            periods.append(RunningPeriod(since, max(since, until)))
-            since = None
-    return (*periods, RunningPeriod(since)) if since is not None else tuple(periods)
-
-
 def tracked_promotions(promotions: Iterable[Promotion]) -> tuple[Promotion, ...]:
     """The promotions, without restored ones whose Helm releases were lost or have changed since the backup."""
-    return tuple(promotion for promotion in promotions if _untracked_since(promotion) is None)
-
-
-def _untracked_since(promotion: Promotion) -> datetime | None:
-    return promotion.restored.untracked_since if promotion.restored else None
-
-
-def _belongs_to_release(promotion: Promotion, release: Release, digest: str) -> bool:
-    return promotion.spec.release_ref.name == release.metadata.name and promotion.status.release_digest == digest
-
-
-def _restored_at(promotion: Promotion) -> datetime | None:
-    """When the previous release was running again; None if it is not."""
-    status = promotion.status
-    removed_nothing = promotion.spec.action is Action.REMOVE and not has_left_changes(promotion)
-    if status.phase is Phase.ROLLED_BACK or removed_nothing:
-        return status.finished_at
-    returned = status.execution is not None and status.execution.remediation in ("Rollback", "None")
-    return status.finished_at if status.phase is Phase.ABORTED and returned else None
+    return tuple(each for each in promotions if each.restored is None or each.restored.untracked_since is None)

@@ -22,7 +22,7 @@ from lockflight.api.release import Release
 from lockflight.policy.analysis.watch import is_watching
 from lockflight.policy.environments.outage import CLUSTER_PROBLEMS
 from lockflight.policy.environments.revisions import revision_is_verified, rollback_targets
-from lockflight.policy.environments.targets import target_statuses
+from lockflight.policy.history.targets import target_statuses
 from lockflight.policy.live.manifest_comparison import Drift
 from lockflight.policy.plans.comparison import compare_objects, parts_to_apply
 from lockflight.policy.snapshot import PartialInput, TargetPromotions, with_observed

@@ -15,9 +15,11 @@ from typing import Final
 from lockflight.api.address import namespace_in
 from lockflight.api.promotion import Action, Promotion
 from lockflight.api.release import Release, ReleaseType
-from lockflight.policy.analysis.subjects import previous_promotion, previous_release
-from lockflight.policy.history.helm import HelmHistory
-from lockflight.policy.snapshot import PartialInput, TargetPromotions
+from lockflight.api.release_record import UNKNOWN
+from lockflight.policy.history.deployment import Deployment
+from lockflight.policy.history.helm import Arrival, HelmHistory, version_of
+from lockflight.policy.history.history import History
+from lockflight.policy.snapshot import BuildId, PartialInput, TargetPromotions
 from lockflight.policy.terms.plan import Revision, short_digest
 from lockflight.policy.terms.progress import execution_start
 from lockflight.policy.terms.versions import is_version, version_order
@@ -78,55 +80,64 @@ def way_back(
     ``undoing`` are the UIDs of the promotions that are taken back. By default, those that deployed what runs.
     ``installed`` are the Helm releases that exist when the way is taken, if known. The others have lost their history.
     """
-    wanted = short_digest(to.status.digest or "") if to is not None else None
     if to is None:
         # A promotion that is being backed out would count as verified if its release was verified before.
-        candidates = (each for each in history.revisions if each.promotion_uid not in (undoing or ()))
+        candidates = [each for each in history.revisions if each.promotion_uid not in (undoing or ())]
     else:
-        history = history.apart_from_other_images(wanted or "", to.spec.version)
-        candidates = (each for each in history.revisions if each.release_digest == wanted)
+        candidates = [each for each in history.revisions if history.releases.has_deployed(to, each)]
     verified = [*filter(history.is_verified, candidates)]
     # New values for the release that runs are undone by its revision before.
     earlier = [each for each in verified if each.promotion_uid not in (undoing or ())] or verified
     revisions = {top.helm_release: _newest(earlier, top.helm_release) for top in history.newest()}
     targets = [each for each in revisions.values() if each is not None]
-    versions = {each.release_digest: each.version.replace("_", "+") for each in targets}
-    if to is not None:
-        versions = {wanted or "": to.spec.version}
+    if to is None:
+        wanted = {history.build_of(each): version_of(each) for each in targets}
     else:
-        for digest in versions:
-            history = history.apart_from_other_images(
-                digest, *(r.version for r in targets if r.release_digest == digest)
-            )
-    digests = set(versions)
-    since, arrived = _first_arrival(history, versions)
-    crossed = _crossed(history, targets, digests, since, arrived)
-    irreversible = [each.metadata.name for each in crossed if each and each.spec.irreversible()]
-    if since is not None:
-        irreversible += _other_irreversible_releases(history, digests, since, arrived)
-    irreversible += history.irreversible_on_record(targets, digests, since, arrived)
-    is_direct = to is not None and _ran_before(history, to, undoing)
-    release = to or history.releases.by_digest.get(
-        max(sorted(digests), key=lambda digest: history.last_arrival(digest) or _LONG_AGO, default="")
+        wanted = {history.releases.build_of(to): to.spec.version}
+    arrivals = {build: Arrival(at, version) for build, version in wanted.items() if (at := history.last_arrival(build))}
+    last = max(
+        wanted, key=lambda build: (arrivals[build].at if build in arrivals else _LONG_AGO, build.digest), default=None
     )
+    release = to or (last and history.releases.by_build.get(last))
+
+    # Helm's history and the deployments both tell what the way crosses, and each may have lost a part.
+    in_helm = [each for each in history.applied_after(targets) if wanted and history.build_of(each) not in wanted]
+    since = history.applied_since(min(arrivals.values(), key=_arrival_order)) if arrivals else ()
+    crossed = [each for each in since if history.build_of(each) not in wanted]
+    irreversible = (
+        *map(history.irreversible_release, in_helm),
+        *(each.release for each in crossed if each.reversible is False),
+    )
+    # The records of early versions never say whether a release can be rolled back, so only promotions leave a gap.
+    lasting = (each for each in crossed if each.promotion and each.has_left_changes)
+    is_direct = to is not None and _ran_before(history, to, undoing)
     return WayBack(
         revisions,
-        irreversible=min(irreversible, default=None),
-        has_gap=any(each is None for each in crossed),
+        irreversible=min(filter(None, irreversible), default=None),
+        has_gap=any(map(history.is_forgotten, in_helm)) or any(each.reversible is None for each in lasting),
         is_direct=is_direct,
         higher_than=_lower_version(history, to, is_direct=is_direct) if to is not None else None,
         lost=() if release is None or installed is None else _lost(release, revisions, installed),
         release=release,
-        unreadable=next(history.unreadable_since(since, is_in_helm=bool(targets), arrived=arrived), None),
+        unreadable=_unreadable(history, crossed, is_in_helm=bool(targets)),
     )
 
 
-def _first_arrival(history: HelmHistory, versions: Mapping[str, str]) -> tuple[datetime | None, str]:
-    """The time and the version of the release that has been here longest. ``versions`` are by short digest."""
-    arrivals = [(at, version) for digest, version in versions.items() if (at := history.last_arrival(digest))]
-    first = min((at for at, _ in arrivals), default=None)
-    in_that_second = (version for at, version in arrivals if at == first)
-    return first, min(filter(is_version, in_that_second), key=version_order, default="")
+def _arrival_order(arrival: Arrival) -> tuple[object, ...]:
+    """Within one second, the lowest version is the first."""
+    return (arrival.at, 0, version_order(arrival.version)) if is_version(arrival.version) else (arrival.at, 1)
+
+
+def _unreadable(history: HelmHistory, crossed: Iterable[Deployment], *, is_in_helm: bool) -> str | None:
+    """Why a record cannot be read that may be all that is left of an irreversible deployment.
+
+    ``is_in_helm``: Helm's history reaches back that far, which answers for records that may be about anything.
+    """
+    for each in filter(None, (each.summary for each in crossed)):
+        has_release = short_digest(each.release_digest) in history.releases.by_digest
+        if each.unreadable and not has_release and not (is_in_helm and each.application == UNKNOWN):
+            return each.unreadable
+    return None
 
 
 def _lost(to: Release, revisions: Mapping[str, Revision | None], installed: Collection[str]) -> tuple[str, ...]:
@@ -136,60 +147,32 @@ def _lost(to: Release, revisions: Mapping[str, Revision | None], installed: Coll
     return tuple(sorted(needed - kept))
 
 
-def _other_irreversible_releases(
-    history: HelmHistory, digests: Collection[str], since: datetime, arrived: str
-) -> list[str]:
-    """The releases, other than those with ``digests``, whose promotions have done something irreversible since."""
-    return [
-        each.spec.release_ref.name
-        for each in history.irreversible_since(since, arrived)
-        if short_digest(each.status.release_digest or "") not in digests
-    ]
-
-
 def _newest(revisions: Iterable[Revision], helm_release: str) -> Revision | None:
     own = (each for each in revisions if each.helm_release == helm_release)
     return max(own, key=lambda each: each.revision, default=None)
-
-
-def _crossed(
-    history: HelmHistory,
-    targets: Collection[Revision],
-    digests: Collection[str],
-    since: datetime | None,
-    arrived: str,
-) -> list[Release | None]:
-    """The other releases that were applied since ``digests`` last were; None for each that was deleted."""
-    if not digests:
-        return []
-    recorded = history.applied_since(since, arrived) if since is not None else ()
-    others = (each for each in recorded if each is None or short_digest(each.status.digest or "") not in digests)
-    return [*history.applied_after(targets, digests), *others]
 
 
 def _ran_before(history: HelmHistory, to: Release, undoing: Collection[str] | None) -> bool:
     """Whether ``to`` ran before the promotions that are undone, in each Helm release that those still determine."""
     if not history.revisions:
         return release_before(history, history.last_change()) == to.metadata.name
-    wanted = short_digest(to.status.digest or "")
+    wanted = history.releases.build_of(to)
     if undoing is None:
-        deployed = {top.promotion_uid for top in history.newest() if top.release_digest != wanted}
+        deployed = {top.promotion_uid for top in history.newest() if history.build_of(top) != wanted}
         undoing = deployed - history.promotions.rollbacks - {""}
     undone = [top for top in history.newest() if top.promotion_uid in undoing]
     before = ((top, _verified_before(history, top, undoing, wanted)) for top in undone)
-    if digests := {_digest_before(history, top, each) for top, each in before if each is not None}:
-        return digests == {wanted}
+    if builds := {_build_before(history, top, each) for top, each in before if each is not None}:
+        return builds == {wanted}
     # The deployment may have replaced all Helm releases, and their history with them.
     deployments = filter(None, (history.promotions.by_uid.get(top.promotion_uid) for top in undone))
     return {_replaced_release(history, each) for each in deployments} == {to.metadata.name}
 
 
 def release_before(history: HelmHistory, deployment: Promotion | None) -> str | None:
-    """The name of the verified release that ran before a deployment, according to promotions and releases."""
-    if deployment is None or deployment.spec.action is not Action.DEPLOY:
-        return None
-    others = [each for each in history.promotions if each is not deployment]
-    return previous_release(deployment, others, history.releases)
+    """The name of the verified release that ran before a deployment."""
+    before = history.before(deployment) if deployment is not None and deployment.spec.action is Action.DEPLOY else None
+    return before.release if before is not None else None
 
 
 def _replaced_release(history: HelmHistory, deployment: Promotion) -> str | None:
@@ -203,7 +186,7 @@ def _replaced_release(history: HelmHistory, deployment: Promotion) -> str | None
     return last.metadata.name if has_ended_then or release_before(history, deployment) == last.metadata.name else None
 
 
-def _verified_before(history: HelmHistory, top: Revision, undoing: Collection[str], wanted: str) -> Revision | None:
+def _verified_before(history: HelmHistory, top: Revision, undoing: Collection[str], wanted: BuildId) -> Revision | None:
     """The last verified revision before the promotion of ``top`` came. A rollback to it has copied its labels."""
     revisions = [each for each in history.revisions if each.helm_release == top.helm_release]
     first = min(each.revision for each in revisions if each.promotion_uid == top.promotion_uid)
@@ -213,28 +196,31 @@ def _verified_before(history: HelmHistory, top: Revision, undoing: Collection[st
         if each.revision < first
         and each.promotion_uid not in undoing
         and history.is_verified(each)
-        and (each.release_digest == wanted or not _missed_clusters(history, each))
+        and (history.build_of(each) == wanted or not _missed_clusters(history, each))
     )
     return _newest(earlier, top.helm_release)
 
 
-def _digest_before(history: HelmHistory, top: Revision, verified: Revision) -> str:
-    """The short digest of the release that ran before ``top``, given the last revision known to be ``verified``.
+def _build_before(history: HelmHistory, top: Revision, verified: Revision) -> BuildId | None:
+    """The build that ran before ``top``, given the last revision known to be ``verified``.
 
     A revision of unknown origin between the two may be a rollback whose promotion was deleted. Its release then still
-    shows that it arrived later. If both arrived in the same second, nothing tells, and the result is empty.
+    shows that it arrived later. If both arrived in the same second, nothing tells, and the result is None.
     """
-    own = (each for each in history.revisions if each.helm_release == top.helm_release)
+    own, build = (
+        (each for each in history.revisions if each.helm_release == top.helm_release),
+        history.build_of(verified),
+    )
     has_unknown = any(verified.revision < each.revision < top.revision and not each.promotion_uid for each in own)
-    since = history.last_arrival(verified.release_digest) if has_unknown else None
+    since = history.last_arrival(build) if has_unknown else None
     if since is None:
-        return verified.release_digest
-    digests = (short_digest(each.status.digest or "") for each in history.verified_releases())
-    other = next((each for each in digests if each not in (top.release_digest, verified.release_digest)), "")
+        return build
+    builds = map(history.releases.build_of, history.verified_releases())
+    other = next((each for each in builds if each not in (history.build_of(top), build)), None)
     arrived = history.last_arrival(other) if other else None
     if arrived is None or arrived < since:
-        return verified.release_digest
-    return other if arrived > since else ""
+        return build
+    return other if arrived > since else None
 
 
 def _missed_clusters(history: HelmHistory, revision: Revision) -> bool:
@@ -242,7 +228,7 @@ def _missed_clusters(history: HelmHistory, revision: Revision) -> bool:
     promotion = history.promotions.by_uid.get(revision.promotion_uid)
     if promotion is None or all(wave.state in ("Deployed", "Unchanged") for wave in promotion.status.waves):
         return False
-    return not history.releases.verified(history.environment, promotion_uid="", release_digest=revision.release_digest)
+    return not history.releases.verified(history.environment, history.build_of(revision))
 
 
 def _lower_version(history: HelmHistory, to: Release, *, is_direct: bool) -> str | None:
@@ -270,7 +256,7 @@ def deployments_under_change(s: PartialInput) -> frozenset[str]:
 
 def changed_only_values(deployment: Promotion, peers: Iterable[Promotion]) -> bool:
     """Whether it has deployed the release that ran there already, with other values. ``peers`` have its target."""
-    before = previous_promotion(deployment, (each for each in peers if each is not deployment))
+    before = History(deployment.spec.environment_ref.name, tuple(peers)).promotion_before(deployment)
     if before is None or deployment.spec.action is not Action.DEPLOY:
         return False
     old, new = before.status.plan, deployment.status.plan

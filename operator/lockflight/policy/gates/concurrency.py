@@ -26,11 +26,11 @@ from lockflight.policy.environments.replaced import is_undone
 from lockflight.policy.environments.revisions import describe_helm_lock, newest_revision, unlock_command
 from lockflight.policy.environments.urgency import is_emergency
 from lockflight.policy.gates.gate import Bearing, Gate, Skip
+from lockflight.policy.history.order import revision_found
 from lockflight.policy.snapshot import Assumption, GateInput, PartialInput, TargetPromotions
 from lockflight.policy.terms.gate_steps import ask_again, in_progress, new_version, platform_repairs, wait_until
 from lockflight.policy.terms.plan import HelmStatus, Revision
 from lockflight.policy.terms.progress import clusters_with_release, execution_start, start_order
-from lockflight.policy.terms.same_second import revision_found
 from lockflight.policy.terms.steps import step
 from lockflight.policy.terms.verdicts import RECHECK_INTERVAL, Verdict, denied, format_utc, passed, waiting
 

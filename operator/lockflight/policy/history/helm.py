@@ -1,122 +1,80 @@
-"""The account of one target: which revision of each component runs, what ran before, and what was verified."""
+"""The history of a target with the revisions in Helm's storage: which one runs, and which were verified."""
 
-from collections.abc import Collection, Iterable, Iterator, Mapping
-from dataclasses import dataclass, replace
+from collections.abc import Collection, Iterable, Iterator, Mapping, Sequence
+from dataclasses import KW_ONLY, dataclass, field
 from datetime import datetime
+from functools import cached_property
 from itertools import islice
+from typing import NamedTuple
 
 from lockflight.api.environment import Environment, TargetStatus
 from lockflight.api.promotion import Action, Promotion
-from lockflight.api.release import Passage, Release
-from lockflight.api.release_record import UNKNOWN, RecordedPromotion
+from lockflight.api.release import Release
 from lockflight.api.running import MAX_RUNNING, RunningComponent
+from lockflight.policy.history.deployment import Deployment
+from lockflight.policy.history.history import History
+from lockflight.policy.history.sources import started
 from lockflight.policy.observed import if_read
-from lockflight.policy.snapshot import ApplicationReleases, PartialInput, TargetPromotions
-from lockflight.policy.terms.digests import canonical_digest
+from lockflight.policy.snapshot import ApplicationReleases, BuildId, PartialInput, TargetPromotions, once_per_snapshot
 from lockflight.policy.terms.helm_history import is_complete, revisions_since_complete, running_revisions
 from lockflight.policy.terms.plan import Revision, short_digest
-from lockflight.policy.terms.progress import execution_start, has_left_changes
-from lockflight.policy.terms.same_second import in_start_order
 from lockflight.policy.terms.versions import is_version, version_order
 
 _RECENT_RELEASES = 3
 
 
-@dataclass(frozen=True, slots=True)
-class HelmHistory:
-    """All that is known about one application in one environment, or in one of its clusters.
+class Arrival(NamedTuple):
+    """When a version came to the target."""
 
-    Each source has gaps: Helm keeps few revisions, promotions and releases are pruned, and only the operator reads
-    the audit trail. So every question is put to all of them.
-    """
+    at: datetime
+    version: str
 
-    environment: str
-    environment_uid: str
-    promotions: TargetPromotions
-    releases: ApplicationReleases
+    def precedes(self, other: Deployment) -> bool:
+        """Older operators started several promotions in one second (ADR 0389). Only a lower version is earlier then."""
+        if other.arrived_at != self.at or not is_version(self.version):
+            return other.arrived_at > self.at
+        return not is_version(other.version) or version_order(other.version) >= version_order(self.version)
+
+
+@dataclass(frozen=True)
+class HelmHistory(History):
+    """The history in one cluster. Helm keeps only a few revisions, so each question is also put to the deployments."""
+
+    promotions: TargetPromotions = field(default_factory=TargetPromotions)
+    releases: ApplicationReleases = field(default_factory=ApplicationReleases)
     revisions: tuple[Revision, ...] = ()
     """Empty if nothing is installed, or for somebody who does not read Helm's storage."""
+    _: KW_ONLY
     shown: TargetStatus | None = None
     """What the Environment shows. It counts where there are no revisions."""
-    recorded: tuple[RecordedPromotion, ...] = ()
-    """What the audit trail says of the promotions that are not among ``promotions``: see ``only_on_record``."""
 
-    def is_verified(self, revision: Revision) -> bool:
-        """Whether a revision was verified here, according to its promotion or, if that was deleted, what remains."""
-        if not is_complete(revision):
-            return False
-        promotion = self.promotions.by_uid.get(revision.promotion_uid)
-        if promotion is not None:
-            return promotion.status.verified_at is not None
-        own = self.apart_from_other_images(revision.release_digest, revision.version)
-        return any(each.verified_at for each in own._on_record(revision.release_digest)) or own.releases.verified(  # noqa: SLF001
-            self.environment, promotion_uid=revision.promotion_uid, release_digest=revision.release_digest
-        )
+    @cached_property
+    def known(self) -> Sequence[Deployment]:
+        """Of the records, only those that have reached the selected cluster, or may have."""
+        cluster = self.place.cluster if isinstance(self.place, Environment) else ""
+        here = (each for each in self.recorded if not cluster or cluster in each.clusters or each.unreadable)
+        return started(self.promotions, self.releases, here)
 
-    def apart_from_other_images(self, digest: str, *versions: str) -> HelmHistory:
-        """The history in which only what has the images of one of these versions has this short digest.
+    def build_of(self, what: Deployment | Revision) -> BuildId:
+        """The content and the images that it has deployed."""
+        if isinstance(what, Revision):
+            return self.releases.build_id(what.release_digest, what.version)
+        return self.releases.build_id(what.digest, what.version or what.release)
 
-        A release digest does not cover what tags resolve to. Each build with other images gets a digest of its own
-        here, so that it counts as another release in every question. Never store such a digest.
-        """
-
-        def is_other(its_digest: str | None, version: str) -> bool:
-            is_alike = short_digest(its_digest or "") == digest
-            return is_alike and not any(self.releases.same_images(digest, version, each) for each in versions)
-
-        def alias(version: str) -> str:
-            return canonical_digest([digest, version.replace("_", "+")])
-
-        if digest not in self.releases.with_tags:
-            return self
-        others = {
-            name: _with_digest(each, alias(each.spec.version))
-            for name, each in self.releases.items()
-            if is_other(each.status.digest, each.spec.version)
-        }
-        revisions = tuple(
-            replace(r, release_digest=short_digest(alias(r.version))) if is_other(r.release_digest, r.version) else r
-            for r in self.revisions
-        )
-        recorded = tuple(
-            each.with_fields(release_digest=alias(each.version))
-            if is_other(each.release_digest, each.version)
-            else each
-            for each in self.recorded
-        )
-        promotions = TargetPromotions(
-            p.with_fields(status=p.status.with_fields(release_digest=alias(version)))
-            if is_other(p.status.release_digest, version := self._version_or_name(p.spec.release_ref.name))
-            else p
-            for p in self.promotions
-        )
-        releases = ApplicationReleases(self.releases | others) if others else self.releases
-        return replace(self, promotions=promotions, releases=releases, revisions=revisions, recorded=recorded)
-
-    def _version_or_name(self, release: str) -> str:
-        return self.releases[release].spec.version if release in self.releases else release
-
-    def _on_record(self, digest: str) -> list[RecordedPromotion]:
-        """Those of the release with this short digest."""
-        return [each for each in self.recorded if short_digest(each.release_digest) == digest]
-
-    def _is_judged_on_record(self, digest: str) -> bool:
-        """Whether the audit trail says if the release with this short digest can be rolled back."""
-        answers = {each.reversible for each in self._on_record(digest)}
-        return False in answers or answers == {True}
+    # What runs.
 
     def newest(self) -> tuple[Revision, ...]:
         """The newest revision of each Helm release, even if it has failed."""
         return _newest_of_each(self.revisions)
 
+    def in_place(self, helm_release: str) -> tuple[Revision, ...]:
+        """The revisions whose objects may be live, oldest first. One that has failed may have stopped anywhere."""
+        return revisions_since_complete(self.revisions, helm_release)
+
     def running(self, unverified: Collection[str] = ()) -> tuple[RunningComponent, ...]:
         """What Lockflight has deployed of each component. ``unverified``: UIDs of promotions that have just failed."""
         own = (each for each in running_revisions(self.revisions) if each.promotion_uid)
         return tuple(self._component(each, has_failed=each.promotion_uid in unverified) for each in own)[:MAX_RUNNING]
-
-    def in_place(self, helm_release: str) -> tuple[Revision, ...]:
-        """The revisions whose objects may be live, oldest first. One that has failed may have stopped anywhere."""
-        return revisions_since_complete(self.revisions, helm_release)
 
     def _component(self, revision: Revision, *, has_failed: bool) -> RunningComponent:
         release = next(iter(self.releases.by_labels.get((revision.version, revision.release_digest), ())), None)
@@ -126,7 +84,7 @@ class HelmHistory:
             helm_release=revision.helm_release,
             revision=revision.revision,
             release=release.metadata.name if release else None,
-            version=revision.version.replace("_", "+"),
+            version=version_of(revision),
             digest=release.status.digest if release else None,
             release_digest=revision.release_digest,
             plan=revision.plan,
@@ -136,17 +94,94 @@ class HelmHistory:
             adopted=True if release is not None and release.spec.adopts else None,
         )
 
+    def last_change(self) -> Promotion | None:
+        """The promotion that changed the target last, and was not backed out; None if that one was deleted."""
+        last = next((each for each in reversed(self.known) if each.promotion and each.has_left_changes), None)
+        if last is None or self.shown is None or last.uid == self.shown.promotion_uid:
+            return last and last.promotion
+        return last.promotion if last.started_at >= self.shown.deployed_at else None
+
     def last_versions(self) -> frozenset[str]:
         """The versions that run, even partly. After a removal, the one that ran last."""
-        labeled = _newest_of_each(each for each in self.revisions if each.version)
-        if labeled:
+        if labeled := _newest_of_each(each for each in self.revisions if each.version):
             deployed = (each for each in running_revisions(self.revisions) if each.version)
-            return frozenset(each.version.replace("_", "+") for each in (*labeled, *deployed))
+            return frozenset(map(version_of, (*labeled, *deployed)))
         last = self.last_change()
         release = self.releases.get(last.spec.release_ref.name) if last is not None else None
-        return frozenset(
-            filter(None, (self.shown.version if self.shown else None, release.spec.version if release else None))
+        return frozenset(each.version for each in (self.shown, release.spec if release else None) if each is not None)
+
+    # What was verified.
+
+    def is_verified(self, revision: Revision) -> bool:
+        """Whether a revision was verified here, according to its promotion or, if that was deleted, what remains."""
+        if not is_complete(revision):
+            return False
+        if (promotion := self.promotions.by_uid.get(revision.promotion_uid)) is not None:
+            return promotion.status.verified_at is not None
+        has_passage = self.releases.verified(self.environment, self.build_of(revision), revision.promotion_uid)
+        return has_passage or any(each.verified_at for each in self._records_of(revision))
+
+    @cached_property
+    def _only_on_record(self) -> list[Deployment]:
+        return [each for each in self.known if each.summary] if self.recorded else []
+
+    def recent_releases(self, running: TargetStatus) -> list[Release]:
+        """The last few verified releases below the one that runs: those that ``status.returningValues`` covers."""
+        highest = version_order(running.version)
+        lower = (each for each in self.verified_releases() if version_order(each.spec.version) < highest)
+        return list(islice(lower, _RECENT_RELEASES))
+
+    def last_arrival(self, build: BuildId) -> datetime | None:
+        """When the build was last deployed here and verified, or else when it was last deployed at all."""
+        alike = (each for each in self.deployments if short_digest(each.digest) == build.digest)
+        own = [each for each in alike if self.build_of(each) == build]
+        verified = [each.arrived_at for each in own if each.verified_at]
+        # Whatever permits a rollback has to date it, too. So a release that was created again does.
+        again = (
+            each
+            for each in self.releases.values()
+            if each.status.earlier_passages and self.releases.build_of(each) == build
         )
+        verified += (passage.deployed_at for each in again for passage in self.verified_passages(each))
+        return max(verified or [each.deployed_at for each in own if each.deployed_at], default=None)
+
+    # What cannot be undone.
+
+    def applied_since(self, arrival: Arrival) -> Iterator[Deployment]:
+        """What may have changed the target since then. What was deployed counts even if it was backed out."""
+        applied = (each for each in self.deployments if each.has_left_changes or each.deployed_at)
+        return filter(arrival.precedes, applied)
+
+    def applied_after(self, revisions: Iterable[Revision]) -> Iterator[Revision]:
+        """The revisions that Lockflight has made after these, and all of other Helm releases."""
+        numbers = {each.helm_release: each.revision for each in revisions}
+        return (
+            each for each in self.revisions if each.release_digest and each.revision > numbers.get(each.helm_release, 0)
+        )
+
+    def irreversible_release(self, revision: Revision) -> str | None:
+        """The name of the release that a revision has deployed, if any source says that it cannot be rolled back."""
+        release, promotion = self._release_of(revision), self.promotions.by_uid.get(revision.promotion_uid)
+        if release is not None and release.spec.irreversible():
+            return release.metadata.name
+        if promotion is not None and promotion.status.irreversible:
+            return promotion.spec.release_ref.name
+        return next((each.release for each in self._records_of(revision) if each.reversible is False), None)
+
+    def is_forgotten(self, revision: Revision) -> bool:
+        """Whether its release was deleted, and the audit trail does not say whether that can be rolled back."""
+        if self._release_of(revision) is not None:
+            return False
+        answers = {each.reversible for each in self._records_of(revision)}
+        return False not in answers and answers != {True}
+
+    def _release_of(self, revision: Revision) -> Release | None:
+        """Its own or, if that was deleted, another one of the same build."""
+        own = self.releases.by_labels.get((revision.version, revision.release_digest))
+        return own[-1] if own else self.releases.by_build.get(self.build_of(revision))
+
+    def _records_of(self, revision: Revision) -> Iterator[Deployment]:
+        return (each for each in self._only_on_record if self.build_of(each) == self.build_of(revision))
 
     def irreversible_versions(self) -> Mapping[str, bool]:
         """The versions that may have left something that cannot be undone, and whether that is certain.
@@ -155,193 +190,36 @@ class HelmHistory:
         """
         found = {}
         for revision in (each for top in self.newest() for each in self.in_place(top.helm_release) if each.version):
-            release = self.releases.behind(revision)
-            promotion = self.promotions.by_uid.get(revision.promotion_uid)
-            version = revision.version.replace("_", "+")
-            is_on_record = any(each.reversible is False for each in self._on_record(revision.release_digest))
-            if (
-                is_on_record
-                or (release and release.spec.irreversible())
-                or (promotion and promotion.status.irreversible)
-            ):
-                found[version] = True
-            elif release is None and promotion is None and not self._is_judged_on_record(revision.release_digest):
-                found[version] = False
+            if self.irreversible_release(revision) is not None:
+                found[version_of(revision)] = True
+            elif revision.promotion_uid not in self.promotions.by_uid and self.is_forgotten(revision):
+                found[version_of(revision)] = False
         # One that got no further than an external step has no revision.
-        last = self.last_change()
+        last = self.last_change() if self.promotions.irreversible else None
         is_irreversible = last is not None and last.spec.action is Action.DEPLOY and last.status.irreversible
         if last is not None and is_irreversible and (release := self.releases.get(last.spec.release_ref.name)):
             found[release.spec.version] = True
         return found
 
-    def last_change(self) -> Promotion | None:
-        """The promotion that changed the target last, and was not backed out; None if that one was deleted."""
-        last = next(filter(has_left_changes, reversed(in_start_order(self.promotions))), None)
-        if last is None or self.shown is None or last.metadata.uid == self.shown.promotion_uid:
-            return last
-        return last if execution_start(last) >= self.shown.deployed_at else None
 
-    def verified_releases(self) -> list[Release]:
-        """The releases that were verified here, the one that arrived last first."""
-        arrivals = [
-            (passage.deployed_at, release)
-            for release in self.releases.values()
-            for passage in islice(self.verified_passages(release), 1)
-        ]
-        return [release for _, release in sorted(arrivals, key=lambda arrival: arrival[0], reverse=True)]
-
-    def recent_releases(self, running: TargetStatus) -> list[Release]:
-        """The last few verified releases below the one that runs: those that ``status.returningValues`` covers."""
-        highest = version_order(running.version)
-        lower = (each for each in self.verified_releases() if version_order(each.spec.version) < highest)
-        return list(islice(lower, _RECENT_RELEASES))
-
-    def verified_passages(self, release: Release) -> Iterator[Passage]:
-        """The proofs that its content was verified here: its own, then that of a deleted release of its version."""
-        here = (self.environment, self.environment_uid, release.status.digest)
-        passages = (
-            *release.status.environments,
-            *(each.as_passage() for each in release.status.earlier_passages or ()),
-        )
-        return (
-            each for each in passages if each.verified_at and (each.name, each.environment_uid, each.digest) == here
-        )
-
-    def passages(self, release: Release) -> Iterator[Passage]:
-        """The proofs of a release for this environment, not for a deleted one of the same name."""
-        here = (self.environment, self.environment_uid)
-        return (each for each in release.status.environments if (each.name, each.environment_uid) == here)
-
-    def last_arrival(self, digest: str) -> datetime | None:
-        """When the release with this short digest was last deployed here, to be verified."""
-        release = self.releases.by_digest.get(digest)
-        times = [each.deployed_at for each in self.passages(release)] if release is not None else []
-        if not times:
-            # These only say when it began.
-            times = [each.started_at for each in self._on_record(digest) if each.verified_at]
-            # Whatever permits a rollback has to date it, too. The record drops old promotions, but a release does not.
-            alike = (each for each in self.releases.values() if short_digest(each.status.digest or "") == digest)
-            times += [passage.deployed_at for each in alike for passage in self.verified_passages(each)]
-        times += [
-            status.deployed_at
-            for status in (each.status for each in self.promotions)
-            if status.verified_at and status.deployed_at and short_digest(status.release_digest or "") == digest
-        ]
-        return max(times, default=None)
-
-    def applied_since(self, since: datetime, arrived: str) -> Iterator[Release | None]:
-        """The releases that were applied after that time, even partly; None for each that was deleted.
-
-        ``arrived``, here and below, is the version that arrived at that time: see ``_is_after_arrival``.
-        """
-        for release in self.releases.values():
-            times = (each.deployed_at for each in self.passages(release))
-            if any(_is_after_arrival(at, release.spec.version, since, arrived) for at in times):
-                yield release
-        for promotion in self.promotions:
-            # One that failed leaves no proof, and no revision if it got no further than an external step.
-            is_unverified = promotion.spec.action is Action.DEPLOY and promotion.status.verified_at is None
-            if is_unverified and has_left_changes(promotion) and self._started_since(promotion, since, arrived):
-                yield self.releases.get(promotion.spec.release_ref.name)
-
-    def irreversible_since(self, since: datetime, arrived: str) -> Iterator[Promotion]:
-        """The irreversible deployments after that time. A Release that was created again may say otherwise."""
-        irreversible = (each for each in self.promotions if each.status.irreversible and has_left_changes(each))
-        return (each for each in irreversible if self._started_since(each, since, arrived))
-
-    def _started_since(self, promotion: Promotion, since: datetime, arrived: str) -> bool:
-        release = self.releases.get(promotion.spec.release_ref.name)
-        return _is_after_arrival(execution_start(promotion), release.spec.version if release else "", since, arrived)
-
-    def irreversible_on_record(
-        self, revisions: Iterable[Revision], digests: Collection[str], since: datetime | None, arrived: str
-    ) -> Iterator[str]:
-        """Irreversible releases, except ``digests``, of deleted promotions after ``revisions`` or ``since``."""
-        later = self._digests_after(revisions) if digests else set()
-        for each in self.recorded:
-            digest = short_digest(each.release_digest)
-            is_later = digest in later or _left_changes_since(each, since, arrived)
-            if each.reversible is False and is_later and digest not in digests:
-                yield each.release
-
-    def unreadable_since(self, since: datetime | None, *, is_in_helm: bool, arrived: str) -> Iterator[str]:
-        """Why records cannot be read that may be all that is left of an irreversible deployment after that time.
-
-        ``is_in_helm``: Helm's history reaches back that far, which answers for records that may be about anything.
-        """
-        for each in self.recorded:
-            is_later = _left_changes_since(each, since, arrived)
-            has_release = short_digest(each.release_digest) in self.releases.by_digest
-            if each.unreadable and is_later and not has_release and not (is_in_helm and each.application == UNKNOWN):
-                yield each.unreadable
-
-    def applied_after(self, revisions: Iterable[Revision], digests: Collection[str]) -> Iterator[Release | None]:
-        """The releases in Helm's history after ``revisions``, except ``digests``; None for each that was deleted.
-
-        Revisions that Lockflight did not make are ignored, and so are deleted releases that the audit trail knows.
-        """
-        for digest in sorted(self._digests_after(revisions) - {"", *digests}):
-            release = self.releases.by_digest.get(digest)
-            if release is not None or not self._is_judged_on_record(digest):
-                yield release
-
-    def _digests_after(self, revisions: Iterable[Revision]) -> set[str]:
-        numbers = {each.helm_release: each.revision for each in revisions}
-        return {each.release_digest for each in self.revisions if each.revision > numbers.get(each.helm_release, 0)}
-
-
+@once_per_snapshot
 def target_history(s: PartialInput) -> HelmHistory:
     """The history of the target of a promotion, without that promotion."""
-    promotions = TargetPromotions.of(s.objects.other_promotions)
-    others = (
-        each for each in if_read(s.observed.recorded_promotions, ()) if each.promotion_uid not in s.request.own_uids
-    )
+    # Under the rules of an environment ahead, the passages of this one must not count.
+    place = s.environment if s.environment and s.effective and s.effective.name == s.environment.metadata.name else ""
+    recorded = if_read(s.observed.recorded_promotions, ()) if s.environment else ()
     return HelmHistory(
-        s.effective.name if s.effective else "",
-        s.environment.metadata.uid if s.environment else "",
-        promotions,
+        place,
+        TargetPromotions.of(s.objects.other_promotions),
         ApplicationReleases.of(s.objects.releases_by_name),
         s.observed.revisions,
-        recorded=only_on_record(others, promotions, s.environment) if s.environment else (),
+        recorded=[each for each in recorded if each.promotion_uid not in s.request.own_uids],
     )
 
 
-def _with_digest(release: Release, digest: str) -> Release:
-    passages = tuple(each.with_fields(digest=digest) for each in release.status.environments)
-    return release.with_fields(status=release.status.with_fields(digest=digest, environments=passages))
-
-
-def _left_changes_since(recorded: RecordedPromotion, since: datetime | None, arrived: str) -> bool:
-    if since is None or not recorded.left_changes:
-        return False
-    return _is_after_arrival(recorded.started_at, recorded.version, since, arrived)
-
-
-def _is_after_arrival(at: datetime, version: str, arrived_at: datetime, arrived: str) -> bool:
-    """Whether ``version`` came after the version ``arrived``.
-
-    Older operators started a queued promotion in the second in which the one before it ended (ADR 0389). Versions
-    rise, so within one second only a lower version counts as earlier.
-    """
-    if at != arrived_at or not arrived:
-        return at > arrived_at
-    is_lower = is_version(version) and version_order(version) < version_order(arrived)
-    return not is_lower
-
-
-def only_on_record(
-    recorded: Iterable[RecordedPromotion], promotions: TargetPromotions, environment: Environment
-) -> tuple[RecordedPromotion, ...]:
-    """Those that have reached the selected cluster, and are not among ``promotions``, which know more."""
-    deleted = (each for each in recorded if each.promotion_uid not in promotions.by_uid)
-    return tuple(
-        each for each in deleted if not environment.cluster or environment.cluster in each.clusters or each.unreadable
-    )
-
-
-def is_mixed(components: Iterable[RunningComponent]) -> bool:
-    """Whether the components belong to different releases."""
-    return len({(each.version, each.release_digest) for each in components}) > 1
+def version_of(revision: Revision) -> str:
+    """The version of its release. A label has _ in place of +."""
+    return revision.version.replace("_", "+")
 
 
 def _newest_of_each(revisions: Iterable[Revision]) -> tuple[Revision, ...]:

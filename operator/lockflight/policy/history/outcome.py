@@ -1,13 +1,14 @@
-"""What became of each deployment: it runs, or it was replaced, rolled back, or removed. And the words for that.
+"""What became of a deployment: it runs, or it was replaced, rolled back, or removed. And the words for that.
 
-A promotion's phase stays Succeeded whatever happens later. So pages, commands, and reports ask here.
+A promotion's phase stays Succeeded whatever happens later. So pages, commands, and reports ask for this.
 """
 
 from dataclasses import dataclass, field
 from datetime import UTC, datetime, tzinfo
 from enum import StrEnum
 
-from lockflight.api.promotion import Phase, Promotion
+from lockflight.api.promotion import Action, Phase, Promotion
+from lockflight.policy.history.deployment import Deployment
 
 
 class State(StrEnum):
@@ -25,10 +26,24 @@ class State(StrEnum):
     UNKNOWN = "Unknown"
     """After a restore, or in a cluster that the environment no longer has."""
 
+    @classmethod
+    def after(cls, deployment: Deployment) -> State:
+        """What becomes of a release that runs when this one takes its place, or removes it."""
+        if deployment.rolls_back:
+            return cls.ROLLED_BACK
+        if deployment.action is Action.REMOVE:
+            return cls.HANDED_OVER if deployment.hands_over else cls.REMOVED
+        return cls.REPLACED
+
     @property
     def is_removed(self) -> bool:
         """Whether it was uninstalled or handed over."""
         return self in (State.REMOVED, State.HANDED_OVER)
+
+    @property
+    def is_on_request(self) -> bool:
+        """Whether a rollback or a removal has brought it about."""
+        return self is State.ROLLED_BACK or self.is_removed
 
 
 @dataclass(frozen=True, slots=True)
@@ -41,28 +56,54 @@ class Outcome:
     state: State
     at: datetime
     """Since when it is in that state."""
-    promotion: Promotion | None = field(default=None, repr=False)
-    """The deployment or rollback that brought it. None if that was deleted, or if a back-out returned to it."""
-    ended_by: Promotion | None = field(default=None, repr=False)
-    """The promotion that rolled it back, removed it, or replaced it."""
+    deployment: Deployment | None = field(default=None, repr=False)
+    """What has brought it. None if a back-out returned to it, or if only the environment's status tells."""
+    cause: Deployment | None = field(default=None, repr=False)
+    """What has rolled it back, removed it, or replaced it. None if its promotion was deleted."""
     successor: str | None = None
-    """The version that came after it. None if the promotion that has replaced it is gone."""
-    by: str | None = None
-    """Who asked for the rollback or the removal."""
-    is_automatic: bool = False
-    """Whether the operator rolled it back, because it failed its watch period."""
-    is_emergency: bool = False
-    """Whether the rollback or the removal had an emergency change of its own."""
-    reason: str | None = None
-    """Why it was rolled back or removed. This may be somebody's text."""
+    """The version that came after it, if that is known."""
     clusters: tuple[str, ...] = ()
     """Where it is in that state, if that is not so in all clusters."""
     still_runs_in: tuple[str, ...] = ()
     """The clusters in which it runs, although it was taken back in others."""
     is_partial: bool = False
     """Whether a failure, or a removal that did not finish, has left only some of its components."""
-    came_automatically: bool = False
-    """Whether ``promotion`` is a rollback by the operator."""
+
+    @property
+    def promotion(self) -> Promotion | None:
+        """The promotion that has brought it."""
+        return self.deployment and self.deployment.promotion
+
+    @property
+    def ended_by(self) -> Promotion | None:
+        """The promotion that has rolled it back, removed it, or replaced it."""
+        return self.cause and self.cause.promotion
+
+    @property
+    def _request(self) -> Deployment | None:
+        return self.cause if self.state.is_on_request else None
+
+    @property
+    def is_automatic(self) -> bool:
+        """Whether the operator rolled it back, because it failed its watch period."""
+        return self._request is not None and self._request.is_automatic
+
+    @property
+    def is_emergency(self) -> bool:
+        """Whether the rollback or the removal had an emergency change of its own."""
+        return self._request is not None and self._request.is_emergency
+
+    @property
+    def by(self) -> str | None:
+        """Who asked for the rollback or the removal."""
+        return None if self._request is None or self.is_automatic else self._request.creator
+
+    @property
+    def reason(self) -> str | None:
+        """Why it was rolled back, backed out, or removed. This may be somebody's text."""
+        if self.cause is None or not self.is_taken_back:
+            return None
+        return self.cause.failure if self.state is State.BACKED_OUT else self.cause.reason
 
     @property
     def runs(self) -> bool:
@@ -100,7 +141,7 @@ class Outcome:
             by = f" by {self.successor}" if self.successor else ""
             return "Deployed again" if self.successor == self.version else f"Replaced{by}"
         if self.state is State.BACKED_OUT:
-            was_aborted = self.ended_by is not None and self.ended_by.status.phase is Phase.ABORTED
+            was_aborted = self.cause is not None and self.cause.phase is Phase.ABORTED
             return "Rolled back after an abort" if was_aborted else "Rolled back after a failure"
         verb = {State.REMOVED: "Removed", State.HANDED_OVER: "Kept running and handed over"}.get(
             self.state, "Rolled back"

@@ -8,7 +8,6 @@ from lockflight.api.changerequest import ChangePhase, ChangeRequest, Strategy
 from lockflight.api.environment import Environment, OnFailure
 from lockflight.api.promotion import Action, Promotion
 from lockflight.api.release import Passage, Release
-from lockflight.policy.analysis.subjects import previous_release
 from lockflight.policy.analysis.watch import time_for_answers
 from lockflight.policy.changes.back_out import back_out_until, uses_with_setbacks
 from lockflight.policy.environments.way_back import way_back
@@ -21,7 +20,8 @@ from lockflight.policy.upstream import updated_passages
 
 def with_remediation(watch: WatchStatus, s: PartialInput, later: Sequence[Promotion], now: datetime) -> WatchStatus:
     """The failed watch period with what is done about it. ``later`` are the promotions that have started since."""
-    target = previous_release(s.request.actual_promotion, s.objects.other_promotions, s.objects.releases_by_name)
+    before = target_history(s).before(s.request.actual_promotion)
+    target = before.release if before is not None else None
     if later:
         outcome = f"promotion {later[0].metadata.name} has changed the environment since, so nothing is rolled back"
         return watch.with_fields(remediation="Hold", message=f"{watch.message}; {outcome}")

@@ -82,9 +82,7 @@ def why_not_restorable(s: PartialInput, target: TargetStatus, drift: Drift) -> s
     shown = {each.helm_release: each for each in revisions_from_status(target)}
     for revision in (each for each in s.observed.revisions if (each.helm_release, each.revision) in drift.to_roll_back):
         own, digest = shown.get(revision.helm_release), revision.release_digest
-        is_shown = (
-            own and own.release_digest == digest and history.releases.same_images(digest, own.version, revision.version)
-        )
+        is_shown = own is not None and history.build_of(own) == history.build_of(revision)
         is_replaced = target.verified_at is None and revision not in history.newest()
         if digest and (is_replaced or not is_shown) and not history.is_verified(revision):
             return f"that would bring back {revision.version} of {revision.helm_release}, which was not verified here"

@@ -1,7 +1,6 @@
 """How far a promotion has come, according to its status."""
 
 from collections.abc import Iterable, Sequence
-from dataclasses import dataclass
 from datetime import UTC, datetime
 from typing import Final
 
@@ -78,14 +77,6 @@ def failed_watch(promotion: Promotion) -> WatchStatus | None:
 def authorized_step(rows: Sequence[StepStatus]) -> StepStatus | None:
     """The step that may be carried out now."""
     return next((row for row in rows if row.state == "Authorized"), None)
-
-
-@dataclass(frozen=True, slots=True)
-class RunningPeriod:
-    """A period in which the release ran; ``until`` is None if it is still running."""
-
-    since: datetime
-    until: datetime | None = None
 
 
 def causes(promotion: Promotion) -> list[GateStatus]:

@@ -20,10 +20,10 @@ from lockflight.insight.documents.model import Document
 from lockflight.insight.maturity import Thresholds, counted_since, maturity
 from lockflight.insight.views import delivery as view
 from lockflight.insight.views.board import ordered
-from lockflight.policy.audit.deliveries import DeliveryHistory, DeliveryRecords
 from lockflight.policy.calendar.times import InvalidTime
 from lockflight.policy.calendar.trains import past_trains
-from lockflight.policy.delivery import deployments, recent_figures, recoveries, rollbacks
+from lockflight.policy.delivery import deliveries, recent_figures, recoveries, rollbacks
+from lockflight.policy.history.deliveries import DeliveryHistory, DeliveryRecords
 from lockflight.ports.errors import PortError
 from lockflight.web.details import with_details
 from lockflight.web.pages.calendar import followed_calendars
@@ -154,9 +154,9 @@ async def _read(
         promotions, objects.all(Release, (name,)), objects.all(ChangeRequest, (name,)), chosen
     )
     activity = view.Activity(
-        deployments(history.promotions, history.releases, history.changes, chosen),
-        recoveries(history.promotions, history.changes, chosen),
-        rollbacks(history.promotions, history.changes, chosen),
+        deliveries(history, chosen),
+        recoveries(history, chosen),
+        rollbacks(history, chosen),
     )
     cadence = _cadence(visit, objects, name, history, chosen, recorded) if with_cadence else None
     return _Stack(name, view.combine([activity]), is_counted=True, note=gaps, is_troubled=bool(gaps), cadence=cadence)
@@ -191,11 +191,9 @@ def _cadence(
         return None
     if not trains:
         return None
-    recent = recent_figures(history.promotions, history.releases, history.changes, production, visit.now)
+    recent = recent_figures(history, production, visit.now)
     since = counted_since(calendars[0], trains, visit.now)
-    figures = maturity(
-        trains, history.promotions, history.releases, history.changes, production, Thresholds(), since=since
-    )
+    figures = maturity(trains, history, production, Thresholds(), since=since)
     # The page itself says so if the trail was not read.
     gap = describe_gap(recorded, first_counted(trains, visit.now, since)) if recorded else ""
     return cadence_document(stack, calendars[0], figures, recent, visit.now, visit.zone, gap)

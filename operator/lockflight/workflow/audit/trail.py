@@ -62,11 +62,11 @@ from lockflight.policy.audit.chain import (
     rule_changed,
     rule_deleted,
 )
-from lockflight.policy.audit.deliveries import DeliveryRecords
 from lockflight.policy.audit.events import Compared, read
 from lockflight.policy.audit.facts import LOST_KEY, describe_unreadable
 from lockflight.policy.audit.losses import Loss, losses_after
 from lockflight.policy.audit.release_records import ReleaseRecords
+from lockflight.policy.history.deliveries import DeliveryRecords
 from lockflight.policy.record_comparison import FirstDeployments
 from lockflight.policy.records import (
     abort_entry,

@@ -42,7 +42,7 @@ from lockflight.policy.environments.waves import (
     without_nothing_to_remove,
 )
 from lockflight.policy.environments.way_back import WayBack
-from lockflight.policy.history.helm import HelmHistory, only_on_record
+from lockflight.policy.history.helm import HelmHistory
 from lockflight.policy.plans.adoption import nothing_changes
 from lockflight.policy.plans.comparison import compare_objects, fields_of, parts_to_apply
 from lockflight.policy.plans.definitions import goes_back
@@ -301,9 +301,9 @@ async def _rollback_order(
     if isinstance(revisions, PlanProblem) or not is_for_rollback(release, promotion, revisions):
         return None
     here = TargetPromotions.of(promotions_in(environment, promotions))
-    recorded = only_on_record(await recorded_in_target(deps, environment, release), here, environment)
+    recorded = await recorded_in_target(deps, environment, release)
     siblings = deps.store.siblings(meta.namespace, application)
-    history = HelmHistory(meta.name, meta.uid, here, siblings, revisions, recorded=recorded)
+    history = HelmHistory(environment, here, siblings, revisions, recorded=recorded)
     order = RollbackOrder(history, environment.cluster, for_next_attempt(promotion), change)
     return gatherer.with_recorded_contents(deps, order, environment, environment.target_namespace(application))
 
@@ -400,8 +400,7 @@ async def _assess_target(  # noqa: PLR0913
     reversal = None
     if effective.spec.change_control is not None and not isinstance(revisions, PlanProblem):
         own = TargetPromotions.of(promotions_in(environment, promotions))
-        meta, deleted = environment.metadata, only_on_record(recorded, own, environment)
-        history = HelmHistory(meta.name, meta.uid, own, siblings, revisions, recorded=deleted)
+        history = HelmHistory(environment, own, siblings, revisions, recorded=recorded)
         reversal = Reversal.of(
             history,
             ignored_promotions,

@@ -11,6 +11,7 @@ from lockflight.api.promotion import Promotion
 from lockflight.api.release import Obstacle, Release
 from lockflight.policy.changes.fixes.acceptance import judge_losses
 from lockflight.policy.changes.fixes.record import Production, losses_shown
+from lockflight.policy.history.history import History
 from lockflight.policy.snapshot import EffectiveEnvironment
 from lockflight.policy.terms.progress import is_backed_out
 from lockflight.policy.terms.services import service_of
@@ -78,9 +79,7 @@ async def _production(
         environment=environment,
         rules=effective.spec,
         service=service,
-        releases=releases,
-        promotions=promotions,
-        recorded=await recorded,
+        history=History(environment, promotions, releases, recorded=await recorded),
     )
 
 

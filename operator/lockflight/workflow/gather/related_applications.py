@@ -20,8 +20,8 @@ from lockflight.policy.environments.related_applications import (
     verified_together_in,
 )
 from lockflight.policy.environments.rollback_order import GoingBack, ahead_of, is_moving
-from lockflight.policy.environments.targets import target_statuses
 from lockflight.policy.environments.waves import environment_targets, promotions_in
+from lockflight.policy.history.targets import target_statuses
 from lockflight.policy.observed import RelatedApplication
 from lockflight.policy.snapshot import PartialInput
 from lockflight.policy.terms.helm_history import revisions_from_status

@@ -326,8 +326,9 @@ def _chosen_for_rollback(
     environment = store.get(Environment, stack, request.environment)
     if release is None or environment is None:
         return changes
-    meta, releases = environment.metadata, store.siblings(stack, release.spec.application)
-    history = HelmHistory(meta.name, meta.uid, store.others_into_target(request), releases)
+    history = HelmHistory(
+        environment, store.others_into_target(request), store.siblings(stack, release.spec.application)
+    )
     own_parts = [part for each in changes if (part := bulk.part_for_stack(each, stack)) is not None]
     chosen = {each.metadata.uid for each in changes_for_rollback(own_parts, release, history, context.now())}
     return tuple(each for each in changes if each.metadata.uid in chosen)

@@ -317,7 +317,7 @@ async def _earlier_values(
         place = target_value(application, meta.name)
         promotions = deps.store.by_index(Promotion, Index.PROMOTIONS_INTO_TARGET, meta.namespace, place)
         releases = deps.store.siblings(meta.namespace, application)
-    history = HelmHistory(meta.name, meta.uid, TargetPromotions(promotions_at(target.namespace, promotions)), releases)
+    history = HelmHistory(environment, TargetPromotions(promotions_at(target.namespace, promotions)), releases)
     for release in history.recent_releases(target):
         if isinstance(todays := sources.of(release.spec.application), Outcome):
             yield release, None

@@ -25,7 +25,7 @@ from lockflight.policy.environments.revisions import (
 )
 from lockflight.policy.environments.settings import drift_interval, drift_mode
 from lockflight.policy.environments.starting_point import has_withheld_secrets
-from lockflight.policy.environments.targets import with_newest_revisions
+from lockflight.policy.history.targets import with_newest_revisions
 from lockflight.policy.live.facts import ref_of
 from lockflight.policy.live.manifest_comparison import Drift, describe_differences
 from lockflight.policy.plans.data_objects import object_name

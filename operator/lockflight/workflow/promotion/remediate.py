@@ -15,7 +15,7 @@ from lockflight.policy.environments.pruning import describe_kept
 from lockflight.policy.environments.revisions import helm_lock_message, newest_revision
 from lockflight.policy.environments.waves import describe_waves, end_waves
 from lockflight.policy.environments.way_back import WayBack, way_back
-from lockflight.policy.history.helm import is_mixed
+from lockflight.policy.history.targets import is_mixed
 from lockflight.policy.plans.one_way import describe_kept_fields
 from lockflight.policy.promotion.canaries.progress import Goal
 from lockflight.policy.promotion.decision import remediation

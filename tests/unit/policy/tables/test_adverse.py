@@ -20,6 +20,7 @@ from lockflight.policy.approvals import lasting
 from lockflight.policy.audit.chain import AuditEntry
 from lockflight.policy.changes import adverse
 from lockflight.policy.changes.story import story_of
+from lockflight.policy.history.deployment import Deployment
 from lockflight.policy.history.outcome import Outcome, State
 from tests.unit.policy.builders import (
     FIVE,
@@ -295,20 +296,25 @@ def test_an_abort_is_an_adverse_event_only_in_production(to, phase, is_adverse):
     assert bool(list(adverse.events_in_objects(release(), [], [ended(phase, to=to)], [], TIERS))) is is_adverse
 
 
+def deployment(its_promotion):
+    return Deployment("payments-2.4.0", NOW, promotion=its_promotion)
+
+
 @pytest.mark.parametrize(
     ("given", "is_adverse"),
     [
         ({}, True),
         ({"environment": "integration"}, True),
-        ({"promotion": ended(Phase.SUCCEEDED)}, True),
-        ({"promotion": ended(Phase.SUCCEEDED, release_digest=digest("other"))}, False),
+        ({"deployment": deployment(ended(Phase.SUCCEEDED))}, True),
+        ({"deployment": deployment(ended(Phase.SUCCEEDED, release_digest=digest("other")))}, False),
         ({"environment": "local"}, False),
         ({"state": State.REMOVED}, False),
-        ({"ended_by": None}, False),
+        ({"cause": None}, False),
     ],
 )
 def test_a_rollback_of_this_content_is_an_adverse_event(given, is_adverse):
-    outcome = Outcome("uat", "payments-2.4.0", "2.4.0", State.ROLLED_BACK, NOW, ended_by=promotion(action="Rollback"))
+    rollback = deployment(promotion(action="Rollback"))
+    outcome = Outcome("uat", "payments-2.4.0", "2.4.0", State.ROLLED_BACK, NOW, cause=rollback)
     assert bool(list(adverse.events_in_objects(release(), [], [], [replace(outcome, **given)], TIERS))) is is_adverse
 
 

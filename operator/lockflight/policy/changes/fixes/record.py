@@ -6,17 +6,16 @@ not do, because most people may not read it. Builds are compared with the time a
 deployment would stop every build that was made during its tests.
 """
 
-from collections.abc import Collection, Iterable, Iterator, Mapping, Sequence
-from dataclasses import dataclass, replace
+from collections.abc import Iterable, Iterator, Mapping, Sequence
+from dataclasses import dataclass
 from datetime import UTC, datetime
 from typing import Final
 
 from lockflight.api.common import ChangeType, Tier
 from lockflight.api.environment import Environment, EnvironmentSpec
 from lockflight.api.fixes import MAX_FIXES, ApplicationFixes, Fix, Successor, TakenBack
-from lockflight.api.promotion import Action, Phase, Promotion
+from lockflight.api.promotion import Action, Phase
 from lockflight.api.release import Release, ReleaseType
-from lockflight.api.release_record import RecordedPromotion
 from lockflight.api.routes import RouteKind
 from lockflight.policy.changes.fixes.undoing import (
     Build,
@@ -27,10 +26,11 @@ from lockflight.policy.changes.fixes.undoing import (
     values_in_force,
 )
 from lockflight.policy.changes.fixes.values import changed_values, with_originals
+from lockflight.policy.history.deployment import Deployment
+from lockflight.policy.history.history import History
 from lockflight.policy.observed import if_read
 from lockflight.policy.snapshot import PartialInput
 from lockflight.policy.source.origin import commit_of
-from lockflight.policy.terms.progress import execution_start, has_left_changes, is_backed_out
 from lockflight.policy.terms.services import Service, service_of
 from lockflight.policy.terms.versions import version_order
 
@@ -45,44 +45,23 @@ _ROUTE_OF_CHANGE: Final = {ChangeType.EMERGENCY: RouteKind.EMERGENCY, ChangeType
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
-class _Arrival:
-    """A release has taken the place of what ran. What is not given here is taken from its Release."""
-
-    release: str
-    version: str
-    at: datetime
-    promotion_uid: str = ""
-    route: RouteKind | None = None
-    type: ReleaseType | None = None
-    created_at: datetime | None = None
-    is_rollback: bool = False
-    is_failed_rollback: bool = False
-    """What it was meant to take back may still run. If it does not, the environment's targets say so."""
-    verified_at: datetime | None = None
-    is_approved: bool = False
-    """Whether its change was one that persons approve."""
-    knows_rollbacks: bool = False
-    """Whether it could undo rollbacks, and a person has approved or accepted it since all of them."""
-    is_unproven: bool = False
-    """Whether only records from after a restored backup tell of it. It can then add a fix, but settles none."""
-
-
-@dataclass(frozen=True, slots=True, kw_only=True)
 class Production:
     """One application in an environment of tier Production."""
 
     environment: Environment
     rules: EnvironmentSpec
     service: Service
-    releases: Mapping[str, Release]
-    promotions: Collection[Promotion]
-    """Those into the environment."""
-    recorded: Sequence[RecordedPromotion] = ()
+    history: History
+
+    @property
+    def releases(self) -> Mapping[str, Release]:
+        """Those of the application."""
+        return self.history.releases
 
     @property
     def is_deploying(self) -> bool:
         """Whether what runs is about to change, so that it must not be put on record yet."""
-        return any(each.status.execution is not None and not _has_settled(each) for each in self.promotions)
+        return any(each.promotion and not each.has_settled for each in self.history.known)
 
     def record(self) -> ApplicationFixes | None:
         """The record in the environment's status, continued with the promotions since. None if nothing has arrived."""
@@ -93,13 +72,13 @@ class Production:
             if each.application == application or (each.application in until and each.at <= until[each.application])
         )
         record = max(rows, key=lambda each: (each.at, each.application == application), default=None)
-        arrivals = self._arrivals()
+        arrivals = [*filter(None, map(_as_arrival, self.history.known))]
         taken_back = self._taken_back(record, arrivals)
-        arrivals = [each for each in arrivals if not each.is_failed_rollback]
+        arrivals = [each for each in arrivals if not _is_failed_rollback(each)]
         if record is not None:
-            uids, last = [each.promotion_uid for each in arrivals], record
+            uids, last = [each.uid for each in arrivals], record
             seen = uids.index(last.promotion_uid) + 1 if last.promotion_uid in uids else 0
-            arrivals = arrivals[seen:] if seen else [each for each in arrivals if each.at > last.at]
+            arrivals = arrivals[seen:] if seen else [each for each in arrivals if each.started_at > last.at]
         for arrival in arrivals:
             record = self._after(record, arrival)
         if record is None and taken_back:
@@ -107,17 +86,22 @@ class Production:
             record = self.with_running(None, taken_back[-1].release, _NOTHING)
         return record and record.with_fields(application=application, taken_back=taken_back or None)
 
-    def _taken_back(self, record: ApplicationFixes | None, arrivals: Sequence[_Arrival]) -> tuple[TakenBack, ...]:
+    def _taken_back(self, record: ApplicationFixes | None, arrivals: Sequence[Deployment]) -> tuple[TakenBack, ...]:
         """What is on record as taken back, and what the promotions and the audit trail tell, oldest first.
 
         They are read from their beginning, because an earlier operator has kept the record without its rollbacks.
         """
         found = {each.version: each for each in (record.taken_back if record else None) or ()}
-        came: list[_Arrival] = []
-        events: list[_Arrival | TakenBack] = [*arrivals, *self._back_outs()]
-        for event in sorted(events, key=lambda each: each.at):
+        came: list[Deployment] = []
+        back_outs = (
+            TakenBack(release=each.release, version=each.version, at=each.backed_out_at)
+            for each in self.history.known
+            if each.backed_out_at is not None and each.version
+        )
+        events: list[Deployment | TakenBack] = [*arrivals, *back_outs]
+        for event in sorted(events, key=lambda each: each.at if isinstance(each, TakenBack) else each.started_at):
             left = _taken_back_by(event, came)
-            if isinstance(event, _Arrival) and not event.is_failed_rollback:
+            if isinstance(event, Deployment) and not _is_failed_rollback(event):
                 came.append(event)
                 if event.verified_at is not None:
                     found = {each.version: each for each in self._outlasting(found.values(), event)}
@@ -125,34 +109,22 @@ class Production:
                 found[left.version] = left
         return tuple(sorted(found.values(), key=lambda each: each.at))
 
-    def _outlasting(self, taken_back: Iterable[TakenBack], live: _Arrival) -> Iterator[TakenBack]:
+    def _outlasting(self, taken_back: Iterable[TakenBack], live: Deployment) -> Iterator[TakenBack]:
         """What is still taken back after that release has gone live."""
         release = self.releases.get(live.release)
-        built_at = live.created_at or (release.metadata.creation_timestamp if release else None) or _LONG_AGO
+        built_at = live.origin.created_at or (release.metadata.creation_timestamp if release else None) or _LONG_AGO
+        is_approved = live.change_type in _APPROVED_BY_PERSONS
         for each in taken_back:
-            if live.at < each.at or (live.is_rollback and live.version != each.version):
+            if live.started_at < each.at or (live.rolls_back and live.version != each.version):
                 yield each
             elif live.version != each.version:
-                is_informed = live.knows_rollbacks or (live.is_approved and built_at >= each.at)
+                is_informed = _knows_rollbacks(live) or (is_approved and built_at >= each.at)
                 yield each.with_fields(has_successor=True) if is_informed else each
-
-    def _back_outs(self) -> Iterable[TakenBack]:
-        """The deployments that were taken back before they had succeeded."""
-        found = {
-            each.promotion_uid: TakenBack(release=each.release, version=each.version, at=each.backed_out_at)
-            for each in self.recorded
-            if each.backed_out_at is not None and not (each.is_rollback or each.unreadable)
-        }
-        for each in filter(is_backed_out, self.promotions):
-            release, at = self.releases.get(each.spec.release_ref.name), each.status.finished_at
-            if release is not None and at is not None:
-                found[each.metadata.uid] = TakenBack(release=release.metadata.name, version=release.spec.version, at=at)
-        return found.values()
 
     def with_running(self, record: ApplicationFixes | None, release: str, version: str) -> ApplicationFixes:
         """The record if that release runs, although no promotion that is known has brought it."""
         at, uid = (record.at, record.promotion_uid) if record else (_LONG_AGO, "")
-        return self._after(record, _Arrival(release=release, version=version, at=at, promotion_uid=uid))
+        return self._after(record, Deployment(release=release, version=version, started_at=at, uid=uid))
 
     def trimmed(self, record: ApplicationFixes) -> ApplicationFixes:
         """The record without what no release can undo anymore, whether it exists or is built later."""
@@ -189,66 +161,28 @@ class Production:
             oldest = oldest.with_fields(is_opaque=True, undone_by=None)
         return record.with_fields(fixes=(oldest.with_fields(only_values=None) if dropped else oldest, *others))
 
-    def _arrivals(self) -> list[_Arrival]:
-        """Oldest first. Within one second, the audit trail decides, and then Helm's revisions."""
-        arrivals = {each.promotion_uid: _recorded_arrival(each) for each in self.recorded}
-        started = (each for each in self.promotions if each.status.execution is not None)
-        for promotion in sorted(started, key=_revision):
-            uid = promotion.metadata.uid
-            arrivals[uid] = self._arrival(promotion, arrivals.get(uid))
-        return sorted(filter(None, arrivals.values()), key=lambda each: each.at)
-
-    def _arrival(self, promotion: Promotion, recorded: _Arrival | None) -> _Arrival | None:
-        status, name, uid = promotion.status, promotion.spec.release_ref.name, promotion.metadata.uid
-        if not _has_settled(promotion) or not has_left_changes(promotion):
-            return None
-        at = execution_start(promotion)
-        is_failed_rollback = promotion.rolls_back and status.phase in (Phase.FAILED, Phase.ABORTED)
-        if promotion.spec.action is Action.REMOVE:
-            # Any other removal leaves the fixes on record, for the day on which the application returns.
-            removal = _Arrival(release=name, version=_NOTHING, at=at, promotion_uid=uid, is_rollback=True)
-            return replace(removal, is_failed_rollback=is_failed_rollback) if promotion.rolls_back else None
-        release = self.releases.get(name)
-        if release is None:
-            return recorded
-        change_type = status.authorization.change_type if status.authorization else None
-        route = _ROUTE_OF_CHANGE.get(change_type) if change_type and not promotion.rolls_back else None
-        arrival = recorded or _Arrival(release=name, version=release.spec.version, at=at, promotion_uid=uid)
-        undone = (status.authorization.undoes if status.authorization else None) or ()
-        informed = [each.accepted_by is not None for each in undone if each.is_rollback]
-        return replace(
-            arrival,
-            at=at,
-            route=route or arrival.route,
-            is_rollback=promotion.rolls_back,
-            is_failed_rollback=is_failed_rollback,
-            verified_at=status.verified_at,
-            is_approved=change_type in _APPROVED_BY_PERSONS,
-            knows_rollbacks=bool(informed) and all(informed),
-            is_unproven=False,
-        )
-
-    def _after(self, record: ApplicationFixes | None, arrival: _Arrival) -> ApplicationFixes:
+    def _after(self, record: ApplicationFixes | None, arrival: Deployment) -> ApplicationFixes:
         own, fixes = version_order(arrival.version), record.fixes if record else ()
         release = self.releases.get(arrival.release)
         release = release if release is not None and release.spec.version == arrival.version else None
         if record is not None and own <= version_order(record.version):
-            if arrival.is_unproven:
+            if _is_unproven(arrival):
                 return record
             fixes = tuple(_as_of(each, arrival.version) for each in fixes if version_order(each.version) <= own)
         else:
             base = self._unseen_base(record, release)
             if base is not None:
                 record = self._after(
-                    record, _Arrival(release=base.metadata.name, version=base.spec.version, at=arrival.at)
+                    record,
+                    Deployment(release=base.metadata.name, version=base.spec.version, started_at=arrival.started_at),
                 )
             fixes = self._fixes_with(record, arrival, release)
         return ApplicationFixes.model_construct(
             application=self.service.names[0],
             release=arrival.release,
             version=arrival.version,
-            promotion_uid=arrival.promotion_uid,
-            at=arrival.at,
+            promotion_uid=arrival.uid,
+            at=arrival.started_at,
             fixes=fixes,
             taken_back=record.taken_back if record else None,
         )
@@ -263,20 +197,20 @@ class Production:
         return base if is_new and (has_run or base.spec.type is ReleaseType.HOTFIX) else None
 
     def _fixes_with(
-        self, record: ApplicationFixes | None, arrival: _Arrival, release: Release | None
+        self, record: ApplicationFixes | None, arrival: Deployment, release: Release | None
     ) -> tuple[Fix, ...]:
         """The fixes after a higher version has arrived."""
-        name, kind = self.environment.metadata.name, release.spec.type if release else arrival.type
+        name, kind = self.environment.metadata.name, release.spec.type if release else arrival.origin.type
         build = Build(release, self.releases) if release else None
-        times = (arrival.created_at, build.created_at if build else None)
-        successor = Successor(version=arrival.version, created_at=min(filter(None, times), default=arrival.at))
+        times = (arrival.origin.created_at, build.created_at if build else None)
+        successor = Successor(version=arrival.version, created_at=min(filter(None, times), default=arrival.started_at))
         own = self._as_fix(record, arrival, release, successor.created_at)
         losses = undone_by(release, record, self.releases, name, self.rules) if release else ()
         lost = {each.fix.release for each in losses if each.lacks_fix}
         is_scheduled = kind in (None, ReleaseType.SCHEDULED) or own is None
 
         def followed(fix: Fix) -> Fix:
-            if arrival.is_unproven:
+            if _is_unproven(arrival):
                 return fix
             if fix.undone_by is not None or fix.release in lost:
                 return fix.with_fields(undone_by=fix.undone_by or successor)
@@ -288,13 +222,16 @@ class Production:
         return (*map(followed, record.fixes if record else ()), *([own] if own else ()))
 
     def _as_fix(
-        self, record: ApplicationFixes | None, arrival: _Arrival, release: Release | None, built_at: datetime
+        self, record: ApplicationFixes | None, arrival: Deployment, release: Release | None, built_at: datetime
     ) -> Fix | None:
-        kind = release.spec.type if release else arrival.type
+        kind = release.spec.type if release else arrival.origin.type
         lacks_base = release is not None and Build(release, self.releases).origin.spec.type is ReleaseType.CONFIG
         only_values = code_version(record.version) == code_version(arrival.version) if record else lacks_base
         shown = release.status.route.kind if release and release.status.route else None
-        routes = (arrival.route, shown, RouteKind.HOTFIX if kind is ReleaseType.HOTFIX else None)
+        of_change = (
+            _ROUTE_OF_CHANGE.get(arrival.change_type) if arrival.change_type and not arrival.rolls_back else None
+        )
+        routes = (of_change, shown, RouteKind.HOTFIX if kind is ReleaseType.HOTFIX else None)
         route = next((each for each in routes if each in _FIX_ROUTES), RouteKind.VALUES if only_values else None)
         if route is None:
             return None
@@ -318,18 +255,18 @@ class Production:
         )
 
 
-def _taken_back_by(event: _Arrival | TakenBack, came: Sequence[_Arrival]) -> TakenBack | None:
+def _taken_back_by(event: Deployment | TakenBack, came: Sequence[Deployment]) -> TakenBack | None:
     """What a rollback or a back-out takes back, after the arrivals that ``came`` before it."""
     running = came[-1] if came else None
     own, before = version_order(event.version), version_order(running.version if running else _NOTHING)
     if isinstance(event, TakenBack):
         return None if own < before else event.with_fields(only_values=own == before or None)
-    if running is None or not event.is_rollback:
+    if running is None or not event.rolls_back:
         return None
-    left = TakenBack(release=running.release, version=running.version, at=event.verified_at or event.at)
+    left = TakenBack(release=running.release, version=running.version, at=event.verified_at or event.started_at)
     if own < before:
         return left
-    has_new_values = not running.is_rollback and any(each.release == running.release for each in came[-2:-1])
+    has_new_values = not running.rolls_back and any(each.release == running.release for each in came[-2:-1])
     return left.with_fields(only_values=True) if own == before and has_new_values else None
 
 
@@ -344,35 +281,32 @@ def _as_of(fix: Fix, version: str) -> Fix:
     )
 
 
-def _has_settled(promotion: Promotion) -> bool:
-    """Whether it no longer works on its target."""
-    status = promotion.status
-    has_ended = status.phase is not None and status.phase.final
-    return has_ended or status.verified_at is not None or status.phase is Phase.AWAITING_VERIFICATION
-
-
-def _revision(promotion: Promotion) -> int:
-    return max((number for each in promotion.status.components for number in each.numbers), default=0)
-
-
-def _recorded_arrival(recorded: RecordedPromotion) -> _Arrival | None:
-    has_stayed = recorded.verified_at is not None or recorded.failed or recorded.is_unproven
-    if recorded.unreadable or not recorded.left_changes or not has_stayed:
+def _as_arrival(each: Deployment) -> Deployment | None:
+    """The deployment if its release has taken the place of what ran, or may have."""
+    is_unreadable = each.summary is not None and each.summary.unreadable is not None
+    if is_unreadable or not each.has_left_changes or not (each.has_settled or _is_unproven(each)):
         return None
-    return _Arrival(
-        release=recorded.release,
-        version=recorded.version,
-        at=recorded.started_at,
-        promotion_uid=recorded.promotion_uid,
-        route=_ROUTE_OF_CHANGE.get(recorded.change_type) if recorded.change_type and not recorded.is_rollback else None,
-        type=recorded.release_type,
-        created_at=recorded.release_created_at,
-        is_rollback=recorded.is_rollback,
-        is_failed_rollback=recorded.is_rollback and recorded.verified_at is None,
-        verified_at=recorded.verified_at,
-        is_approved=recorded.change_type in _APPROVED_BY_PERSONS,
-        is_unproven=bool(recorded.is_unproven),
-    )
+    if each.action is Action.REMOVE:
+        # Any other removal leaves the fixes on record, for the day on which the application returns.
+        return each._replace(version=_NOTHING) if each.rolls_back else None
+    return each if each.version else None
+
+
+def _is_unproven(arrival: Deployment) -> bool:
+    """Whether only records from after a restored backup tell of it. It can then add a fix, but settles none."""
+    return arrival.summary is not None and bool(arrival.summary.is_unproven)
+
+
+def _is_failed_rollback(arrival: Deployment) -> bool:
+    """What it was meant to take back may still run. If it does not, the environment's targets say so."""
+    return arrival.rolls_back and arrival.phase in (Phase.FAILED, Phase.ABORTED, None)
+
+
+def _knows_rollbacks(arrival: Deployment) -> bool:
+    """Whether it could undo rollbacks, and a person has approved or accepted it since all of them."""
+    permit = arrival.promotion and arrival.promotion.status.authorization
+    accepted = [each.accepted_by for each in (permit and permit.undoes) or () if each.is_rollback]
+    return bool(accepted) and None not in accepted
 
 
 def fixes_of(s: PartialInput) -> ApplicationFixes | None:
@@ -385,9 +319,12 @@ def fixes_of(s: PartialInput) -> ApplicationFixes | None:
         environment=s.environment,
         rules=s.effective.spec,
         service=service_of(s.environment, s.release),
-        releases=s.objects.releases_by_name,
-        promotions=s.objects.other_promotions,
-        recorded=if_read(s.observed.recorded_promotions, ()),
+        history=History(
+            s.environment,
+            s.objects.other_promotions,
+            s.objects.releases_by_name,
+            recorded=if_read(s.observed.recorded_promotions, ()),
+        ),
     )
     record = production.record()
     # Helm's storage may be ahead of the status.
@@ -412,7 +349,9 @@ def losses_shown(
     if rules.tier is not Tier.PRODUCTION:
         return ()
     name, service = environment.metadata.name, service_of(environment, release)
-    production = Production(environment=environment, rules=rules, service=service, releases=releases, promotions=())
+    production = Production(
+        environment=environment, rules=rules, service=service, history=History(environment, (), releases)
+    )
     record = production.record()
     if record is None:
         # The status has no record yet, so the releases tell what runs.

@@ -6,7 +6,6 @@ from datetime import datetime
 from itertools import groupby
 
 from lockflight.api.promotion import Action, ComponentStatus, Promotion
-from lockflight.api.release import Passage
 from lockflight.policy.terms.progress import execution_start, start_order
 
 
@@ -31,7 +30,7 @@ def _by_revisions(by_start: Sequence[Promotion]) -> Iterator[Promotion]:
     """The promotions of one application. Within a second, each follows the one that left the revision that it found."""
     last: dict[str, Promotion] = {}
     for second, group in groupby(by_start, key=execution_start):
-        pending = sorted(group, key=lambda each: not ran_within(each, second))
+        pending = sorted(group, key=lambda each: not _ran_within(each, second))
         while pending:
             ready = (index for index, each in enumerate(pending) if not _follows_another(each, pending, last))
             promotion = pending.pop(next(ready, 0))
@@ -39,7 +38,7 @@ def _by_revisions(by_start: Sequence[Promotion]) -> Iterator[Promotion]:
             yield promotion
 
 
-def ran_within(promotion: Promotion, second: datetime) -> bool:
+def _ran_within(promotion: Promotion, second: datetime) -> bool:
     """Whether it started in that second, and made all its changes in it."""
     status = promotion.status
     return execution_start(promotion) == second == (status.finished_at or status.deployed_at)
@@ -50,23 +49,6 @@ def revision_found(promotion: Promotion, component: ComponentStatus) -> int:
     if promotion.spec.action is Action.ROLLBACK and component.numbers:
         return min(component.numbers) - 1
     return component.previous_revision
-
-
-def without_counted(promotions: Sequence[Promotion], stored: Passage | None) -> Sequence[Promotion]:
-    """Without those that a stored passage has counted in the second of its deployment.
-
-    If the last promotion of that second was deleted, counting the others again would undo its result.
-    """
-    if stored is None or (second := stored.deployed_at) != (stored.running_since or stored.replaced_at):
-        return promotions
-    own = {
-        each.metadata.uid
-        for each in promotions
-        if (each.status.release_digest, each.status.deployed_at) == (stored.digest, second)
-    }
-    if stored.running_since is None:
-        return [each for each in promotions if not (each.metadata.uid in own and ran_within(each, second))]
-    return promotions if own else [each for each in promotions if not ran_within(each, second)]
 
 
 def _follows_another(promotion: Promotion, pending: Sequence[Promotion], last: Mapping[str, Promotion]) -> bool:

@@ -1,0 +1,191 @@
+"""The history of one target, and the questions that need no revisions of Helm."""
+
+from collections import defaultdict
+from collections.abc import Iterator, Mapping, Sequence
+from dataclasses import KW_ONLY, dataclass, replace
+from datetime import datetime
+from functools import cached_property
+from itertools import chain
+from typing import NamedTuple
+
+from lockflight.api.changerequest import ChangeRequest
+from lockflight.api.environment import Environment
+from lockflight.api.promotion import Action, Phase, Promotion
+from lockflight.api.release import Passage, Release
+from lockflight.api.release_record import RecordedPromotion
+from lockflight.policy.history.deployment import Deployment
+from lockflight.policy.history.outcome import Outcome
+from lockflight.policy.history.replay import Replay
+from lockflight.policy.history.sources import started, with_passages
+
+
+class RunningPeriod(NamedTuple):
+    """A period in which a release ran and was verified; ``until`` is None if it still does."""
+
+    since: datetime
+    until: datetime | None = None
+
+
+@dataclass(frozen=True)
+class History:
+    """All that is known about one application in one environment. Nothing is worked out before it is asked for."""
+
+    place: Environment | str
+    """The environment, or only its name."""
+    promotions: Sequence[Promotion] = ()
+    releases: Mapping[str, Release] = frozendict()
+    _: KW_ONLY
+    recorded: Sequence[RecordedPromotion] = ()
+    """The operator's summary of the audit trail."""
+    sealed: Sequence[Deployment] = ()
+    """Deployments that were read from the audit trail itself, in their order. They stand in for all promotions."""
+    changes: Mapping[str, ChangeRequest] = frozendict()
+    """By the name that promotions have for them. They tell the reasons for rollbacks."""
+    application: str = ""
+    """With it, the outcomes are compared with what the environment shows."""
+
+    @property
+    def environment(self) -> str:
+        """The name of the environment."""
+        return self.place if isinstance(self.place, str) else self.place.metadata.name
+
+    @cached_property
+    def known(self) -> Sequence[Deployment]:
+        """What promotions and records tell, the earliest first."""
+        return self.sealed or started(self.promotions, self.releases, self.recorded, self.changes)
+
+    @cached_property
+    def deployments(self) -> Sequence[Deployment]:
+        """The same with those of which only a release still tells."""
+        passages = [(release, each) for release in self.releases.values() for each in self.passages(release)]
+        return with_passages(self.known, passages)
+
+    @cached_property
+    def positions(self) -> Mapping[str, int]:
+        """By UID: where each of the ``known`` ones is."""
+        return {each.uid: index for index, each in enumerate(self.known)}
+
+    # What became of each deployment.
+
+    @cached_property
+    def outcomes(self) -> tuple[Outcome, ...]:
+        """One for each time that a release has come, the earliest first."""
+        passages = {name: each for name, release in self.releases.items() for each in self.passages(release)}
+        environment = self.place if self.application and isinstance(self.place, Environment) else None
+        return Replay(self.releases, passages, environment).play(self.deployments, self.environment, self.application)
+
+    @cached_property
+    def outcomes_by_uid(self) -> Mapping[str, Outcome]:
+        """By the UID of the promotion that has brought the release."""
+        return {each.deployment.uid: each for each in self.outcomes if each.deployment and each.deployment.uid}
+
+    @cached_property
+    def outcomes_by_release(self) -> Mapping[str, Sequence[Outcome]]:
+        """By the name of the release."""
+        found = defaultdict[str, list[Outcome]](list)
+        for each in self.outcomes:
+            found[each.release].append(each)
+        return dict(found)
+
+    # What ran before.
+
+    def before(self, promotion: Promotion) -> Deployment | None:
+        """The last verified deployment before a promotion that has started; None for the first, or after a removal.
+
+        A deleted removal leaves no trace. So what deleted promotions have brought counts only if this one found
+        something installed.
+        """
+        status = promotion.status
+        components = (*status.components, *(each for wave in status.waves for each in wave.components))
+        has_found_something = any(each.previous_revision for each in components)
+        return self._before(promotion, with_deleted=has_found_something)
+
+    def promotion_before(self, promotion: Promotion) -> Promotion | None:
+        """The same among the promotions that still exist."""
+        last = self._before(promotion, with_deleted=False)
+        return last.promotion if last is not None else None
+
+    def _before(self, promotion: Promotion, *, with_deleted: bool) -> Deployment | None:
+        if promotion.status.execution is None:
+            return None
+        uid, last = promotion.metadata.uid, None
+        whole = self
+        if all(each is not promotion for each in self.promotions):
+            others = (each for each in self.promotions if each.metadata.uid != uid)
+            whole = replace(self, promotions=(*others, promotion))
+        for each in whole.deployments if with_deleted else whole.known:
+            if each.uid == uid:
+                break
+            if each.verified_at is not None and (with_deleted or each.promotion is not None):
+                last = each
+            elif _has_removed(each):
+                last = None
+        return last
+
+    # When releases ran.
+
+    def passages(self, release: Release) -> Iterator[Passage]:
+        """The proofs of a release for this environment, not for a deleted one of the same name."""
+        return filter(self._is_here, release.status.environments)
+
+    def verified_passages(self, release: Release) -> Iterator[Passage]:
+        """The proofs that its content was verified here: its own, then that of a deleted release of its version."""
+        earlier = (each.as_passage() for each in release.status.earlier_passages or ())
+        passages = filter(self._is_here, chain(release.status.environments, earlier))
+        return (each for each in passages if each.verified_at and each.digest == release.status.digest)
+
+    def verified_releases(self) -> list[Release]:
+        """The releases that were verified here, the one that arrived last first."""
+        passages = ((next(self.verified_passages(each), None), each) for each in self.releases.values())
+        arrivals = [(passage.deployed_at, release) for passage, release in passages if passage is not None]
+        return [release for _, release in sorted(arrivals, key=lambda arrival: arrival[0], reverse=True)]
+
+    def _is_here(self, passage: Passage) -> bool:
+        if isinstance(self.place, str):
+            return passage.name == self.place
+        return passage.name == self.place.metadata.name and passage.environment_uid == self.place.metadata.uid
+
+    def running_periods(self, release: str, digest: str, stored: Passage | None) -> list[RunningPeriod]:
+        """The periods in which a release ran, from the last one that its ``stored`` passage knows.
+
+        Whatever starts to change the target ends a period. If that is undone, another one begins.
+        """
+        periods, since = [], stored.running_since if stored else None
+        uncounted = self._uncounted(stored)
+        if stored is not None and since is None and any(each.started_at == stored.replaced_at for each in uncounted):
+            # What has replaced it may still back out.
+            since = stored.replaced_at
+        for each in uncounted:
+            ran = since is not None
+            if since is not None:
+                periods.append(RunningPeriod(since, each.started_at))
+            if each.verified_at is not None:
+                since = each.verified_at if (each.release, each.digest) == (release, digest) else None
+            else:
+                is_as_before = each.is_undone and (each.phase is not Phase.FAILED or each.action is Action.REMOVE)
+                since = each.finished_at if ran and is_as_before else None
+            if since is not None and each.untracked_since is not None:
+                periods.append(RunningPeriod(since, max(since, each.untracked_since)))
+                since = None
+        return periods if since is None else [*periods, RunningPeriod(since)]
+
+    def _uncounted(self, stored: Passage | None) -> Sequence[Deployment]:
+        """Without what the passage has counted already. Some of that may be deleted, so the rest would mislead."""
+        deployments = [each for each in self.known if not each.removes_old_copy]
+        if stored is None or (counted_until := stored.running_since or stored.replaced_at) is None:
+            return deployments
+        later = [each for each in deployments if each.started_at >= counted_until]
+        if stored.deployed_at != counted_until:
+            return later
+        # It arrived in that very second, in which older operators may have started others (ADR 0389).
+        own = [each for each in deployments if (each.digest, each.deployed_at) == (stored.digest, counted_until)]
+        counted = own if stored.running_since is None else () if own else later
+        uids = {each.uid for each in counted if each.ran_within(counted_until)}
+        return [each for each in later if each.uid not in uids]
+
+
+def _has_removed(deployment: Deployment) -> bool:
+    """Whether it is a removal that has removed at least a part."""
+    components = deployment.promotion.status.components if deployment.promotion else ()
+    has_removed = deployment.phase is Phase.SUCCEEDED or any(each.state == "Removed" for each in components)
+    return deployment.action is Action.REMOVE and has_removed

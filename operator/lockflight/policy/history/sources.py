@@ -1,0 +1,203 @@
+"""Reads deployments from the objects, and puts them into one order.
+
+Each source has gaps. A promotion tells most, but can be deleted. The operator's summary of the audit trail keeps the
+last few, but people may not read it. A release's passage tells when it last arrived, for as long as the release exists.
+"""
+
+from bisect import bisect_left, bisect_right
+from collections import defaultdict
+from collections.abc import Iterable, Mapping, Sequence
+from operator import attrgetter
+from typing import Final
+
+from lockflight.api.changerequest import ChangeRequest
+from lockflight.api.promotion import Action, Phase, Promotion
+from lockflight.api.release import Passage, Release
+from lockflight.api.release_record import RecordedPromotion
+from lockflight.policy.history.deployment import Deployment, Origin
+from lockflight.policy.history.order import in_start_order
+from lockflight.policy.terms.progress import execution_start, failed_watch, has_left_changes, is_backed_out
+
+_STARTED_AT: Final = attrgetter("started_at")
+
+
+def started(
+    promotions: Iterable[Promotion],
+    releases: Mapping[str, Release],
+    summaries: Iterable[RecordedPromotion] = (),
+    changes: Mapping[str, ChangeRequest] = frozendict(),
+) -> list[Deployment]:
+    """What these promotions and summaries tell, the earliest first. Within a second, the audit trail decides."""
+    in_order = in_start_order([each for each in promotions if each.status.execution is not None])
+    recorded = {each.promotion_uid: each for each in summaries}
+    promoted = [*map(_PromotionReader(in_order, releases, recorded, changes).read, in_order)] if in_order else []
+    if not recorded:
+        return promoted
+    found = {uid: _of_summary(each) for uid, each in recorded.items()} | {each.uid: each for each in promoted}
+    return sorted(found.values(), key=_STARTED_AT)
+
+
+def with_passages(known: Sequence[Deployment], passages: Iterable[tuple[Release, Passage]]) -> Sequence[Deployment]:
+    """Add the deployments of which no promotion is left, but a passage."""
+    promoted = defaultdict[str, list[Deployment]](list)
+    for each in known:
+        if each.summary is None and each.action is not Action.REMOVE:
+            promoted[each.release].append(each)
+    unexplained = [
+        _of_passage(release, passage)
+        for release, passage in passages
+        if not any(_explains(each, passage) for each in promoted.get(release.metadata.name, ()))
+    ]
+    if not unexplained:
+        return known
+    places = [((_place_among(known, each), 0), each) for each in sorted(unexplained, key=_order_of_passages)]
+    places += (((index, 1), each) for index, each in enumerate(known))
+    return [each for _, each in sorted(places, key=lambda entry: entry[0])]
+
+
+def _explains(deployment: Deployment, passage: Passage) -> bool:
+    """Whether the passage dates from that deployment of its release."""
+    return deployment.started_at <= passage.deployed_at <= (deployment.finished_at or passage.deployed_at)
+
+
+def _order_of_passages(deployment: Deployment) -> tuple[object, ...]:
+    replaced_at = deployment.passage.replaced_at if deployment.passage else None
+    return deployment.started_at, replaced_at is None, replaced_at or deployment.started_at, deployment.release
+
+
+def _place_among(known: Sequence[Deployment], deleted: Deployment) -> int:
+    """A deleted deployment counts as the last of its second, unless it was replaced in that second (ADR 0389)."""
+    second = deleted.started_at
+    first, end = bisect_left(known, second, key=_STARTED_AT), bisect_right(known, second, key=_STARTED_AT)
+    was_replaced = deleted.passage is not None and deleted.passage.replaced_at == second
+    return end - 1 if end > first and (was_replaced or not known[end - 1].ran_within(second)) else end
+
+
+def origin_of(release: Release) -> Origin:
+    """What a release says about where it comes from."""
+    spec = release.spec
+    return Origin(
+        spec.type, release.metadata.creation_timestamp, spec.source.committed_at if spec.source else None, spec.train
+    )
+
+
+class _PromotionReader:
+    """Reads the promotions into one target. What one of them lacks, the others, its records, or its change may tell."""
+
+    def __init__(
+        self,
+        promotions: Sequence[Promotion],
+        releases: Mapping[str, Release],
+        summaries: Mapping[str, RecordedPromotion],
+        changes: Mapping[str, ChangeRequest],
+    ) -> None:
+        self._releases, self._summaries, self._changes = releases, summaries, changes
+        self._automatic = {each.status.watch.rollback for each in promotions if each.status.watch}
+        self._deployed_under = {each.status.change for each in promotions if each.spec.action is Action.DEPLOY} - {None}
+
+    def read(self, promotion: Promotion) -> Deployment:
+        meta, spec, status = promotion.metadata, promotion.spec, promotion.status
+        release, summary = self._releases.get(spec.release_ref.name), self._summaries.get(meta.uid)
+        summary = summary if summary is not None and summary.unreadable is None else None
+        change, permit = self._changes.get(status.change or ""), status.authorization
+        if permit is not None:
+            change_type, incident, is_covered = permit.change_type, permit.incident, bool(permit.back_out)
+        else:
+            # Earlier versions did not note what had permitted a start.
+            change_type = change.spec.type if change else summary.change_type if summary else None
+            incident = change.spec.incident if change else None
+            is_covered = promotion.rolls_back and status.change in self._deployed_under
+        is_automatic, watch = meta.name in self._automatic, failed_watch(promotion)
+        reason = spec.reason or (change.spec.reason if change and not is_covered else None)
+        return Deployment(
+            uid=meta.uid,
+            environment=spec.environment_ref.name,
+            application=release.spec.application if release else promotion.application,
+            release=spec.release_ref.name,
+            version=summary.version if summary else release.spec.version if release else "",
+            digest=status.release_digest or "",
+            origin=_recorded_origin(summary) if summary else origin_of(release) if release else Origin(),
+            action=spec.action,
+            rolls_back=promotion.rolls_back,
+            hands_over=spec.hands_over,
+            removes_old_copy=bool(spec.left_in),
+            is_adoption=bool(status.adoption),
+            reversible=_is_reversible(promotion, release, summary),
+            started_at=execution_start(promotion),
+            deployed_at=status.deployed_at,
+            verified_at=status.verified_at,
+            finished_at=status.finished_at,
+            backed_out_at=status.finished_at if is_backed_out(promotion) else None,
+            phase=status.phase,
+            remediation=status.execution.remediation if status.execution else None,
+            has_left_changes=has_left_changes(promotion),
+            waves=status.waves,
+            left=status.left or (),
+            is_checked=any(each.state == "Passed" for each in status.verification),
+            unhealthy_at=watch.finished_at or status.finished_at or execution_start(promotion) if watch else None,
+            untracked_since=promotion.restored.untracked_since if promotion.restored else None,
+            creator=meta.creator,
+            is_automatic=is_automatic,
+            reason="It failed its watch period" if is_automatic else reason,
+            failure=status.execution.failure if status.execution else None,
+            change=status.change,
+            change_type=change_type,
+            incident=incident,
+            route=status.route,
+            is_covered=is_covered,
+            promotion=promotion,
+        )
+
+
+def _is_reversible(promotion: Promotion, release: Release | None, summary: RecordedPromotion | None) -> bool | None:
+    """Any source can say no. A Release that was created again with other content says nothing of a verified one."""
+    status, action = promotion.status, promotion.spec.action
+    if status.irreversible or (summary is not None and summary.reversible is False):
+        return False
+    if release is None:
+        # One that has failed may have stopped anywhere, such as in an external step.
+        return None if action is Action.DEPLOY and status.verified_at is None else True
+    is_other = status.verified_at is not None and release.status.digest != status.release_digest
+    return action is Action.REMOVE or is_other or not release.spec.irreversible()
+
+
+def _recorded_origin(summary: RecordedPromotion) -> Origin:
+    return Origin(summary.release_type, summary.release_created_at)
+
+
+def _of_summary(summary: RecordedPromotion) -> Deployment:
+    return Deployment(
+        uid=summary.promotion_uid,
+        environment=summary.environment,
+        application=summary.application,
+        release=summary.release,
+        version=summary.version,
+        digest=summary.release_digest,
+        origin=_recorded_origin(summary),
+        action=Action.ROLLBACK if summary.is_rollback else Action.DEPLOY,
+        rolls_back=summary.is_rollback,
+        is_adoption=bool(summary.is_adoption),
+        reversible=summary.reversible,
+        started_at=summary.started_at,
+        verified_at=summary.verified_at,
+        backed_out_at=None if summary.is_rollback or summary.unreadable else summary.backed_out_at,
+        phase=Phase.SUCCEEDED if summary.verified_at else Phase.FAILED if summary.failed else None,
+        has_left_changes=summary.left_changes,
+        change_type=summary.change_type,
+        summary=summary,
+    )
+
+
+def _of_passage(release: Release, passage: Passage) -> Deployment:
+    return Deployment(
+        environment=passage.name,
+        application=release.spec.application,
+        release=release.metadata.name,
+        version=release.spec.version,
+        digest=passage.digest,
+        reversible=not release.spec.irreversible(),
+        started_at=passage.deployed_at,
+        deployed_at=passage.deployed_at,
+        verified_at=passage.verified_at,
+        passage=passage,
+    )

@@ -1,0 +1,191 @@
+"""The rows of an environment's ``status.targets``: where the history of each application in a namespace has arrived.
+
+A row outlasts its promotion and its release. So it is continued with the deployments since, not worked out anew.
+"""
+
+from collections import defaultdict
+from collections.abc import Iterable, Mapping, Sequence
+from typing import Final
+
+from lockflight.api.environment import HelmRevision, TargetStatus
+from lockflight.api.promotion import Action, Phase, Promotion
+from lockflight.api.release import Release
+from lockflight.api.running import RunningComponent
+from lockflight.policy.history.deployment import Deployment
+from lockflight.policy.history.history import History
+from lockflight.policy.terms.plan import short_digest
+from lockflight.policy.terms.progress import PARTLY_REMOVED
+
+_MIXED: Final = "Mixed"
+"""The state of a target whose components are not those of one release."""
+_REVERTED_PHASES: Final = (Phase.ROLLED_BACK, Phase.ABORTED)
+
+
+def target_statuses(
+    stored: Sequence[TargetStatus], promotions: Sequence[Promotion], releases: Mapping[str, Release]
+) -> tuple[TargetStatus, ...]:
+    """One row for each application of which something is installed. ``promotions`` are those into the namespace."""
+    tracked = [each for each in History("", promotions, releases).known if each.untracked_since is None]
+    by_application = defaultdict[str, list[Deployment]](list)
+    for each in tracked:
+        by_application[each.application].append(each)
+    rows, fold = {row.application: row for row in stored}, _Fold(tracked, releases)
+    continued = (fold.continued(rows.get(name), by_application[name]) for name in sorted({*rows, *by_application}))
+    return tuple(filter(None, continued))
+
+
+class _Fold:
+    def __init__(self, deployments: Sequence[Deployment], releases: Mapping[str, Release]) -> None:
+        self._by_uid, self._releases = {each.uid: each for each in deployments}, releases
+
+    def continued(self, stored: TargetStatus | None, deployments: Sequence[Deployment]) -> TargetStatus | None:
+        promotions = [each.promotion for each in deployments if each.promotion]
+        row, deployer = stored, self._by_uid.get(stored.promotion_uid) if stored else None
+        if stored is not None and all(each.metadata.name != stored.promotion for each in promotions):
+            # Had one of these come after the deleted promotion of that second, the row would show it (ADR 0389).
+            deployments = [each for each in deployments if not each.ran_within(stored.deployed_at)]
+        if deployer is not None and _was_backed_out(deployer):
+            row = None
+        for each in deployments:
+            row = _after_removal(row, each) if each.action is Action.REMOVE else self._after(row, each)
+        numbers = {each.helm_release: each.revision for each in stored.revisions} if stored else {}
+        return row and with_newest_revisions(row, newest_own_revisions(promotions, numbers))
+
+    def _after(self, row: TargetStatus | None, deployment: Deployment) -> TargetStatus | None:
+        if deployment.deployed_at and not _was_backed_out(deployment):
+            # A deployment does not know that a later one has left it mixed.
+            is_known = row is not None and row.components is not None and row.promotion_uid == deployment.uid
+            if row is None or (row.deployed_at <= deployment.deployed_at and not is_known):
+                row = self._row_of(deployment) or row
+        if deployment.finished_at is None or (row is not None and row.deployed_at > deployment.finished_at):
+            return row
+        if deployment.left:
+            return self._after_failure(row, deployment)
+        has_uninstalled = deployment.remediation == "Uninstall" and deployment.phase in _REVERTED_PHASES
+        # That also removes what an earlier promotion had left unverified.
+        return (
+            None
+            if has_uninstalled and row and not row.verified_at and row.deployed_at <= deployment.started_at
+            else row
+        )
+
+    def _after_failure(self, row: TargetStatus | None, failed: Deployment) -> TargetStatus | None:
+        """The row with what a deployment found running when it had failed, and had backed out if it could."""
+        first = failed.left[0]
+        deployer = self._by_uid.get(first.promotion_uid)
+        is_shown = row is not None and (row.version, short_digest(row.digest)) == (first.version, first.release_digest)
+        is_incomplete = deployer is not None and deployer.deployed_at is None and not is_shown
+        if is_mixed(failed.left) or any(each.live_versions for each in failed.left) or is_incomplete:
+            return _mixed(row, failed)
+        if (
+            row is not None
+            and is_shown
+            and row.components is None
+            and (row.verified_at or failed.remediation != "Rollback")
+        ):
+            return row
+        returned = self._row_of(deployer) if deployer else None
+        if returned is not None and returned.application != failed.application:
+            # What is left ran under its former name.
+            return row
+        if returned is None and first.verified:
+            returned = _as_found(first, failed)
+        if returned is None:
+            return row if is_shown else _mixed(row, failed)
+        # With that time, it stays so when the failed promotion is deleted before those that it has undone.
+        return returned.with_fields(deployed_at=failed.finished_at)
+
+    def _row_of(self, deployment: Deployment) -> TargetStatus | None:
+        promotion, release = deployment.promotion, self._releases.get(deployment.release)
+        if not (promotion and promotion.status.plan and release and deployment.deployed_at and deployment.digest):
+            return None
+        status = promotion.status
+        return TargetStatus(
+            application=deployment.application,
+            namespace=promotion.status.plan.namespace,
+            release=deployment.release,
+            version=deployment.version,
+            digest=deployment.digest,
+            plan_digest=promotion.status.plan.digest,
+            promotion_uid=deployment.uid,
+            promotion=promotion.metadata.name,
+            state=(deployment.phase or Phase.WAITING).value,
+            deployed_at=deployment.deployed_at,
+            verified_at=deployment.verified_at,
+            no_tests=status.without_tests or None,
+            unchecked=(status.verified_at is not None and not status.is_checked) or None,
+            adopted=release.spec.adopts is not None or None,
+        )
+
+
+def is_mixed(components: Iterable[RunningComponent]) -> bool:
+    """Whether the components belong to different releases."""
+    return len({(each.version, each.release_digest) for each in components}) > 1
+
+
+def _was_backed_out(deployment: Deployment) -> bool:
+    """After an abort, what was deployed stays, unless the promotion has backed out."""
+    stays = deployment.phase is Phase.ABORTED and deployment.remediation in (None, "Hold")
+    return deployment.phase in _REVERTED_PHASES and deployment.verified_at is None and not stays
+
+
+def _mixed(row: TargetStatus | None, failed: Deployment) -> TargetStatus | None:
+    """The row with what runs of each component, also if no deployment there was ever complete."""
+    row = row or next(filter(None, (_as_found(each, failed) for each in failed.left)), None)
+    return row and row.with_fields(state=_MIXED, components=failed.left)
+
+
+def _as_found(running: RunningComponent, failed: Deployment) -> TargetStatus | None:
+    """The row as a failed promotion found it, if no complete deployment tells more. Its plan digest is cut short."""
+    promotion = failed.promotion
+    if not (running.release and running.digest and promotion and promotion.status.plan and failed.finished_at):
+        return None
+    return TargetStatus(
+        application=failed.application,
+        namespace=promotion.status.plan.namespace,
+        release=running.release,
+        version=running.version,
+        digest=running.digest,
+        plan_digest=f"sha256:{running.plan:0<64}",
+        promotion_uid=running.promotion_uid,
+        promotion=promotion.metadata.name,
+        state=Phase.SUCCEEDED.value,
+        deployed_at=failed.finished_at,
+        verified_at=running.verified_at,
+        adopted=running.adopted,
+    )
+
+
+def _after_removal(row: TargetStatus | None, removal: Deployment) -> TargetStatus | None:
+    """No row once the removal is complete; until then, it is marked as partly removed."""
+    promotion = removal.promotion
+    if row is None or promotion is None or not removes(promotion, row):
+        return row
+    if removal.phase is Phase.SUCCEEDED:
+        return None
+    has_begun = not removal.hands_over and any(each.state != "Pending" for each in promotion.status.components)
+    return row.with_fields(verified_at=None, state=PARTLY_REMOVED, components=None) if has_begun else row
+
+
+def removes(removal: Promotion, row: TargetStatus) -> bool:
+    """Whether it has started to remove what the row shows, and did not end without effect."""
+    execution, plan = removal.status.execution, removal.status.plan
+    if execution is None or plan is None or execution.remediation == "None":
+        return False
+    is_same = (removal.application, plan.namespace) == (row.application, row.namespace)
+    return is_same and execution.started_at >= row.deployed_at
+
+
+def newest_own_revisions(promotions: Iterable[Promotion], before: Mapping[str, int]) -> Mapping[str, int]:
+    """The newest revision of each Helm release that Lockflight made, starting from those recorded in ``before``."""
+    newest = dict(before)
+    for promotion in promotions:
+        for row in promotion.status.components:
+            newest[row.helm_release] = max((newest.get(row.helm_release, 0), *row.numbers))
+    return {name: number for name, number in newest.items() if number}
+
+
+def with_newest_revisions(row: TargetStatus, newest: Mapping[str, int]) -> TargetStatus:
+    """The target's status with the newest revisions that Lockflight made or is about to make."""
+    helm_revisions = tuple(HelmRevision(helm_release=name, revision=number) for name, number in sorted(newest.items()))
+    return row.with_fields(revisions=helm_revisions[:32])

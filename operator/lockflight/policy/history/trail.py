@@ -1,0 +1,212 @@
+"""Reads deployments from the audit trail, which still tells of them when all objects are deleted."""
+
+from collections import defaultdict
+from collections.abc import Iterable, Sequence
+from typing import Final
+
+from lockflight.api.auditrecord import AuditAction, AuditRecord, AuditRecordSpec
+from lockflight.api.promotion import Action, Phase, WaveStatus
+from lockflight.formats import records as older
+from lockflight.policy.audit.events import (
+    LOCKFLIGHT,
+    Applied,
+    Finished,
+    PromotionEvent,
+    Restored,
+    RolledBack,
+    Verified,
+    name_in,
+)
+from lockflight.policy.history.deployment import Deployment
+from lockflight.policy.history.history import History
+from lockflight.policy.history.outcome import Outcome, State
+
+ABOUT_DEPLOYMENTS: Final = (AuditAction.APPLIED, AuditAction.VERIFIED, AuditAction.ROLLED_BACK, AuditAction.FINISHED)
+
+
+def after_record(deployment: Deployment | None, event: PromotionEvent) -> Deployment | None:
+    """A deployment after one more record of its promotion; None unless it has started. Raises UnreadableRecordError."""
+    if isinstance(event, Applied):
+        return _after_start(deployment or _begun(event), event)
+    if isinstance(event, Finished):
+        return _after_end(deployment, event)
+    if deployment is not None and isinstance(event, RolledBack):
+        return deployment._replace(remediation=event.way, failure=event.why or None)
+    if deployment is None or not isinstance(event, Verified):
+        return deployment
+    # Only the last record tells when it was deployed.
+    at, is_everywhere = event.record.instant, not event.record.key
+    waves = tuple(
+        each.with_fields(state="Deployed", deployed_at=at, verified_at=at)
+        if each.cluster == event.cluster and each.state == "Deploying"
+        else each
+        for each in deployment.waves
+    )
+    return (
+        deployment._replace(waves=waves, deployed_at=at, verified_at=at)
+        if is_everywhere
+        else deployment._replace(waves=waves)
+    )
+
+
+def _begun(event: PromotionEvent) -> Deployment:
+    return Deployment(
+        uid=event.record.subject.uid,
+        environment=event.environment,
+        application=event.application,
+        release=event.release,
+        action=event.action,
+        rolls_back=event.action is Action.ROLLBACK,
+        hands_over=event.hands_over,
+        removes_old_copy=bool(event.left_in),
+        is_adoption=bool(event.adoption),
+        started_at=event.record.instant,
+        creator=event.creator,
+        reason=event.stated_reason,
+        change=event.change_name,
+    )
+
+
+def _after_start(deployment: Deployment, start: Applied) -> Deployment:
+    """There is one such record for each cluster."""
+    waves, change = deployment.waves, start.under
+    if start.cluster:
+        plan, at = start.plan_digest or "", start.record.instant
+        waves += (
+            WaveStatus.model_construct(cluster=start.cluster, state="Deploying", plan_digest=plan, started_at=at),
+        )
+    is_undoing = start.action is not Action.DEPLOY
+    return deployment._replace(
+        version=start.version,
+        waves=waves,
+        rolls_back=deployment.rolls_back or (is_undoing and start.is_uninstall_rollback),
+        is_covered=is_undoing and start.is_back_out,
+        change=change.uid or deployment.change,
+        change_type=change.type,
+    )
+
+
+def _after_end(deployment: Deployment | None, end: Finished) -> Deployment | None:
+    course = end.course or older.course(end, deployment)
+    if course.execution is None:
+        return None
+    if deployment is None:
+        # Its start is only in the archive.
+        deployment = _begun(end)._replace(application=course.application or "")
+        if (permit := course.authorization) is not None:
+            deployment = deployment._replace(
+                rolls_back=deployment.rolls_back or bool(permit.undoes_installation),
+                is_covered=bool(permit.back_out),
+                change_type=permit.change_type,
+                incident=permit.incident,
+            )
+    return deployment._replace(
+        started_at=course.execution.started_at,
+        deployed_at=course.deployed_at,
+        verified_at=course.verified_at,
+        finished_at=course.finished_at or end.record.instant,
+        phase=end.phase,
+        remediation=course.execution.remediation,
+        has_left_changes=older.left_changes(end, course),
+        waves=course.waves,
+        left=course.left or (),
+    )
+
+
+class SealedOutcomes:
+    """What became of each start among some records, which must be in the order in which they were sealed.
+
+    Only the targets that are asked for are read.
+    """
+
+    def __init__(self, records: Iterable[AuditRecord]) -> None:
+        self._starts = defaultdict[tuple[str, ...], list[AuditRecord]](list)
+        """By stack, application, environment, and cluster."""
+        self._of_promotion = defaultdict[str, list[AuditRecordSpec]](list)
+        self._lost: dict[tuple[str, str], AuditRecordSpec] = {}
+        """By stack and namespace: the last restore that did not know what runs there."""
+        self._histories: dict[tuple[str, ...], History] = {}
+        for record in records:
+            spec = record.spec
+            if spec.action in ABOUT_DEPLOYMENTS and spec.subject.kind == "Promotion":
+                self._of_promotion[spec.subject.uid].append(spec)
+                if spec.action is AuditAction.APPLIED:
+                    self._starts[_place(spec)].append(record)
+            elif spec.action is AuditAction.RESTORED:
+                self._lost |= {(spec.stack, each.namespace): spec for each in Restored.of(spec).lost}
+
+    def of(self, start: AuditRecord) -> Outcome | None:
+        """What became of what it brought. None for a removal, and if what has followed leaves doubt."""
+        history, uid = self._history(start), start.spec.subject.uid
+        if (outcome := history.outcomes_by_uid.get(uid)) is None:
+            return _after_half(history.sealed[history.positions[uid] :])
+        if not outcome.runs:
+            return outcome
+        last = next(filter(_may_have_changed, reversed(history.sealed)), None)
+        return outcome if last is None or last.left or _is_deployed(last) else None
+
+    def was_deployed(self, start: AuditRecord) -> bool:
+        """Whether all that it brought was deployed, and it did not back out."""
+        history = self._history(start)
+        return _is_deployed(history.sealed[history.positions[start.spec.subject.uid]])
+
+    def version_before(self, start: AuditRecord) -> str | None:
+        """The version that was there when it started; None if the records leave doubt."""
+        history, versions = self._history(start), set()
+        earlier = history.sealed[: history.positions[start.spec.subject.uid]]
+        for each in filter(_may_have_changed, reversed(earlier)):
+            if each.action is Action.REMOVE or each.untracked_since is not None:
+                break
+            versions.add(each.version)
+            if _is_deployed(each):
+                return each.version if len(versions) == 1 else None
+        return None
+
+    def _history(self, start: AuditRecord) -> History:
+        place = _place(start.spec)
+        if place not in self._histories:
+            starts = {each.spec.subject.uid: each for each in self._starts[place]}
+            self._histories[place] = History(place[2], sealed=[*map(self._in_its_cluster, starts.values())])
+        return self._histories[place]
+
+    def _in_its_cluster(self, record: AuditRecord) -> Deployment:
+        start = Applied.of(record.spec)
+        deployment = _begun(start)
+        for event in filter(None, map(PromotionEvent.at, self._of_promotion[deployment.uid])):
+            deployment = after_record(deployment, event) or deployment
+        restore = self._lost.get((record.spec.stack, start.namespace))
+        return deployment._replace(
+            waves=tuple(each for each in deployment.waves if each.cluster == start.cluster),
+            is_automatic=name_in(record, start.creator) == LOCKFLIGHT,
+            untracked_since=restore.instant if restore and restore.sequence > record.spec.sequence else None,
+        )
+
+
+def _after_half(deployments: Sequence[Deployment]) -> Outcome | None:
+    """What became of the first one, if it has stopped halfway. Auditors also want to know who has cleaned that up."""
+    half, *later = deployments
+    if half.action is Action.REMOVE or not _may_have_changed(half):
+        return None
+    for each in filter(_may_have_changed, later):
+        is_removed = each.action is Action.REMOVE and each.phase is Phase.SUCCEEDED
+        if at := each.finished_at if is_removed else each.deployed_at:
+            state = State.REPLACED if each.version == half.version and not is_removed else State.after(each)
+            successor = None if is_removed else each.version
+            return Outcome(half.environment, half.release, half.version, state, at, half, each, successor)
+    return None
+
+
+def _place(spec: AuditRecordSpec) -> tuple[str, ...]:
+    start = Applied.of(spec)
+    return spec.stack, start.application, start.environment, start.cluster
+
+
+def _may_have_changed(deployment: Deployment) -> bool:
+    """This and the next take a deployment in one cluster."""
+    is_backed_out = deployment.is_undone or any(each.state == "RolledBack" for each in deployment.waves)
+    return not (is_backed_out or deployment.removes_old_copy)
+
+
+def _is_deployed(deployment: Deployment) -> bool:
+    is_done = any(each.state == "Deployed" for each in deployment.waves) or deployment.deployed_at is not None
+    return is_done and _may_have_changed(deployment)
