@@ -512,10 +512,15 @@ def _with_unhealthy_cluster(passage: Passage | None, promotion: Promotion, uid: 
 
 
 def _with_deployment(row: Passage | None, promotion: Promotion, uid: str) -> Passage | None:
-    """The proof updated with the outcome of ``promotion``."""
+    """Return the proof that a release has passed an environment, updated with what ``promotion`` has done there.
+
+    A deployment creates the proof, a verification adds what was tested, and only a promotion that succeeds adds the
+    sign-off. ``uid`` is that of the environment.
+    """
     status = promotion.status
     if status.deployed_at is None or status.release_digest is None:
         return row
+    # An older promotion must not overwrite what a later one has proved.
     if row is not None and row.promotion_uid != promotion.metadata.uid and row.deployed_at > status.deployed_at:
         return row
     base = row or Passage(
@@ -529,8 +534,10 @@ def _with_deployment(row: Passage | None, promotion: Promotion, uid: str) -> Pas
         base = base.with_fields(
             displaced=status.route.displaces or base.displaced, warnings=status.route.warnings or base.warnings
         )
+    # A deployment that was not verified adds nothing to what has been tested.
     if status.verified_at is None:
         return base
+    # Sign-offs that an emergency has skipped are kept, so that later environments ask for them again.
     if promotion.spec.action is Action.DEPLOY and status.authorization is not None:
         base = base.with_fields(skipped_sign_offs=status.authorization.skipped_sign_offs)
     base = base.with_fields(beside=merge_neighbors(base.beside, status.beside), no_tests=status.without_tests or None)
@@ -550,6 +557,7 @@ def _with_deployment(row: Passage | None, promotion: Promotion, uid: str) -> Pas
         case Phase.SUCCEEDED if promotion.spec.action is Action.ROLLBACK:
             # Rollbacks are not signed off, so the sign-off or rejection of the earlier promotion remains.
             return base.with_fields(deployed_at=status.deployed_at, verified_at=status.verified_at)
+        # An adoption was not tested here, so its success is no sign-off.
         case Phase.SUCCEEDED if not status.adoption:
             base = base.with_fields(**arrived, **images)
             return base.with_fields(signed_off_at=status.finished_at, withdrawn=None, rejected_in=None)

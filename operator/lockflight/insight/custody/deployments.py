@@ -249,12 +249,16 @@ class _Follower:
     def _join(
         self, deployment: Deployment, revision: str, history: SealedHistory, ran: str, ranges: Sequence[ReviewedRange]
     ) -> _Walk:
-        """The commits that ``ran`` lacks."""
+        """Return the commits that ``revision`` has and ``ran`` lacks, and whether they join what ran without a gap.
+
+        The result also names the commits that the deployment has dropped, because the new revision lacks them.
+        """
         readings, join = {digest for each in ranges for digest in each.readings}, history.join_of(revision, ran)
         # For a hotfix whose branch is gone, the gates go by its base.
         bases = {each.since for each in ranges if each.running == ran and each.since and each.gap is None}
         known = set[str]().union(*map(history.ancestors, {ran, *bases}))
         commits, base = history.walk(revision, known, readings)
+        # This is the usual case: the new commits follow directly on what ran.
         if base == ran:
             return _Walk(commits, base)
         contained = history.ancestors(revision)
@@ -263,9 +267,11 @@ class _Follower:
             # Only a release that ran here can return, but its records may be in the archive.
             is_joined = base in known or base in self._deployed_revisions or not commits
             return _Walk(commits, base, "" if is_joined else _unknown(base, ran), left_behind=left_behind)
+        # The Git server has shown that these commits stayed on another branch. They are listed, but are no gap.
         if join is not None and join.gap is None and join.dropped and base in known:
             dropped = tuple(dict.fromkeys((*join.dropped, *left_behind)))
             return _Walk(commits, base, dropped=dropped, left_behind=left_behind)
+        # A comparison that has failed is a gap of its own kind, because it says nothing about a force push.
         if join is not None and join.gap == GapCause.NOT_COMPARED.value and ran not in contained:
             return _Walk(commits, base, f"the Git server has not compared it with {short(ran)}, which ran before")
         has_diverged = any(each.gap is GapCause.DIVERGED for each in ranges)
@@ -273,8 +279,11 @@ class _Follower:
             if not has_diverged:
                 return _Walk(commits, base, _unknown(base, ran))
             return _Walk(commits, base, _diverged(ran, revision), dropped=(ran,))
+        # What ran has come in with a merge, so nothing is lost.
         if ran in contained:
             return _Walk(commits, base)
+        # A hotfix's own commits may be missing from the main line, and a return to an older commit adds nothing.
+        # Anything else looks like a force push.
         is_expected = (ran in self._hotfixes and not has_diverged) or bool(bases - {ran}) or not commits
         gap = "" if is_expected else _diverged(ran, revision)
         return _Walk(commits, base, gap, dropped=left_behind or (ran,), left_behind=left_behind)

@@ -299,11 +299,16 @@ def _executing(promotion: Promotion) -> Headline:
 
 
 def _ended(promotion: Promotion, outcome: DeploymentOutcome | None) -> Headline:
+    """Return how a promotion has ended, in a few words that say more than its phase.
+
+    Succeeded alone would call a rollback, an adoption, a removal, or an unhealthy release "Passed".
+    """
     status, reason = promotion.status, _reason(promotion)
     tested = any(row.state == "Failed" for row in status.verification)
     match status.phase:
         case Phase.SUCCEEDED if promotion.rolls_back:
             by_operator = promotion.metadata.creator is not None and promotion.metadata.may_be_by_operator
+            # If the promotion does not name its creator, the history may still know that the operator has ordered it.
             is_automatic = by_operator or bool(outcome and outcome.deployment and outcome.deployment.is_automatic)
             return Headline("Automatic rollback" if is_automatic else "Manual rollback", Tone.ROLLBACK)
         case Phase.SUCCEEDED if status.adoption:
@@ -316,10 +321,12 @@ def _ended(promotion: Promotion, outcome: DeploymentOutcome | None) -> Headline:
             return Headline("Removed" if promotion.spec.action is Action.REMOVE else "Passed", Tone.GOOD)
         case Phase.ROLLED_BACK:
             return Headline("Test failed, rolled back" if tested else "Failed, rolled back", Tone.BAD)
+        # Such a reason names a setback, which says more than the phase.
         case Phase.FAILED | Phase.SUPERSEDED if meaning_of(reason).awaits is Awaits.NOTHING:
             return reason_headline(reason)
         case Phase.FAILED:
             return Headline("Test failed" if tested else "Failed", Tone.BAD)
+        # The gate that has ended it knows the cause best.
         case Phase.REJECTED | Phase.EXPIRED:
             gate = next((each for each in status.gates if each.reason == reason), None)
             words = SHARED[reason].words if reason in SHARED else status.phase.value

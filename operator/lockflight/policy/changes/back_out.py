@@ -148,12 +148,14 @@ def changes_for_rollback(
     name = release.metadata.name
     uses = [(use, each) for each in changes for use in each.status.used_by if use.environment == history.environment]
     used_up = {change.metadata.uid for use, change in uses if use.finished}
+    # A change that has been carried out here permits no further deployment.
     own = [each for each in changes if each.spec.release == name and each.metadata.uid not in used_up]
     other_releases = history.releases.keys() - {name}
     deployments = [
         (use.at, change) for use, change in uses if change.spec.release in other_releases and not use.rollback
     ]
     own_deployments = (use.at for use, change in uses if change.spec.release == name and not use.rollback)
+    # If the release itself was deployed last, the rollback can only be one of its values.
     came_last = any(all(own_at > at for at, _ in deployments) for own_at in own_deployments)
     if came_last or not deployments:
         # The last change of values may still cover the return to the values before. A used one permits nothing else.
@@ -162,9 +164,12 @@ def changes_for_rollback(
         ends_at = back_out_until(latest, history.promotions.rollbacks) if latest else None
         return own or ([latest] if latest and ends_at and now < ends_at else [])
     _, last = max(deployments, key=lambda entry: entry[0])
+    # A change only covers the return to the verified release that ran directly before it.
     before = next((each for each in history.verified_releases() if each.metadata.name != last.spec.release), None)
     until = back_out_until(last, history.promotions.rollbacks)
     covers = before is not None and before.metadata.name == name and until is not None and now < until
+    # Without a change of its own, the last one is returned even if it does not cover the rollback, so that the gate can
+    # say why.
     return own if own and not covers else [last]
 
 

@@ -86,6 +86,7 @@ def with_soak(passage: Passage, periods: Sequence[RunningPeriod], environment: E
     if last_end is not None and (running_since is None or not health):
         # An interruption that had not ended lasted as long as the release ran.
         kept += _ended((each for each in interruptions if each.until is None), last_end)
+    # While it runs, the interruptions that still last are stored, too, because they pause its soak.
     if running_since is not None and environment is not None:
         kept += (each for row in _of_what_runs(health, environment) for each in interruptions_of(row))
     # Those of earlier deployments are in the longest soak.

@@ -74,10 +74,12 @@ def way_back(
     undoing: Collection[str] | None = None,
     installed: Collection[str] | None = None,
 ) -> WayBack:
-    """The way back to a release or, without one, to the revisions that were verified last.
+    """Return the way back to a release or, without one, to the revisions that were verified last.
 
-    A release is known by its digest and its images.
-    ``undoing`` are the UIDs of the promotions that are taken back. By default, those that deployed what runs.
+    It names the revision to which each Helm release returns, and whatever forbids that: above all, a release that was
+    applied since and is irreversible, or may have been. A release is known by its digest and its images.
+
+    ``undoing`` are the UIDs of the promotions that are taken back; by default, those that deployed what runs.
     ``installed`` are the Helm releases that exist when the way is taken, if known. The others have lost their history.
     """
     if to is None:
@@ -114,6 +116,7 @@ def way_back(
     return WayBack(
         revisions,
         irreversible=min(filter(None, irreversible), default=None),
+        # A release that was deleted, and of which nothing says whether it was reversible, blocks the way, too.
         has_gap=any(map(history.is_forgotten, in_helm)) or any(each.reversible is None for each in lasting),
         is_direct=is_direct,
         higher_than=_lower_version(history, to, is_direct=is_direct) if to is not None else None,

@@ -170,7 +170,11 @@ class Replay:
             stay.clusters[_EVERYWHERE] = _Since(State.ROLLED_BACK, passage.rolled_back_at)
 
     def _compare_with_statuses(self, deployments: Sequence[Deployment], application: str) -> None:
-        """The environment shows what runs in the end. It may be a moment behind the promotions."""
+        """Correct the result of the replay by what the environment's status shows to run in the end.
+
+        Deleted promotions may have changed the target unseen. But the status may also be a moment behind the
+        promotions, so a release that it does not show only ends if something else bears that out.
+        """
         environment = self._environment
         rows = [each for each in environment.status.targets if each.application == application] if environment else []
         if {row.promotion_uid for row in rows} & {each.uid for each in deployments if each.is_undone}:
@@ -185,9 +189,11 @@ class Replay:
         for stay, cluster in list(self._running):
             since = stay.clusters[cluster].at
             shown = [row for row in rows if _overlap(cluster, cluster_of(row.namespace))]
+            # Both agree that it runs, but only the status may know that just a part of it does.
             if any(stay.release in _versions_in(row) for row in shown):
                 is_mixed = _is_deleted(stay) and any(len(_versions_in(row)) > 1 for row in shown)
                 stay.is_partial |= is_mixed or any(row.state == PARTLY_REMOVED for row in shown)
+            # Something has arrived after it, whose promotion is gone.
             elif later := next((row for row in shown if came_after(row, since)), None):
                 successor = _Stay(later.release, later.version)
                 self._replace_unseen([(stay, cluster)], successor, later.deployed_at, is_last=True)
@@ -197,6 +203,7 @@ class Replay:
                 self._end([(stay, cluster)], _Since(State.UNKNOWN, since))
         for row in rows:
             ends = (end for stay in self._stays for end in stay.clusters.values())
+            # A row that a removal has made out of date must not bring its release back.
             if not any(_has_removed(end, row) and not came_after(row, end.at) for end in ends):
                 self._add_shown(row, cluster_of(row.namespace) if environment and environment.clusters else _EVERYWHERE)
 

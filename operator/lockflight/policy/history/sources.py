@@ -96,8 +96,14 @@ class _PromotionReader:
         self._deployed_under = {each.status.change for each in promotions if each.spec.action is Action.DEPLOY} - {None}
 
     def read(self, promotion: Promotion) -> Deployment:
+        """Return the deployment that a promotion stands for, with what its release, change, and records add.
+
+        Each of those may be gone, so most facts have a second source. The audit trail comes before the Release, which
+        may have been deleted and created again.
+        """
         meta, spec, status = promotion.metadata, promotion.spec, promotion.status
         release, summary = self._releases.get(spec.release_ref.name), self._summaries.get(meta.uid)
+        # A record that cannot be read tells nothing.
         summary = summary if summary is not None and summary.unreadable is None else None
         change, permit = self._changes.get(status.change or ""), status.authorization
         if permit is not None:
@@ -108,6 +114,7 @@ class _PromotionReader:
             incident = change.spec.incident if change else None
             is_covered = promotion.rolls_back and status.change in self._deployed_under
         is_automatic, watch = meta.name in self._automatic, failed_watch(promotion)
+        # A covered rollback runs under the change that it takes back, whose reason is not its own.
         reason = spec.reason or (change.spec.reason if change and not is_covered else None)
         return Deployment(
             uid=meta.uid,

@@ -339,26 +339,35 @@ async def _assess_target(  # noqa: PLR0913
     removal: RemovalOptions | None,
     change: ChangeRequest | None,
 ) -> Assessment | PlanProblem:
+    """Return what a change would do in one cluster: its plan, the difference from what runs, its risk and way back.
+
+    A change deploys, rolls back, adopts, or ``removes`` a release. ``ignored_promotions`` are the UIDs of those that
+    carry it out, which must not count toward its own risk. ``stored`` is the digest to which approvals may refer.
+    """
     stack, application = environment.metadata.namespace, release.spec.application
     if removes:
         environment = environment.for_removal(application, removal)
     namespace, tier = environment.target_namespace(application), environment.spec.tier
     revisions = await read_revisions(deps, release, environment.metadata.name, namespace)
     try:
+        # An application whose namespace is gone can still be removed.
         revisions = await _unless_gone(deps, namespace, revisions) if removes else revisions
         if not removes:
             order = await _rollback_order(deps, release, environment, revisions, change, ignored_promotions)
             planned = await _plan(deps, release, environment, effective, order, stored)
+        # A removal is planned from Helm's storage, so it has no plan if that cannot be read.
         elif isinstance(revisions, PlanProblem):
             planned = revisions
         else:
             planned = plan_removal(deps, release, environment, effective, revisions, removal, ignored_promotions)
     except PortError as error:
         return PlanProblem(reasons.CANNOT_EVALUATE, str(error))
+    # An upgrade of Lockflight must not void approvals (ADR 0189). For other changes, `_plan` has seen to that.
     if removes and isinstance(planned, Planned) and not environment.cluster:
         planned = await with_kept_digest(deps, planned, release, effective, stored)
     if isinstance(planned, PlanProblem):
         return planned
+    # An adoption applies nothing, so what follows about removals and the way back does not concern it.
     if release.awaits_adoption and not removes:
         return await _assess_adoption(deps, release, environment, effective, ignored_promotions, planned, revisions)
     if not removes:
@@ -368,12 +377,14 @@ async def _assess_target(  # noqa: PLR0913
     promotions = deps.store.by_index(Promotion, Index.PROMOTIONS_INTO_TARGET, stack, place)
     siblings = deps.store.siblings(stack, application)
     if not removes:
+        # After a rename, what has happened under the old name still counts.
         promotions, siblings = with_former_names(deps, environment, release, promotions)
     recorded = await recorded_in_target(deps, environment, release)
     failed, ended = failure_history(promotions, environment.metadata.name, ignored_promotions, recorded)
     earlier = (*promotions, *orphaned_promotions(deps, stack, environment.metadata.name))
     tiers = {e.metadata.name: e.spec.tier for e in deps.store.list(Environment, stack)}
     running_revisions = () if isinstance(revisions, PlanProblem) else revisions
+    # Only a rollback leads to a lower version.
     is_rollback = goes_back(running_version(running_revisions), release.spec.version)
     immutable = await find_immutable_changes(
         deps, release, planned, running_revisions, fresh=False, rollback=is_rollback
@@ -382,6 +393,7 @@ async def _assess_target(  # noqa: PLR0913
     removals = await find_removals(
         deps, release, planned, running_revisions, action, fresh=False, own_promotions=ignored_promotions
     )
+    # If it is unknown what is removed, the difference is unknown, too, and a text says why.
     if isinstance(removals, PlanProblem):
         difference, removals = difference if isinstance(difference, str) else removals.message, ()
     removals += await find_removed_fields(deps, environment, effective.spec, application, planned, running_revisions)
@@ -398,6 +410,7 @@ async def _assess_target(  # noqa: PLR0913
         rehearsed=rollback_rehearsals(release, possible_rehearsals(deps, release), tiers, tier),
     )
     reversal = None
+    # The way back is only needed where a change has to have a rollback plan.
     if effective.spec.change_control is not None and not isinstance(revisions, PlanProblem):
         own = TargetPromotions.of(promotions_in(environment, promotions))
         history = HelmHistory(environment, own, siblings, revisions, recorded=recorded)

@@ -224,13 +224,20 @@ class Production:
     def _as_fix(
         self, record: ApplicationFixes | None, arrival: Deployment, release: Release | None, built_at: datetime
     ) -> Fix | None:
+        """Return the entry for the record if the release has reached production as a fix; None if it has not.
+
+        A fix is an emergency, a hotfix, a standard change, or new values. The entry has what later shows whether a
+        build contains it: its times, its commit, and its changed values. ``release`` is None if it was deleted.
+        """
         kind = release.spec.type if release else arrival.origin.type
         lacks_base = release is not None and Build(release, self.releases).origin.spec.type is ReleaseType.CONFIG
+        # Without an earlier release on record, only its type tells that it has no code of its own.
         only_values = code_version(record.version) == code_version(arrival.version) if record else lacks_base
         shown = release.status.route.kind if release and release.status.route else None
         of_change = (
             _ROUTE_OF_CHANGE.get(arrival.change_type) if arrival.change_type and not arrival.rolls_back else None
         )
+        # Each of these may be all that is still known, so the first one that makes it a fix counts.
         routes = (of_change, shown, RouteKind.HOTFIX if kind is ReleaseType.HOTFIX else None)
         route = next((each for each in routes if each in _FIX_ROUTES), RouteKind.VALUES if only_values else None)
         if route is None:
@@ -245,12 +252,14 @@ class Production:
             release=arrival.release,
             version=arrival.version,
             route=route,
+            # New values are as old as their Release, and not as the code that they are for.
             created_at=values_at if only_values else built_at,
             committed_at=Build(release, self.releases).committed_at if release and not only_values else None,
             commit=commit if has_own_commit else None,
             is_hotfix=kind is ReleaseType.HOTFIX or None,
             only_values=only_values or None,
             values=with_originals(values, record.fixes if record else ()),
+            # Without both releases, nobody can tell which values it has changed.
             is_opaque=(only_values and not (release and earlier)) or None,
         )
 
