@@ -42,7 +42,8 @@ MODULES = (
 """Patterns below ``SOURCE``."""
 
 ONLY_ADVICE = (
-    "policy/gates/way_ahead.py",
+    "policy/gates/step_upstream.py",
+    "policy/way_ahead.py",
     "workflow/analysis/validate.py",
     "workflow/change/data_obstacles.py",
     "workflow/change/losses.py",

@@ -27,7 +27,6 @@ from lockflight.policy.changes.bulk import change_name_in_stack, qualified_name
 from lockflight.policy.changes.expected_route import SOMEBODY
 from lockflight.policy.changes.giving_way import incidents_ahead, place_kept, tests_for_changes
 from lockflight.policy.gates.rejections import standing_rejection, with_ways_on
-from lockflight.policy.gates.way_ahead import environments_ahead
 from lockflight.policy.promotion.refusals import change_refusal, only_waits, release_refusal
 from lockflight.policy.snapshot import PartialInput, is_complete
 from lockflight.policy.terms.commands import removal_flags
@@ -35,6 +34,7 @@ from lockflight.policy.terms.gate_steps import raise_change
 from lockflight.policy.terms.request import Request
 from lockflight.policy.terms.steps import add_command
 from lockflight.policy.terms.verdicts import NamedVerdict, denied, format_utc
+from lockflight.policy.way_ahead import environments_ahead
 
 _PLANNED: Final = "planned"
 _UNKNOWN_DIGEST: Final = f"sha256:{'0' * 64}"

@@ -61,6 +61,8 @@ def test_the_walk_and_the_headlines_name_no_gate_and_ask_for_none_of_their_reaso
         for node in ast.walk(tree)
         if isinstance(getattr(node, "ctx", None), ast.Load) and id(node) not in written
     )
+    modules = {node.module or "" for node in ast.walk(tree) if isinstance(node, ast.ImportFrom)}
+    assert {each for each in modules if each.startswith("lockflight.policy.gates.")} <= {"lockflight.policy.gates.gate"}
     assert of_gates.intersection(name.removeprefix("reasons.") for name in used) == set()
 
 

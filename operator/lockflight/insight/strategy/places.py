@@ -12,8 +12,8 @@ from lockflight.insight.strategy.holders import Holders
 from lockflight.insight.strategy.installation import Installation
 from lockflight.insight.strategy.stages import enforced_spec
 from lockflight.insight.strategy.words import series
+from lockflight.policy.changes.emergency import may_skip_environment
 from lockflight.policy.environments.settings import EmergencyTerms, emergency_terms
-from lockflight.policy.gates.bypass import may_skip_environment
 
 
 @dataclass(frozen=True, kw_only=True)

@@ -28,7 +28,7 @@ from lockflight.policy.environments.way_back import (
 from lockflight.policy.history.helm import HelmHistory, target_history
 from lockflight.policy.history.order import in_start_order
 from lockflight.policy.observed import if_read
-from lockflight.policy.snapshot import PartialInput, TargetPromotions, with_observed
+from lockflight.policy.snapshot import GateInput, PartialInput, TargetPromotions, with_observed
 from lockflight.policy.terms.helm_history import is_complete
 from lockflight.policy.terms.plan import HelmStatus, PlanProblem, Revision
 from lockflight.policy.terms.progress import failed_watch, is_backed_out, start_order
@@ -334,3 +334,11 @@ def _started_after_request(s: PartialInput, deployed: Collection[str]) -> Promot
         if execution is not None and first_seen is not None and execution.started_at > first_seen:
             return deployment
     return None
+
+
+def is_way_out(inputs: GateInput) -> bool:
+    """Return whether the promotion removes the release, or returns to it from the deployment that replaced it."""
+    if not inputs.rollback:
+        return inputs.removal
+    way = way_back(target_history(inputs), inputs.release)
+    return way.is_direct and way.higher_than is None

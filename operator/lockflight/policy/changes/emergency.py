@@ -486,3 +486,9 @@ def environments_with_debts(change: ChangeRequest) -> frozenset[str]:
     return frozenset(
         (*(row.environment for row in rows if row.environment is not None), *environments_of_uses, *environments)
     )
+
+
+def may_skip_environment(rule: EmergencyTerms, environment: EffectiveEnvironment) -> bool:
+    """Return whether an emergency may skip an environment of that tier."""
+    lowest = rule.order_down_to
+    return Bypass.ORDER in rule.bypass and lowest is not None and environment.spec.tier.rank > lowest.rank

@@ -51,11 +51,11 @@ from lockflight.policy.forecast.forecast import (
 )
 from lockflight.policy.forecast.outlook import Outlook, Stack
 from lockflight.policy.gates import evaluate_all
-from lockflight.policy.gates.way_ahead import expected_path
 from lockflight.policy.snapshot import EffectiveEnvironment, GateInput, PartialInput, is_complete, with_objects
 from lockflight.policy.terms.request import Request
 from lockflight.policy.terms.verdicts import NamedVerdict, Verdict, waiting
 from lockflight.policy.upstream import find_passage, with_passage
+from lockflight.policy.way_ahead import expected_path
 
 _MAX_NOTES = 12
 _WITHOUT_MEETING = (RouteKind.STANDARD, RouteKind.EMERGENCY)

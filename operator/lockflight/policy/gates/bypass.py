@@ -16,6 +16,7 @@ from lockflight.api.environment import Require
 from lockflight.api.next_steps import NextStep
 from lockflight.api.promotion import Outcome
 from lockflight.policy.changes.decision_steps import approval_step
+from lockflight.policy.changes.emergency import may_skip_environment
 from lockflight.policy.changes.following import leading_to
 from lockflight.policy.changes.route import emergencies_ahead
 from lockflight.policy.environments.settings import EmergencyTerms, emergency_terms
@@ -166,12 +167,6 @@ def may_skip_order(s: PartialInput, now: datetime, evaluate_one: Judge) -> bool:
         return False
     shortcut = _shorter_path(s, rule)
     return shortcut is not None and evaluate_one(reasons.ORDER, shortcut[0], now).open
-
-
-def may_skip_environment(rule: EmergencyTerms, environment: EffectiveEnvironment) -> bool:
-    """Return whether an emergency may skip an environment of that tier."""
-    lowest = rule.order_down_to
-    return Bypass.ORDER in rule.bypass and lowest is not None and environment.spec.tier.rank > lowest.rank
 
 
 @dataclass(frozen=True, slots=True)

@@ -17,8 +17,8 @@ from lockflight.policy.environments.way_back import way_back
 from lockflight.policy.gates.gate import UNLESS_REMOVE, Cause, Gate, Opening, Skip
 from lockflight.policy.gates.plan_problems import step_to_resolve
 from lockflight.policy.gates.rejections import with_rejections
+from lockflight.policy.gates.step_upstream import with_step_upstream
 from lockflight.policy.gates.values_order import environments_behind
-from lockflight.policy.gates.way_ahead import with_step_upstream
 from lockflight.policy.history.helm import target_history
 from lockflight.policy.plans.adoption import adopted_elsewhere, verified_or_adopted
 from lockflight.policy.snapshot import GateInput, PartialInput

@@ -14,10 +14,9 @@ from lockflight.api.promotion import GateStatus, Outcome, Phase
 from lockflight.api.release import Release
 from lockflight.policy.changes.replacement import current_train, replacement_of
 from lockflight.policy.environments.related_applications import required_version
-from lockflight.policy.gates.hold import unhold_step
 from lockflight.policy.gates.requires import promote_other
 from lockflight.policy.snapshot import PartialInput
-from lockflight.policy.terms.build_steps import fixed_version
+from lockflight.policy.terms.build_steps import fixed_version, unhold_step
 from lockflight.policy.terms.companions import (
     Companion,
     Companions,

@@ -8,6 +8,7 @@ webhook would make every write depend on the operator.
 """
 
 from collections.abc import Iterator
+from dataclasses import replace
 from datetime import datetime
 from typing import Final
 
@@ -15,6 +16,7 @@ from lockflight.api import reasons
 from lockflight.api.changerequest import ChangeRequest
 from lockflight.api.common import RiskLevel, find
 from lockflight.api.environment import Environment
+from lockflight.api.next_steps import NextStep
 from lockflight.api.promotion import Action, Outcome, Phase
 from lockflight.api.release import Release
 from lockflight.policy.approvals.decisions import pattern_approvals
@@ -26,7 +28,8 @@ from lockflight.policy.environments.absence import service_in
 from lockflight.policy.gates import evaluate, evaluate_one, gates_where
 from lockflight.policy.gates.change_control import not_covered
 from lockflight.policy.gates.gate import Cause
-from lockflight.policy.gates.plan_problems import denied_by
+from lockflight.policy.gates.plan_problems import denied_by, step_to_resolve
+from lockflight.policy.gates.rejections import standing_rejection, with_ways_on
 from lockflight.policy.plans.difference import PlanDifference, VersionChange, running_version, version_step
 from lockflight.policy.plans.values import missing_overlay
 from lockflight.policy.promotion.obstacles import snapshot_ahead
@@ -67,6 +70,18 @@ def stop_ahead(s: GateInput, now: datetime) -> str | None:
         if not any(in_version_range(row.version, each.version) for row in s.environment.targets_of(each.application)):
             stops.append(f"{each.application} {each.version}, which it requires, and which does not run there")
     return "; and for ".join(stops) or None
+
+
+def rejection_ahead(s: GateInput) -> Verdict | None:
+    """The rejected sign-off for which the promotion would wait, with the commands that end it in its message."""
+    standing = standing_rejection(s)
+    return standing and replace(standing, message=with_ways_on(standing))
+
+
+def step_without_digest(release: Release, environment: str) -> NextStep:
+    """What a promotion of a release whose charts are not resolved would ask for."""
+    request = Request(stack=release.metadata.namespace, release=release.metadata.name, environment=environment)
+    return step_to_resolve(request, release)
 
 
 def content_refusal(

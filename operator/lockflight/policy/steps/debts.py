@@ -14,7 +14,6 @@ from lockflight.policy.changes.following import Follower
 from lockflight.policy.changes.lapses import same_debts
 from lockflight.policy.gates import GATES
 from lockflight.policy.gates.gate import Bearing, Gate, Opening
-from lockflight.policy.gates.way_ahead import environments_ahead
 from lockflight.policy.promotion.refusals import release_refusal
 from lockflight.policy.steps.changes import with_news
 from lockflight.policy.steps.closed_gates import bearing_of
@@ -28,6 +27,7 @@ from lockflight.policy.terms.build_steps import attest
 from lockflight.policy.terms.debts import debt_title, in_working_order, lost_release_digest
 from lockflight.policy.terms.steps import step, under_way
 from lockflight.policy.terms.versions import version_order
+from lockflight.policy.way_ahead import environments_ahead
 
 _Passing = Callable[[Follower, str, str], Sequence[NextStep]]
 

@@ -7,7 +7,7 @@ from lockflight.api.changerequest import ChangeRequest
 from lockflight.api.freezewindow import FreezeWindow
 from lockflight.api.models import AnyObject
 from lockflight.api.next_steps import StepObject
-from lockflight.api.promotion import Action
+from lockflight.api.promotion import Action, Promotion
 from lockflight.api.release import Release
 from lockflight.api.releasecalendar import ReleaseCalendar
 from lockflight.policy.changes.following import Follower
@@ -61,3 +61,14 @@ def environments_of(objects: Objects, change: ChangeRequest) -> Iterator[tuple[s
     for stack in [each.stack for each in change.spec.releases or ()] or [change.metadata.namespace]:
         known = objects.environments(stack)
         yield from ((stack, known[name]) for name in change.spec.environments if name in known)
+
+
+def release_named(objects: Objects, stack: str, name: str) -> Release | None:
+    """The release, if it exists."""
+    found = look_up(objects, "Release", stack, name)
+    return found if isinstance(found, Release) else None
+
+
+def release_of(objects: Objects, obj: Promotion | ChangeRequest) -> Release | None:
+    """The release that it names, if that exists."""
+    return release_named(objects, obj.metadata.namespace, obj.spec.release_ref.name if obj.spec.release_ref else "")

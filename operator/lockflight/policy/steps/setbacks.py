@@ -1,26 +1,131 @@
 """What follows when a step asks for another version than a release, whichever gate or event has caused that."""
 
-from collections.abc import Iterator
+from collections.abc import Callable, Iterator, Sequence
 from datetime import datetime
 
+from lockflight.api.changerequest import ChangeRequest
 from lockflight.api.common import Tier
+from lockflight.api.models import Rule
 from lockflight.api.next_steps import DELIVERY_TEAM, NextStep, StepAction
+from lockflight.api.promotion import Promotion
 from lockflight.api.release import Release, ReleaseType
+from lockflight.api.routes import Replacement
 from lockflight.policy.changes.following import Follower
-from lockflight.policy.changes.route_advice import change_command
+from lockflight.policy.changes.route_advice import change_command, place_to_take
 from lockflight.policy.changes.route_status import takes_train
-from lockflight.policy.steps.destinations import unused_in
+from lockflight.policy.changes.rule_steps import purpose_of_edit
+from lockflight.policy.steps.changes import (
+    with_news,
+)
+from lockflight.policy.steps.destinations import (
+    destinations_of,
+    unused_changes,
+    unused_in,
+)
+from lockflight.policy.steps.due_dates import DueDates
+from lockflight.policy.steps.entering import (
+    replacing_step,
+)
+from lockflight.policy.steps.objects import Objects, release_named, release_of
+from lockflight.policy.steps.order import in_order
 from lockflight.policy.terms.build_steps import fixed_version
 from lockflight.policy.terms.commands import create_release_command
-from lockflight.policy.terms.versions import parse_version, version_order
+from lockflight.policy.terms.edits import rejection_of
+from lockflight.policy.terms.versions import build_order, parse_version, version_order
+
+_IN_VAIN = (StepAction.APPROVE, StepAction.CONFIRM, StepAction.SIGN_OFF, StepAction.RAISE_CHANGE)
+_OUTLAST_A_FIX = (StepAction.UNHOLD, StepAction.RATIFY, StepAction.REVIEW)
 
 
-def builds_a_version(setback: NextStep) -> bool:
+class Setbacks:
+    """``steps_of`` gives the steps of a release that somebody waits for, without following its setbacks."""
+
+    def __init__(self, objects: Objects, now: datetime, steps_of: Callable[[Release], Sequence[NextStep]]) -> None:
+        self._objects, self._now, self._steps_of = objects, now, steps_of
+        self.dates = DueDates(objects, now, self.place_for)
+        self._places: dict[str, Replacement | None] = {}
+        self._fixes: list[str] = []
+        """Those whose steps are being worked out. They may wait for the very release that they replace."""
+
+    def followed(self, steps: Sequence[NextStep]) -> Iterator[NextStep]:
+        """The steps, where those that ask for another version lead to the steps of that version once it is built.
+
+        Until then, nobody is asked to decide on a release that has to be replaced. Afterward, only the holds of that
+        release are left, which its fix inherits, and what its changes owe.
+        """
+        setbacks = {each.instead_of: each for each in reversed(steps) if each.instead_of and not each.later}
+        failed = {name: release_named(self._objects, each.object.namespace, name) for name, each in setbacks.items()}
+        fixes = {name: self._fix_of(release, setbacks[name]) for name, release in failed.items() if release}
+        for each in steps:
+            name = each.instead_of or (self._release_behind(each) if setbacks else "")
+            release, fix, setback = failed.get(name), fixes.get(name), setbacks.get(name)
+            if release is None or setback is None:
+                # Without a release that was deleted, nobody can tell when the others go on.
+                yield from () if each.action is StepAction.WAIT and None in failed.values() else (each,)
+            elif fix is not None and each is setback:
+                yield from _going_on(each, fix, self._steps_of_fix(fix, each))
+            elif fix is not None:
+                yield from (each,) if each.action in _OUTLAST_A_FIX and not each.instead_of else ()
+            elif each.instead_of:
+                yield _keeping_its_route(each, self._objects.follower(release), self._now)
+            else:
+                yield each.with_fields(later=True) if each.action in _IN_VAIN and _builds_a_version(setback) else each
+
+    def _fix_of(self, release: Release, setback: NextStep) -> Release | None:
+        follower = self._objects.follower(release)
+        fixes = (
+            each
+            for each in self._objects.siblings(release)
+            if _may_fix(each, follower, is_final=_builds_a_version(setback)) and each.metadata.name not in self._fixes
+        )
+        return max(fixes, key=lambda each: (bool(each.status.late_for), version_order(each.spec.version)), default=None)
+
+    def _steps_of_fix(self, fix: Release, setback: NextStep) -> list[NextStep]:
+        """Those that are due on its way. If its change is for a later train, it first asks for the place."""
+        follower = self._objects.follower(fix)
+        if not (destinations := destinations_of(follower)):
+            return []
+        unused, place = unused_changes(follower, destinations[0]), self.place_for(fix)
+        editable = (each for each in unused if each.spec.releases is None and not each.status.used_by)
+        if place is not None and (change := next(editable, None)) is not None:
+            asking = replacing_step(change, place, f"without that, it is too late for train {place.train}")
+            return [self.dates.dated(asking, release_named(self._objects, fix.metadata.namespace, place.release))]
+        self._fixes.append(fix.metadata.name)
+        steps = [each for each in in_order(self.followed(self._steps_of(fix)), self._now) if not each.later]
+        self._fixes.pop()
+        return steps if setback.action is StepAction.END else without_ends(steps)
+
+    def place_for(self, release: Release) -> Replacement | None:
+        """The place of a candidate that the release may fix, or that an earlier change of it had asked for."""
+        name, now = release.metadata.name, self._now
+        if name not in self._places:
+            self._places[name] = None
+            others = (each for each in self._objects.siblings(release) if build_order(each) < build_order(release))
+            is_late = any(row.cut_off <= now < row.production_until for each in others for row in each.status.trains)
+            destinations = destinations_of(self._objects.follower(release)) if is_late else ()
+            inputs = self._objects.planned(release, destinations[0]) if destinations else None
+            if inputs is not None and (place := place_to_take(inputs, now)) is not None:
+                candidate = inputs.objects.releases_by_name[place.release]
+                steps = self._steps_of(candidate)
+                setbacks = [_builds_a_version(each) for each in steps if each.instead_of == place.release]
+                failed = self._objects.follower(candidate)
+                is_fix = (setbacks or candidate.hold) and _may_fix(release, failed, is_final=any(setbacks))
+                self._places[name] = place if is_fix or release.status.late_for else None
+        return self._places[name]
+
+    def _release_behind(self, found: NextStep) -> str:
+        """The name of the release on which the step is taken, or on whose promotion or change."""
+        obj = self._objects.find(found.object)
+        reference = obj.spec.release_ref if isinstance(obj, Promotion | ChangeRequest) else None
+        return reference.name if reference else found.object.name if isinstance(obj, Release) else ""
+
+
+def _builds_a_version(setback: NextStep) -> bool:
     """Whether the step asks for another version, and not only for another attempt with the same one."""
     return setback.action in (StepAction.END, StepAction.REPAIR)
 
 
-def may_fix(other: Release, failed: Follower, *, is_final: bool) -> bool:
+def _may_fix(other: Release, failed: Follower, *, is_final: bool) -> bool:
     """Whether ``other`` counts as the fix of a release that has had a setback.
 
     Nothing says what a build fixes, so this goes by two signs: it is a patch of the failed release, and it was built
@@ -41,7 +146,7 @@ def may_fix(other: Release, failed: Follower, *, is_final: bool) -> bool:
     return is_patch or (is_newer and release.spec.based_on is None)
 
 
-def keeping_its_route(setback: NextStep, failed: Follower, now: datetime) -> NextStep:
+def _keeping_its_route(setback: NextStep, failed: Follower, now: datetime) -> NextStep:
     """The step with what the next version needs so that it goes live no later than the failed one would have."""
     release = failed.release
     meta, base = release.metadata, release.spec.based_on
@@ -56,7 +161,7 @@ def keeping_its_route(setback: NextStep, failed: Follower, now: datetime) -> Nex
     return setback.with_fields(why=f"{setback.why}; {late}" if setback.why else late)
 
 
-def going_on(setback: NextStep, fix: Release, steps: list[NextStep]) -> list[NextStep]:
+def _going_on(setback: NextStep, fix: Release, steps: list[NextStep]) -> list[NextStep]:
     """The ``steps`` of the fix in place of the one that has asked for it. An end stays one, but says how to go on."""
     name, meta = fix.metadata.name, fix.metadata
     link = f"{name} was built after this setback: {setback.why}"
@@ -87,3 +192,24 @@ def after_rollback(follower: Follower) -> Iterator[NextStep]:
             why = f"it was rolled back in {passage.name}; only if the release was not at fault, {again}"
             yield fixed_version(release, f"because {release.metadata.name} was rolled back").with_fields(why=why)
             return
+
+
+def without_ends(steps: Sequence[NextStep]) -> list[NextStep]:
+    """The end of a release is not the end of those that require it, and another version may be on its way."""
+    others = [each for each in steps if each.action is not StepAction.END or each.instead_of]
+    return [
+        each.with_fields(action=StepAction.REPAIR) if each.action is StepAction.END else each
+        for each in others or steps
+    ]
+
+
+def with_history(found: NextStep, objects: Objects) -> NextStep:
+    """The step with what has happened to its object that whoever takes it may not know."""
+    obj = objects.find(found.object) if found.action.needs_people else None
+    if isinstance(obj, Rule) and (entry := rejection_of(obj)) is not None:
+        comment = f' ("{entry.comment}")' if entry.comment else ""
+        edit = f"{purpose_of_edit(obj) or 'the last version of '}{obj.kind} {obj.metadata.name}"
+        return found.with_fields(why=f"{found.why}; {entry.by} has rejected {edit}{comment}")
+    if isinstance(obj, ChangeRequest) and found.action in (StepAction.RATIFY, StepAction.REVIEW):
+        return found.with_fields(why=with_news(found.why or "", release_of(objects, obj)))
+    return found

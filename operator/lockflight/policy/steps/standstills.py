@@ -11,7 +11,6 @@ from lockflight.api.release import Release
 from lockflight.policy.changes.automatic import was_deployed_to
 from lockflight.policy.changes.expected_route import may_take_a_route
 from lockflight.policy.changes.following import Follower, leading_to
-from lockflight.policy.gates.way_ahead import environments_ahead
 from lockflight.policy.steps.destinations import destinations_of
 from lockflight.policy.steps.objects import Objects
 from lockflight.policy.steps.walk import steps_to_pass
@@ -20,6 +19,7 @@ from lockflight.policy.terms.companions import has_ended
 from lockflight.policy.terms.debts import open_debts
 from lockflight.policy.terms.steps import step
 from lockflight.policy.terms.versions import runs_higher_version
+from lockflight.policy.way_ahead import environments_ahead
 
 
 def standstills(release: Release, destination: str, objects: Objects, now: datetime) -> list[NextStep]:

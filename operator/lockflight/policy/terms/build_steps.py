@@ -16,7 +16,7 @@ from lockflight.policy.terms.commands import (
 from lockflight.policy.terms.gate_steps import platform_repairs, team_repairs
 from lockflight.policy.terms.kubectl import append_command
 from lockflight.policy.terms.request import Request
-from lockflight.policy.terms.steps import create_object, step
+from lockflight.policy.terms.steps import create_object, patch_spec, step
 from lockflight.policy.terms.verdicts import Verdict
 
 
@@ -141,3 +141,20 @@ def _result_options(kind: str) -> str:
 def edit_rules(request: Request, what: str, environment: str | None = None) -> NextStep:
     """The platform team edits an Environment: by default, the one that is asked for."""
     return platform_repairs(request, what, edit_environment_command(request.stack, environment or request.environment))
+
+
+def unhold_step(release: Release) -> NextStep:
+    """Ending the hold of a release."""
+    meta, kubectl = release.metadata, patch_spec(release, {"hold": None})
+    if release.spec.hold is None:
+        # Only an edit ends the hold of a deleted release, so the release makes it its own first.
+        kubectl = f"{patch_spec(release, {'hold': {'reason': 'inherited from a deleted release'}})} && {kubectl}"
+    return step(
+        StepAction.UNHOLD,
+        DELIVERY_TEAM,
+        f"end the hold of {meta.name}, once its cause is settled",
+        release,
+        why=f"it is on hold: {release.hold.reason}" if release.hold else None,
+        command=f"lockflight -n {meta.namespace} unhold {meta.name}",
+        kubectl=kubectl,
+    )

@@ -16,7 +16,6 @@ from lockflight.api.release import Release
 from lockflight.api.releasecalendar import ReleaseCalendar
 from lockflight.policy.changes.following import Follower, leading_to
 from lockflight.policy.changes.risk import activity_snapshots
-from lockflight.policy.gates.way_ahead import environments_ahead
 from lockflight.policy.snapshot import EffectiveEnvironment, GateInput, PartialInput, is_complete, with_observed
 from lockflight.policy.steps.destinations import destinations_of
 from lockflight.policy.steps.standstills import all_standstills, standstills
@@ -26,6 +25,7 @@ from lockflight.policy.terms.internal_errors import describe_exception
 from lockflight.policy.terms.request import Request
 from lockflight.policy.terms.rights import AssumedRights
 from lockflight.policy.terms.steps import step
+from lockflight.policy.way_ahead import environments_ahead
 from lockflight.workflow.gather.related_applications import running_targets
 from lockflight.workflow.gather.rule_lookup import calendar_of
 from lockflight.workflow.gather.snapshot import (

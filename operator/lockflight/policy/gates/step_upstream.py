@@ -1,22 +1,17 @@
-"""The environments that a release really needs on its route, and the next step there. Never used to decide."""
+"""The part of gate Order that names the next step in an upstream environment. It never changes an outcome."""
 
-from collections.abc import Iterator
 from dataclasses import replace
 from datetime import datetime
 
 from lockflight.api import reasons
-from lockflight.api.change_records import Bypass
 from lockflight.api.next_steps import PLATFORM_TEAM, NextStep
 from lockflight.api.promotion import Action, Outcome, Phase
-from lockflight.policy.changes.expected_route import destination_name, lacks_only_a_change, with_expected_route
+from lockflight.policy.changes.expected_route import destination_name, lacks_only_a_change
 from lockflight.policy.changes.route import route_of
 from lockflight.policy.changes.route_steps import for_lack_of_route, raise_for_route
 from lockflight.policy.environments.queue import creation_order
-from lockflight.policy.environments.settings import EmergencyTerms, emergency_terms
-from lockflight.policy.environments.urgency import is_emergency
 from lockflight.policy.gates import data_policy, evidence, source
-from lockflight.policy.gates.bypass import may_skip_environment
-from lockflight.policy.snapshot import GateInput, with_objects, with_observed, with_owed
+from lockflight.policy.snapshot import GateInput
 from lockflight.policy.terms.build_steps import (
     environment_named,
     pass_first,
@@ -28,30 +23,10 @@ from lockflight.policy.terms.gate_steps import (
 from lockflight.policy.terms.rejections import standing_rejections
 from lockflight.policy.terms.verdicts import Verdict
 from lockflight.policy.terms.versions import runs_higher_version
-from lockflight.policy.upstream import UpstreamPath, check_environment, check_nothing_withdrawn, upstream_path
+from lockflight.policy.upstream import check_environment, check_nothing_withdrawn
+from lockflight.policy.way_ahead import expected_path, missing_environments, seen_from, with_sign_offs_owed
 
 _SETBACKS = (reasons.UPSTREAM_RESULT_WITHDRAWN, reasons.UPSTREAM_SIGN_OFF_REJECTED, reasons.UNHEALTHY_UPSTREAM)
-
-
-def expected_path(inputs: GateInput, now: datetime) -> UpstreamPath:
-    """Return what must be passed directly before the environment, once the release's change is approved."""
-    terms = _emergency_terms(inputs)
-    path = upstream_path(with_expected_route(inputs, now), now)
-    if terms is None:
-        return path
-    names, skipped, remaining = list[str](), list(path.skipped), list(path.names)
-    while remaining:
-        name = remaining.pop(0)
-        environment = inputs.objects.upstream.get(name)
-        if name in names or name in skipped:
-            continue
-        is_missing = check_environment(inputs, name).reason == reasons.UPSTREAM_NOT_PASSED
-        if is_missing and environment and environment.promotes_from and may_skip_environment(terms, environment):
-            skipped.append(name)
-            remaining += environment.promotes_from
-        else:
-            names.append(name)
-    return replace(path, names=tuple(names), skipped=tuple(skipped))
 
 
 def with_step_upstream(closed: Verdict, inputs: GateInput, now: datetime) -> Verdict:
@@ -60,9 +35,9 @@ def with_step_upstream(closed: Verdict, inputs: GateInput, now: datetime) -> Ver
     If it needs none on the route that it is meant for, then that route is all that it lacks. What has failed or was
     rejected on that route comes first, because all further tests and approvals would be in vain.
     """
-    owing = _with_sign_offs_owed(inputs)
+    owing = with_sign_offs_owed(inputs)
     path = expected_path(owing, now)
-    name = next(_missing(owing, path, now, {inputs.effective.name}), None)
+    name = next(missing_environments(owing, path, now, {inputs.effective.name}), None)
     checks = () if path.any_of_them else (check_environment, check_nothing_withdrawn)
     setbacks = (found for check in checks for each in path.names if (found := check(owing, each)).reason in _SETBACKS)
     if failed := next((each for each in setbacks if name is None or not each.is_behind_blockers), None):
@@ -84,55 +59,6 @@ def with_step_upstream(closed: Verdict, inputs: GateInput, now: datetime) -> Ver
     return verdict.opened_by(first, *others).behind(environment_named(inputs.request, name))
 
 
-def environments_ahead(inputs: GateInput, now: datetime) -> tuple[str, ...]:
-    """Return all environments that the release still needs before this one, the earliest first."""
-    has_plan = inputs.change is not None and inputs.change.status.plan_digest is not None
-    if not has_plan and inputs.effective.spec.secrets(inputs.release.spec.application):
-        # Its change can be approved only after the tests, and until then a hotfix has no shorter path.
-        regular = inputs.release.with_fields(spec=inputs.release.spec.with_fields(type=None))
-        inputs = replace(inputs, release=regular)
-    inputs = _with_sign_offs_owed(inputs)
-    return tuple(_missing(inputs, expected_path(inputs, now), now, {inputs.effective.name}))
-
-
-def _with_sign_offs_owed(inputs: GateInput) -> GateInput:
-    terms = _emergency_terms(inputs)
-    if terms is None or Bypass.SIGN_OFFS not in terms.bypass:
-        return inputs
-    return with_owed(inputs, sign_offs=frozenset(inputs.objects.upstream))
-
-
-def _emergency_terms(inputs: GateInput) -> EmergencyTerms | None:
-    change = inputs.change
-    return emergency_terms(inputs.effective.spec.change_control) if change and is_emergency(change) else None
-
-
-def _missing(inputs: GateInput, path: UpstreamPath, now: datetime, visited: set[str]) -> Iterator[str]:
-    """The environments that the release has yet to pass, the earliest first."""
-    verdicts = {name: check_environment(inputs, name) for name in path.names}
-    if path.any_of_them and any(each.open for each in verdicts.values()):
-        return
-    for name, verdict in verdicts.items():
-        was_rejected = any(each.environment == name for each in inputs.release.status.rejections or ())
-        may_be_tested_again = was_rejected and verdict.reason == reasons.UPSTREAM_RESULT_WITHDRAWN
-        if (verdict.reason == reasons.UPSTREAM_NOT_PASSED or may_be_tested_again) and name not in visited:
-            visited.add(name)
-            there = _seen_from(inputs, name)
-            yield from _missing(there, expected_path(there, now), now, visited)
-            yield name
-            if path.any_of_them:
-                return
-
-
-def _seen_from(inputs: GateInput, name: str) -> GateInput:
-    """Enough of the input for a promotion to an upstream environment to tell its route and its path."""
-    effective = inputs.objects.upstream[name]
-    calendar = inputs.objects.calendar if effective.spec.calendar_ref is not None else None
-    owed = inputs.owed.sign_offs if effective.spec.change_control is None else frozenset()
-    there = with_objects(replace(inputs, effective=effective, other_clusters=()), calendar=calendar, changes=())
-    return with_observed(with_owed(there, sign_offs=owed), plan=None)
-
-
 def _step_in(inputs: GateInput, name: str, now: datetime) -> tuple[str | None, NextStep]:
     """What is in its way in an upstream environment, if anything, and the step that it needs there."""
     release, request = inputs.release, inputs.request
@@ -146,7 +72,7 @@ def _step_in(inputs: GateInput, name: str, now: datetime) -> tuple[str | None, N
             command = f"lockflight -n {inputs.stack} why {each.metadata.name}"
             passing = in_progress(request, f"promotion {each.metadata.name} to pass {name}")
             return "its promotion there is open", passing.with_fields(command=command)
-    upstream = _seen_from(inputs, name)
+    upstream = seen_from(inputs, name)
     for verdict in (gate.evaluate(upstream, now) for gate in (source, evidence, data_policy)):
         if verdict.outcome is Outcome.DENIED:
             return f"it cannot enter {name}: {verdict.message}", next(iter(verdict.steps), pass_first(request, name))
