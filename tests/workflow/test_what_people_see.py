@@ -86,7 +86,7 @@ async def test_commands_calendar_and_change_record_tell_a_rollback():
     api = FakeApi(*manifests(world))
     assert "payments 1.1.0 in production: Rolled back by jo " in run(api, "board").stdout
     answer = run(api, "why", "payments-1.1.0-production").stdout
-    assert answer.partition(": ")[2].startswith("Rolled back after it had succeeded; payments-1.1.0 waits for CAB to")
+    assert answer.partition(": ")[2].startswith("Rolled back after it had succeeded; payments-1.1.0 waits for the")
     assert "\n  Rolled back by jo " in answer
     assert "1.1.0: Rolled back by jo " in run(api, "why", "under-chg-1.1.0-rollback").stdout
     assert "in production: Rolled back by jo " in run(api, "plan", "payments-1.1.0", "--env", "production").stdout

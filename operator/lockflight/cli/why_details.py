@@ -13,7 +13,7 @@ from lockflight.api.migrations import FailedMigration
 from lockflight.api.models import Living
 from lockflight.api.next_steps import NextStep, StepAction
 from lockflight.api.promotion import Outcome, Phase, Promotion
-from lockflight.api.reasons import APPROVED, AUTHORIZED, CHANGE_REJECTED, UPSTREAM_NOT_PASSED
+from lockflight.api.reasons import APPROVED, AUTHORIZED, CHANGE_REJECTED, SCHEDULE_ENDED, UPSTREAM_NOT_PASSED
 from lockflight.api.release import Release
 from lockflight.cli import output
 from lockflight.cli.app import App
@@ -38,12 +38,11 @@ from lockflight.operations.reading import (
     zone_of_stack,
 )
 from lockflight.policy.changes.answers import quoted_objection
-from lockflight.policy.changes.edit_steps import reschedule_step
 from lockflight.policy.changes.route_status import route_lines
 from lockflight.policy.changes.route_warnings import route_warnings
-from lockflight.policy.changes.unfit import has_outlived_its_schedule
 from lockflight.policy.environments.health_text import health_lines
 from lockflight.policy.history.outcomes import Outcomes
+from lockflight.policy.terms.commands import schedule_command
 from lockflight.policy.terms.companions import has_ended
 from lockflight.policy.terms.debts import SETTLED_BY_REVIEW, acceptance, describe_debt, in_working_order, open_debts
 from lockflight.policy.terms.internal_errors import internal_error_of
@@ -183,9 +182,9 @@ def _explain_change(app: App, change: ChangeRequest, root: str) -> None:
 
 
 def _how_to_ask_again(app: App, change: ChangeRequest) -> str | None:
-    name = change.metadata.name
-    if has_outlived_its_schedule(change):
-        return f"gives it a new schedule: {reschedule_step(change).command}"
+    name, approved = change.metadata.name, find(change.status.conditions, APPROVED)
+    if approved is not None and approved.reason == SCHEDULE_ENDED:
+        return f"gives it a new schedule: {schedule_command(change.metadata.namespace, name, 'START')}"
     has_lapsed = change.status.phase in (ChangePhase.REJECTED, ChangePhase.EXPIRED)
     return f"asks again: {app.command(f'change reopen {name}')}" if has_lapsed else None
 

@@ -31,7 +31,8 @@ def read_next_steps(app: Session, obj: Release | Promotion | ChangeRequest, root
     objects = StackObjects(app.namespace, root, [obj], app.now())
     with suppress(ForbiddenError):
         objects = read_stack(app, root, scope=Scope(application) if application else None)
-    return next_steps_of(objects, obj)
+    # Whoever asks about a build that was refused wants to know what it takes.
+    return next_steps_of(objects, obj, is_wanted=isinstance(obj, Release) and bool(obj.status.refusals))
 
 
 class Standstills:

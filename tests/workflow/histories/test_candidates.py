@@ -91,8 +91,8 @@ async def test_a_rejection_in_a_repeated_system_test_stops_a_candidate_that_has_
     await company.until("2027-02-23")
     assert await company.gate("payments-1.1.0-production", "Order") == "RejectionStands"
     for person in ("quinn", "jo"):
-        first, *_ = (await company.status("Promotion", "payments-1.1.0-production"))["nextSteps"]
-        await company.run(person, first["command"])
+        steps = (await company.status("Promotion", "payments-1.1.0-production"))["nextSteps"]
+        await company.run(person, next(each["command"] for each in steps if "release create" not in each["command"]))
     await company.run("quinn", "sign-off payments-1.1.0-system-test-2 --role qa")
     assert await runs(company, "production") == "1.1.0"
 

@@ -191,3 +191,49 @@ async def test_an_activity_names_the_hold_that_stops_it_and_the_way_to_ask_again
         await fleet.run(member, "approve drill --role cab")
     await fleet.run("petra", "hold --env production --reason Storage")
     assert (await why(fleet, "drill"))[1].endswith("unhold --env production")
+
+
+async def test_an_emergency_that_drift_has_ended_is_not_only_promoted_again(tmp_path):
+    fleet = await small_fleet(tmp_path)
+    fix = await fleet.build("web", "1.0.1", type="Hotfix", basedOn={"name": "web-1.0.0"})
+    fleet.helm.upgrade_by_hand("shop-web-production", "web-app", replicaCount=7)
+    await fleet.restart()
+    await fleet.run("jo", f"emergency deploy {fix} --env production --incident INC-1 --name inc", exit_code=None)
+    await fleet.run("erin", "approve inc --role ecab")
+    assert (await why(fleet, "inc"))[1].endswith("drift revert --env production web")
+
+
+async def test_a_group_with_a_requirement_names_the_schedule_that_all_of_it_waits_for(tmp_path):
+    fleet = await ready(tmp_path)
+    times = "--schedule-start 2027-02-24T18:00:00+01:00 --schedule-end 2027-02-24T22:00:00+01:00"
+    await fleet.run("jo", f"change edit {API}-production {times}")
+    fleet.approve_changes()
+    await fleet.until("2027-02-23")
+    for name in (API, LEDGER, WEB):
+        assert f"waits for the schedule of change {API}-production, until Wed" in (await why(fleet, name))[0]
+
+
+async def test_a_candidate_is_told_that_the_late_fix_which_has_replaced_it_was_rejected(tmp_path):
+    fleet = await ready(tmp_path)
+    await fleet.build("web", "1.1.1")
+    await fleet.run("jo", f"{NEW} web-1.1.1 --replaces {WEB}")
+    fleet.approve_changes()
+    await fleet.settle()
+    await fleet.run("quinn", "sign-off web-1.1.1-system-test --role qa --reject --comment Broken")
+    assert 'web-1.1.1 in system-test was rejected by quinn ("Broken")' in (await why(fleet, WEB))[2]
+
+
+async def test_a_result_that_nobody_has_reported_takes_no_new_version(tmp_path):
+    fleet = await small_fleet(tmp_path)
+    fleet.unreported = {"security"}
+    await fleet.build("web", "1.1.0")
+    await fleet.run("jo", f"{NEW} {WEB}")
+    await fleet.until("2027-02-05")
+    assert (await why(fleet, WEB))[1].endswith(f"promote {WEB} --env system-test")
+
+
+async def test_a_build_that_is_refused_on_its_way_says_what_the_next_one_needs(tmp_path):
+    fleet = await small_fleet(tmp_path)
+    source = (await fleet.raw("Release", "web-1.0.0"))["spec"]["source"]
+    await fleet.build("web", "1.1.0", source={name: each for name, each in source.items() if name != "tag"})
+    assert (await why(fleet, WEB))[0].endswith("to tag the commit, and release a new version of web")

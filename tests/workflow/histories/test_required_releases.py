@@ -70,7 +70,7 @@ async def test_a_group_learns_of_a_rejected_member_before_it_has_its_approvals(t
     await fleet.run("bea", "sign-off api-1.1.0-uat --role business --reject --comment Rounding")
 
     first, *_ = (await fleet.status("Release", "ledger-1.1.0"))["nextSteps"]
-    assert "api-1.1.0" in first["what"]
+    assert first["what"] == "release a new version of api"
     assert "train drop api-1.1.0" in first["why"]
 
 
@@ -147,5 +147,5 @@ async def test_nobody_is_asked_to_promote_what_the_environment_refuses(tmp_path)
         await fleet.run("quinn", f"sign-off {name}-1.1.0-system-test --role qa")
 
     said = await fleet.run("jo", "why api-1.1.0")
-    assert "go on with another version than ledger-1.1.0" in said
+    assert "release a new version of ledger" in said
     assert "promote ledger-1.1.0" not in said

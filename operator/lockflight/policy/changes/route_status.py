@@ -37,6 +37,11 @@ def train_gone_by(release: Release, time: datetime) -> Boarded | None:
     return next((each for each in trains if each.production_until <= time), None)
 
 
+def is_past_cut_off(release: Release, now: datetime) -> bool:
+    """Whether its status shows a train that has not left, and that a new build is too late for."""
+    return any(each.cut_off <= now < each.production_until for each in release.status.trains)
+
+
 def progress_order(release: Release) -> tuple[int, object]:
     """Sorts releases by how many environments they have entered, and then by version."""
     return len(release.status.environments), version_order(release.spec.version)

@@ -35,6 +35,7 @@ _NEEDS_NORMAL_CHANGE: Final = (
     reasons.CHANGE_TYPE_NOT_ALLOWED,
 )
 _NO_EMERGENCY: Final = (reasons.CHANGE_TYPE_NOT_ALLOWED, reasons.SEVERITY_NOT_ALLOWED)
+_OF_BINDING: Final = (StepAction.REPAIR, StepAction.UNDER_WAY)
 
 
 def is_refused_emergency(change: ChangeRequest) -> bool:
@@ -101,11 +102,11 @@ def steps_to_complete(change: ChangeRequest, promotions: Sequence[Promotion]) ->
 
 
 def _steps_to_plan(change: ChangeRequest, promotions: Sequence[Promotion]) -> list[NextStep]:
-    """The repairs that gate Binding asks of the release's ``promotions`` to the environments of the change."""
+    """The steps of gate Binding in the release's ``promotions`` to the environments of the change."""
     waiting = (each for each in promotions if not (each.status.execution or has_ended(each)))
     own = (each for each in waiting if each.spec.environment_ref.name in change.spec.environments)
     gates = (gate for each in own for gate in each.status.gates if gate.name == reasons.BINDING)
-    repairs = ((gate, each) for gate in gates for each in gate.steps or () if each.action is StepAction.REPAIR)
+    repairs = ((gate, each) for gate in gates for each in gate.steps or () if each.action in _OF_BINDING)
     return [each.with_fields(why=each.why or gate.message) for gate, each in repairs]
 
 

@@ -104,8 +104,8 @@ def _check_namespace(inputs: GateInput, target: str, recheck_at: datetime) -> Ve
             f"namespace {target} does not exist",
             platform_repairs(
                 inputs.request,
-                f"if the name of application {application} is correct, create the namespace with the stack's chart, "
-                "which needs each application of the stack",
+                f"create the namespace with the stack's chart, which needs each application of the stack, if the name "
+                f"of application {application} is correct",
                 f"lockflight stack init {inputs.stack} --application {application}",
             ),
             retry_at=recheck_at,

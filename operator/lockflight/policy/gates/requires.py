@@ -153,9 +153,9 @@ def _setback(release: Release, n: RelatedApplication) -> str | None:
         return None
     environment = last.spec.environment_ref.name
     is_taken_back = any(each.name == environment and each.rolled_back_at for each in release.status.environments)
-    if is_taken_back or last.status.phase is Phase.ROLLED_BACK:
+    if is_taken_back:
         return f"was rolled back in {environment}"
-    return f"has failed in {environment}" if last.status.phase is Phase.FAILED else None
+    return f"has failed in {environment}" if last.status.phase in (Phase.FAILED, Phase.ROLLED_BACK) else None
 
 
 def _waiting_for_release(inputs: GateInput, needed: Release, reason: str, message: str, now: datetime) -> Verdict:

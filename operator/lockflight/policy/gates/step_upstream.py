@@ -85,4 +85,5 @@ def _step_in(inputs: GateInput, name: str, now: datetime) -> tuple[str | None, N
     if tried and (last := max(tried, key=creation_order)).status.phase is Phase.SUPERSEDED:
         what = f"{promotion.what}, but only if no higher version waits or runs there"
         return f"its promotion {last.metadata.name} was superseded there", promotion.with_fields(what=what)
-    return None, promotion
+    has_failed = tried and last.status.phase in (Phase.FAILED, Phase.ROLLED_BACK)
+    return None, promotion.with_fields(instead_of=release.metadata.name) if has_failed else promotion

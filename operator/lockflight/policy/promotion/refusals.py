@@ -72,6 +72,17 @@ def stop_ahead(s: GateInput, now: datetime) -> str | None:
     return "; and for ".join(stops) or None
 
 
+def steps_ahead(s: GateInput, now: datetime) -> Iterator[NextStep]:
+    """What is better done before promoting: revert drift, and settle a request for its place that has come to nothing.
+
+    Drift can make the operator deny the promotion, because it hides what runs.
+    """
+    verdicts = evaluate_one(reasons.HOLD, s, now), evaluate_one(reasons.DRIFT, s, now)
+    for each in verdicts:
+        if each.reason in (reasons.REPLACEMENT_REQUESTED, reasons.DRIFT_DETECTED) and not each.is_behind_blockers:
+            yield from (found.with_fields(why=found.why or each.message) for found in each.steps)
+
+
 def rejection_ahead(s: GateInput) -> Verdict | None:
     """The rejected sign-off for which the promotion would wait, with the commands that end it in its message."""
     standing = standing_rejection(s)

@@ -37,6 +37,9 @@ class Deadlines:
     """For passing UAT, which the CAB wants to see."""
     tests: datetime | None = None
     """For passing the environments before UAT, and for entering it."""
+    build: datetime | None = None
+    """For building another version: the cut-off, and after that, in time for the tests of a late fix."""
+    train: Boarded | None = None
 
     def to_pass(self, tier: Tier) -> datetime | None:
         """For the results and sign-offs in an environment of this tier."""
@@ -121,4 +124,6 @@ def deadlines_of(
     # The soak time begins when the release enters UAT.
     tests = min(acceptance, start - parse_duration(production.spec.soak or "0s"))
     tests = min(tests, train.candidate) if train and now <= train.candidate else tests
-    return Deadlines(start, approval, change, acceptance, tests)
+    return Deadlines(
+        start, approval, change, acceptance, tests, train.cut_off if train and now <= train.cut_off else tests, train
+    )

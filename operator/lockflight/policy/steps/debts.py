@@ -32,6 +32,11 @@ from lockflight.policy.way_ahead import environments_ahead
 _Passing = Callable[[Follower, str, str], Sequence[NextStep]]
 
 
+def _as_owed(found: NextStep, why: str) -> NextStep:
+    """The debt is the reason for the step, but a failed attempt to make up for it has to be named, too."""
+    return found.with_fields(why=f"{why}; {found.why}" if found.instead_of else why)
+
+
 class DebtSteps:
     """``passing`` gives the steps with which a release passes an environment on its way to a destination."""
 
@@ -76,9 +81,7 @@ class DebtSteps:
             what = f"{candidate} to go live, whose tests can settle what change {change.metadata.name} owes"
             steps = [step(StepAction.WAIT, None, what, change, why=why, at=debt.due_by)] * (self._now < debt.due_by)
         return [
-            self._dates.dated(
-                each.with_fields(why=with_news(why, release)) if each.action.needs_people else each, release
-            )
+            self._dates.dated(_as_owed(each, with_news(why, release)) if each.action.needs_people else each, release)
             for each in steps
             if each.action is not StepAction.RAISE_CHANGE
         ]

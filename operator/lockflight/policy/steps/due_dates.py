@@ -6,7 +6,7 @@ from datetime import datetime
 from lockflight.api.changerequest import ChangeRequest
 from lockflight.api.common import Tier
 from lockflight.api.next_steps import NextStep, StepAction
-from lockflight.api.release import Release
+from lockflight.api.release import Boarded, Release
 from lockflight.api.routes import Replacement
 from lockflight.policy.steps.deadlines import (
     Deadlines,
@@ -50,7 +50,6 @@ class DueDates:
         tier, times = effective.spec.tier if effective else None, [found.by]
         enters = is_entry or found.action is StepAction.PROMOTE
         resumes_change = found.action is StepAction.UNHOLD and found.object.kind == "ChangeRequest"
-        needs_tests = found.action is StepAction.REPAIR and found.instead_of is not None
         if found.action is StepAction.RAISE_CHANGE:
             candidate = (
                 look_up(self._objects, "Release", release.metadata.namespace, found.displaces)
@@ -60,7 +59,9 @@ class DueDates:
             times.append(self._deadlines_of(candidate)[0].tests if isinstance(candidate, Release) else deadlines.change)
         elif found.action in (StepAction.APPROVE, StepAction.EDIT_CHANGE, StepAction.SUBMIT) or resumes_change:
             times.append(deadlines.approval)
-        elif needs_tests or (found.action is StepAction.UNHOLD and not self._has_entered_uat(release)):
+        elif found.action is StepAction.REPAIR and found.instead_of is not None:
+            times.append(deadlines.build)
+        elif found.action is StepAction.UNHOLD and not self._has_entered_uat(release):
             times.append(deadlines.tests)
         if tier not in (None, Tier.PRODUCTION):
             times.append(deadlines.tests if enters else deadlines.to_pass(tier))
@@ -72,6 +73,10 @@ class DueDates:
     def start_of(self, release: Release) -> datetime | None:
         """When the release is meant to enter production, if it has a train or a schedule."""
         return self._deadlines_of(release)[0].start
+
+    def train_of(self, release: Release) -> Boarded | None:
+        """The train that the release is meant to take. For a late fix, that is the one of its candidate."""
+        return self._deadlines_of(release)[0].train
 
     def dated_for_change(self, found: NextStep, change: ChangeRequest, release: Release | None) -> NextStep:
         """The same for a step on a change. An activity and a bulk change have no release, and so only one deadline."""

@@ -8,11 +8,11 @@ from lockflight.api.common import Tier
 from lockflight.api.models import Rule
 from lockflight.api.next_steps import DELIVERY_TEAM, NextStep, StepAction
 from lockflight.api.promotion import Promotion
-from lockflight.api.release import Release, ReleaseType
+from lockflight.api.release import Boarded, Release, ReleaseType
 from lockflight.api.routes import Replacement
 from lockflight.policy.changes.following import Follower
 from lockflight.policy.changes.route_advice import change_command, place_to_take
-from lockflight.policy.changes.route_status import takes_train
+from lockflight.policy.changes.route_status import is_past_cut_off
 from lockflight.policy.changes.rule_steps import purpose_of_edit
 from lockflight.policy.steps.changes import (
     with_news,
@@ -67,7 +67,7 @@ class Setbacks:
             elif fix is not None:
                 yield from (each,) if each.action in _OUTLAST_A_FIX and not each.instead_of else ()
             elif each.instead_of:
-                yield _keeping_its_route(each, self._objects.follower(release), self._now)
+                yield _keeping_its_route(each, self._objects.follower(release), self.dates.train_of(release), self._now)
             else:
                 yield each.with_fields(later=True) if each.action in _IN_VAIN and _builds_a_version(setback) else each
 
@@ -101,7 +101,7 @@ class Setbacks:
         if name not in self._places:
             self._places[name] = None
             others = (each for each in self._objects.siblings(release) if build_order(each) < build_order(release))
-            is_late = any(row.cut_off <= now < row.production_until for each in others for row in each.status.trains)
+            is_late = any(is_past_cut_off(each, now) for each in others)
             destinations = destinations_of(self._objects.follower(release)) if is_late else ()
             inputs = self._objects.planned(release, destinations[0]) if destinations else None
             if inputs is not None and (place := place_to_take(inputs, now)) is not None:
@@ -146,16 +146,15 @@ def _may_fix(other: Release, failed: Follower, *, is_final: bool) -> bool:
     return is_patch or (is_newer and release.spec.based_on is None)
 
 
-def _keeping_its_route(setback: NextStep, failed: Follower, now: datetime) -> NextStep:
+def _keeping_its_route(setback: NextStep, failed: Follower, train: Boarded | None, now: datetime) -> NextStep:
     """The step with what the next version needs so that it goes live no later than the failed one would have."""
     release = failed.release
     meta, base = release.metadata, release.spec.based_on
     builds = setback.command == create_release_command(meta.namespace, release.spec.application)
     if base is not None and release.spec.type is ReleaseType.HOTFIX:
         return setback.with_fields(command=f"{setback.command} --hotfix-of {base.name}") if builds else setback
-    train = next((each for each in release.status.trains if each.cut_off <= now < each.production_until), None)
     routes = (each.spec.routes for each in failed.environments.values())
-    if train is None or not takes_train(release) or not any(each and each.replacement_approvals for each in routes):
+    if train is None or now < train.cut_off or not any(each and each.replacement_approvals for each in routes):
         return setback
     late = f"a fix is past the cut-off of train {train.name}, unless its change is raised with --replaces {meta.name}"
     return setback.with_fields(why=f"{setback.why}; {late}" if setback.why else late)

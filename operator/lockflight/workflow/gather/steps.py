@@ -26,6 +26,7 @@ from lockflight.policy.terms.request import Request
 from lockflight.policy.terms.rights import AssumedRights
 from lockflight.policy.terms.steps import step
 from lockflight.policy.way_ahead import environments_ahead
+from lockflight.workflow.gather.live_objects import last_reported_drift
 from lockflight.workflow.gather.related_applications import running_targets
 from lockflight.workflow.gather.rule_lookup import calendar_of
 from lockflight.workflow.gather.snapshot import (
@@ -154,5 +155,9 @@ class _StoredObjects:
         revisions = next(map(revisions_from_status, targets), ())
         running = releases_in_production(s, revisions, s.effective)
         return with_observed(
-            s, rights=AssumedRights(persons=s.observed.rights.persons), revisions=revisions, running_releases=running
+            s,
+            rights=AssumedRights(persons=s.observed.rights.persons),
+            revisions=revisions,
+            running_releases=running,
+            drift=last_reported_drift(s.environment, release.spec.application),
         )
