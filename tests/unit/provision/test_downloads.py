@@ -324,7 +324,7 @@ def test_a_single_program_is_downloaded_once_and_not_if_downloads_are_off(pinned
 def test_prebuilt_programs_have_the_versions_of_go_mod() -> None:
     modules = required_modules(ROOT / "tools/go.mod")
     kubernetes = modules["k8s.io/kubernetes"].rpartition(".")[0]
-    wanted = {"helm": modules["helm.sh/helm/v4"], "kwok": modules["sigs.k8s.io/kwok"]}
+    wanted = {"helm": modules["helm.sh/helm/v4"].rpartition(".")[0], "kwok": modules["sigs.k8s.io/kwok"]}
     cosign = required_modules(ROOT / "tools/cosign/go.mod")["github.com/sigstore/cosign/v3"]
     wanted["cosign"] = cosign.removeprefix("v").rpartition(".")[0]
     # Any release of the major version that would be built.
@@ -336,7 +336,8 @@ def test_prebuilt_programs_have_the_versions_of_go_mod() -> None:
             p for a in archives for p in a.programs
         }
         for archive in archives:
-            # The patch level of Kubernetes and cosign may differ: their programs are not all published for each.
+            # The patch level may differ. Not all programs of Kubernetes and cosign are published for each, and what
+            # deploys is the Helm engine, which is always built from go.mod.
             assert f"{wanted.get(archive.programs[0], kubernetes)}" in archive.url
             assert len(archive.checksum) == {"sha256": 64, "sha512": 128}[archive.algorithm]
 
