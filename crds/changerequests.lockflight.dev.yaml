@@ -2476,9 +2476,36 @@ spec:
                       description: 'true: its condition has to be confirmed. Conditions that older operators saw are notes.'
                       type: boolean
                     index:
-                      description: Index of the entry in approvals, starting at 0.
+                      description: Index of the entry in its list, starting at 0.
                       format: int64
                       type: integer
+                    notBefore:
+                      description: 'After an outage of the operator: when that began.'
+                      format: date-time
+                      pattern: ^[12][0-9]{3}-[0-9]{2}-[0-9]{2}T[0-9]{2}:[0-9]{2}:[0-9]{2}(\.[0-9]{1,9})?(Z|[+-](0[0-9]|1[0-4]):[0-5][0-9])$
+                      type: string
+                    required:
+                      description: The approvals that the change required at that time.
+                      items:
+                        description: How many different people with a role are required.
+                        properties:
+                          count:
+                            description: Number of different people. Default 1.
+                            format: int64
+                            maximum: 10
+                            minimum: 1
+                            type: integer
+                          role:
+                            description: The role, as named in RBAC (approvalroles).
+                            maxLength: 40
+                            minLength: 1
+                            pattern: ^[a-z0-9]([-a-z0-9]*[a-z0-9])?$
+                            type: string
+                        required:
+                        - role
+                        type: object
+                      maxItems: 64
+                      type: array
                     risk:
                       description: Risk of the change at that time.
                       enum:
@@ -2491,6 +2518,31 @@ spec:
                   - at
                   type: object
                 maxItems: 32
+                type: array
+              observedAnswers:
+                description: When each answer to a deferral was first seen, by its index in submissions.
+                items:
+                  description: When the operator first saw the decision at `index`.
+                  properties:
+                    at:
+                      description: When the entry was first seen.
+                      format: date-time
+                      pattern: ^[12][0-9]{3}-[0-9]{2}-[0-9]{2}T[0-9]{2}:[0-9]{2}:[0-9]{2}(\.[0-9]{1,9})?(Z|[+-](0[0-9]|1[0-4]):[0-5][0-9])$
+                      type: string
+                    index:
+                      description: Index of the entry in its list, starting at 0.
+                      format: int64
+                      type: integer
+                    notBefore:
+                      description: 'After an outage of the operator: when that began.'
+                      format: date-time
+                      pattern: ^[12][0-9]{3}-[0-9]{2}-[0-9]{2}T[0-9]{2}:[0-9]{2}:[0-9]{2}(\.[0-9]{1,9})?(Z|[+-](0[0-9]|1[0-4]):[0-5][0-9])$
+                      type: string
+                  required:
+                  - index
+                  - at
+                  type: object
+                maxItems: 128
                 type: array
               observedGeneration:
                 default: 0
@@ -2511,6 +2563,11 @@ spec:
                       description: Index of the entry in its list, starting at 0.
                       format: int64
                       type: integer
+                    notBefore:
+                      description: 'After an outage of the operator: when that began.'
+                      format: date-time
+                      pattern: ^[12][0-9]{3}-[0-9]{2}-[0-9]{2}T[0-9]{2}:[0-9]{2}:[0-9]{2}(\.[0-9]{1,9})?(Z|[+-](0[0-9]|1[0-4]):[0-5][0-9])$
+                      type: string
                   required:
                   - index
                   - at
@@ -4033,6 +4090,47 @@ spec:
                   - at
                   type: object
                 maxItems: 256
+                type: array
+              voidApprovals:
+                description: When and why approvals stopped counting, oldest first. It stays when the change ends.
+                items:
+                  description: A time in which an approval did not count.
+                  properties:
+                    at:
+                      description: When the operator saw that.
+                      format: date-time
+                      pattern: ^[12][0-9]{3}-[0-9]{2}-[0-9]{2}T[0-9]{2}:[0-9]{2}:[0-9]{2}(\.[0-9]{1,9})?(Z|[+-](0[0-9]|1[0-4]):[0-5][0-9])$
+                      type: string
+                    index:
+                      description: Index of the entry in approvals, starting at 0.
+                      format: int64
+                      type: integer
+                    reason:
+                      description: Why it stopped counting.
+                      enum:
+                      - OtherPlan
+                      - Edited
+                      - RiskRose
+                      - Restored
+                      - Expired
+                      - NoRight
+                      - NoDelegation
+                      - Barred
+                      - NotAPerson
+                      - SamePerson
+                      - Invalid
+                      type: string
+                    until:
+                      description: When it counted again.
+                      format: date-time
+                      pattern: ^[12][0-9]{3}-[0-9]{2}-[0-9]{2}T[0-9]{2}:[0-9]{2}:[0-9]{2}(\.[0-9]{1,9})?(Z|[+-](0[0-9]|1[0-4]):[0-5][0-9])$
+                      type: string
+                  required:
+                  - index
+                  - reason
+                  - at
+                  type: object
+                maxItems: 64
                 type: array
               waitsFor:
                 description: What the change is waiting for, as shown by kubectl get.

@@ -176,7 +176,7 @@ async def operator(settings: Settings, lost: Callable[[], None], judged_by: Cloc
         stack.push_async_callback(clusters.close)
         archive = _archive(settings)
         persons = Persons(settings.identities)
-        trail = AuditTrail(cluster, clock, settings.root_namespace, archive, persons=persons)
+        trail = AuditTrail(cluster, clock, settings.root_namespace, archive, persons=persons, leadership=leader)
         guard = Guard.model_validate_json(settings.guard)
         helm = _helm(settings, clock, leader, environment, client)
         stack.push_async_callback(helm.close)

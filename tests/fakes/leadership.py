@@ -1,6 +1,7 @@
 """A leader Lease that tests can take away."""
 
 from lockflight.ports.errors import NotLeaderError
+from lockflight.ports.operator import Outage
 
 
 class FakeLeadership:
@@ -10,6 +11,7 @@ class FakeLeadership:
         self._holder = holder
         self.fencing = fencing
         self.leading = True
+        self.outage: Outage | None = None
         self.asked = 0
         """The number of times that the Lease was read."""
 

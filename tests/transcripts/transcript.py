@@ -109,7 +109,9 @@ class Transcript:
         self._lines += (f"  {each.weight:7} {each.line}" for each in (*account.summary, *account.details))
         self._lines += (f"  Discuss {topic}" for topic in account.topics)
         for act in course_of(account, promotions, (each.spec for each in self.company.records())):
-            facts = (_time(act.at) if act.at else "no time", act.what, act.who, act.role, act.terms, act.comment)
+            ends = (f"{end.cause}, {_time(end.seen.at)}" if end.seen else end.cause for end in act.ends)
+            when = _time(act.seen.at) if act.seen else "no time"
+            facts = (when, act.what, act.who, act.role, act.terms, act.comment, *ends)
             self._lines.append(f"  {' | '.join(filter(None, facts))}")
         self._lines.append("")
 

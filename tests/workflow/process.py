@@ -68,7 +68,7 @@ class Process:
             events=events,
             metrics=metrics,
             leadership=leadership,
-            audit=AuditTrail(cluster, clock, options.root_namespace, persons=BUILT_IN),
+            audit=AuditTrail(cluster, clock, options.root_namespace, persons=BUILT_IN, leadership=leadership),
             store=self.store,
             images=images or NoImages(),
             notify=notify or NoNotify(),

@@ -7,7 +7,7 @@ import subprocess
 from abc import ABC, abstractmethod
 from collections.abc import Mapping, Sequence
 from contextlib import suppress
-from datetime import timedelta
+from datetime import datetime, timedelta
 from pathlib import Path
 from typing import Any
 
@@ -30,6 +30,7 @@ from lockflight.policy.terms.persons import BUILT_IN
 from lockflight.policy.terms.plan import HelmStatus, Revision
 from lockflight.ports.audit import DocumentArchive
 from lockflight.ports.helm import Helm
+from lockflight.ports.operator import Outage
 from lockflight.workflow.audit.trail import AuditTrail, queue_unsealed
 from lockflight.workflow.runtime.context import Options
 from tests.documents import parsed
@@ -314,9 +315,11 @@ class ProcessWorld(World):
         await self.watch()
         await self.process.settle()
 
-    async def restart(self) -> None:
+    async def restart(self, *, down_since: datetime | None = None) -> None:
         """Start another process, which lists all objects and continues."""
         self.process = self.start()
+        if down_since is not None:
+            self.process.deps.leadership.outage = Outage(down_since, self.process.deps.clock.now())
         await self.watch()
         self.process.listen()
         await queue_unsealed(self.process.deps, self.process.add)
@@ -382,7 +385,9 @@ class FakeWorld(ProcessWorld):
         process.deps.tools.end_revision = self.helm.end_revision
         if self.archive is not None:
             process.deps.documents = DocumentArchive(self.archive, timedelta(days=2557))
-            process.deps.audit = AuditTrail(self.cluster, self.clock, ROOT, self.archive, persons=BUILT_IN)
+            process.deps.audit = AuditTrail(
+                self.cluster, self.clock, ROOT, self.archive, persons=BUILT_IN, leadership=self.leadership
+            )
         return process
 
     async def install_by_hand(self, namespace: str, helm_release: str, values: Mapping[str, Any]) -> None:

@@ -16,10 +16,11 @@ import structlog
 
 from lockflight.adapters.api_client import AlreadyExistsError, KubeClient, path_of
 from lockflight.ports.errors import ConflictError, GoneError, NotLeaderError, PortError
+from lockflight.ports.operator import CATCHING_UP, Outage
 
 # Leader election
 #
-# Only durations on the local monotonic clock count. Clocks of different machines are never compared:
+# Only durations on the local monotonic clock count. No election compares the clocks of different machines:
 #
 # - The leader regards the Lease as valid for its duration, counted from before it sent the last successful renewal.
 # - Another candidate takes over after the Lease was unchanged for that duration, counted from after it read it.
@@ -28,6 +29,7 @@ from lockflight.ports.errors import ConflictError, GoneError, NotLeaderError, Po
 
 
 _FORMAT = "%Y-%m-%dT%H:%M:%S.%fZ"
+_OUTAGE = "lockflight.dev/outage-since"
 _ATTEMPTS = 7
 """Renewals started per lease duration: one every 2 s for the default of 15 s."""
 _AT_ONCE = 3
@@ -85,6 +87,7 @@ class Election:
         self._lost = asyncio.Event()
         self._under_way = 0
         self.term: Term | None = None
+        self.outage: Outage | None = None
 
     async def hold_once(self) -> str:
         """Take the Lease or renew it, with one attempt. Returns the identity of its holder. Raises PortError.
@@ -158,6 +161,10 @@ class Election:
         if not free and now - self._seen[1] < (spec.get("leaseDurationSeconds") or 0):
             return False
         number = int(spec.get("leaseTransitions") or 0) + 1
+        if since := _unwatched_since(lease):
+            self.outage = Outage(since, self._clock.now())
+            annotations = lease["metadata"].get("annotations") or {}
+            lease["metadata"]["annotations"] = {**annotations, _OUTAGE: since.strftime(_FORMAT)}
         lease["spec"] = self._spec(number)
         started_at = self._clock.monotonic()
         try:
@@ -255,6 +262,21 @@ class Election:
         return self._clock.now().astimezone(UTC).strftime(_FORMAT)
 
 
+def _unwatched_since(lease: dict[str, Any]) -> datetime | None:
+    """The last renewal. A leader that has not lasted may have seen nothing, so then the outage before it goes on."""
+    acquired, renewed = (_time(lease["spec"].get(name)) for name in ("acquireTime", "renewTime"))
+    earlier = _time((lease["metadata"].get("annotations") or {}).get(_OUTAGE))
+    return earlier if earlier and acquired and renewed and renewed - acquired < CATCHING_UP else renewed
+
+
+def _time(text: str | None) -> datetime | None:
+    """Nothing that somebody has written into the Lease may keep the operator from leading."""
+    try:
+        return datetime.fromisoformat(text or "").astimezone(UTC)
+    except ValueError, OverflowError:
+        return None
+
+
 class LeaseLeader:
     """Leadership of this process. Run ``lead`` in a task, wait for ``acquired``, call ``fence`` before every action."""
 
@@ -292,6 +314,11 @@ class LeaseLeader:
     def holder(self) -> str:
         """This process's identity."""
         return self._identity
+
+    @property
+    def outage(self) -> Outage | None:
+        """The time without a leader before this process took the Lease."""
+        return self._election.outage if self._election is not None else None
 
     @property
     def leading(self) -> bool:

@@ -6,9 +6,10 @@ from typing import Annotated, Any, Final
 
 from pydantic import Field
 
-from lockflight.api.common import Digest, Label, RoleCount, Schema
+from lockflight.api.common import Digest, Label, RoleCount, Schema, Time
 
 MAX_ROLES: Final = 64
+MAX_VOID: Final = 64
 MAX_MESSAGE: Final = 512
 
 
@@ -44,6 +45,15 @@ class UncountedDecision(Schema):
     )
 
 
+class VoidApproval(Schema):
+    """A time in which an approval did not count."""
+
+    index: int = Field(description="Index of the entry in approvals, starting at 0.")
+    reason: UncountedReason = Field(description="Why it stopped counting.")
+    at: Time = Field(description="When the operator saw that.")
+    until: Time | None = Field(None, description="When it counted again.")
+
+
 class MissingStatement(Schema):
     """Something that the requester has to add or correct before people are asked to approve."""
 
@@ -56,6 +66,7 @@ class MissingStatement(Schema):
 
 RoleCounts = Annotated[tuple[RoleCount, ...], Field(max_length=MAX_ROLES)]
 UncountedDecisions = Annotated[tuple[UncountedDecision, ...], Field(max_length=64)]
+VoidApprovals = Annotated[tuple[VoidApproval, ...], Field(max_length=MAX_VOID)]
 Replanned = Annotated[
     bool | None, Field(description="True once it has had another plan: an approval has to name the planDigest.")
 ]

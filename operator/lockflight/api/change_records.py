@@ -160,12 +160,15 @@ class SeenDecision(Schema):
 
     index: int = Field(description="Index of the entry in its list, starting at 0.")
     at: Time = Field(description="When the entry was first seen.")
+    not_before: Time | None = Field(None, description="After an outage of the operator: when that began.")
 
 
 SeenDecisions = Annotated[tuple[SeenDecision, ...], Field(max_length=128)]
 
 
-def first_seen(entries: Sequence[object], known: Iterable[SeenDecision], now: datetime) -> tuple[SeenDecision, ...]:
+def first_seen(
+    entries: Sequence[object], known: Iterable[SeenDecision], now: datetime, not_before: datetime | None = None
+) -> tuple[SeenDecision, ...]:
     """When each of the entries was first seen: ``now``, unless it is among the ``known`` ones."""
     before = {row.index: row for row in known}
-    return tuple(before.get(n) or SeenDecision(index=n, at=now) for n in range(len(entries)))
+    return tuple(before.get(n) or SeenDecision(index=n, at=now, not_before=not_before) for n in range(len(entries)))

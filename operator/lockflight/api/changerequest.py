@@ -9,7 +9,14 @@ from pydantic import ConfigDict, Field
 
 from lockflight.api.approval_conditions import ApprovalConditions
 from lockflight.api.authorization import ApprovalIndexes
-from lockflight.api.ballots import LastPlanDigest, MissingStatement, Replanned, RoleCounts, UncountedDecisions
+from lockflight.api.ballots import (
+    LastPlanDigest,
+    MissingStatement,
+    Replanned,
+    RoleCounts,
+    UncountedDecisions,
+    VoidApprovals,
+)
 from lockflight.api.change_records import (
     Activity,
     Bypass,
@@ -17,6 +24,7 @@ from lockflight.api.change_records import (
     Incident,
     Review,
     ReviewOutcome,
+    SeenDecision,
     SeenDecisions,
     Submission,
     TicketKey,
@@ -477,11 +485,10 @@ class Approval(Decision):
         return self.by if self.on_behalf_of and not self.ticket else None
 
 
-class Observed(Schema):
+class Observed(SeenDecision):
     """When the operator first saw the approval at ``index``. Its validity starts then."""
 
-    index: int = Field(description="Index of the entry in approvals, starting at 0.")
-    at: Time = Field(description="When the entry was first seen.")
+    required: RoleCounts | None = Field(None, description="The approvals that the change required at that time.")
     risk: RiskLevel | None = Field(None, description="Risk of the change at that time.")
     base: Digest | None = Field(None, description="Digest of what was running in the targets at that time.")
     enforces_condition: bool | None = Field(
@@ -766,6 +773,9 @@ class ChangeRequestStatus(Schema):
     observed_reviews: SeenDecisions = Field(
         (), description="When each review was first seen, for the minutes of the CAB."
     )
+    observed_answers: SeenDecisions | None = Field(
+        None, description="When each answer to a deferral was first seen, by its index in submissions."
+    )
     findings: Annotated[
         tuple[FindingStatus, ...],
         Field(max_length=64, description="Unauthorized modifications that this record covers."),
@@ -778,6 +788,9 @@ class ChangeRequestStatus(Schema):
         None, description="The roles that are asked now, with the number of approvals that each still lacks."
     )
     uncounted_approvals: UncountedDecisions | None = Field(None, description="Approvals that do not count, and why.")
+    void_approvals: VoidApprovals | None = Field(
+        None, description="When and why approvals stopped counting, oldest first. It stays when the change ends."
+    )
     unmet_conditions: ApprovalConditions | None = Field(
         None, description="Conditions of approvals that nobody has confirmed yet. Nothing starts until then."
     )

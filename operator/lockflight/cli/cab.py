@@ -300,7 +300,7 @@ def minutes(
     if app.as_data and not (delivery.form or delivery.target):
         decisions = minutes_view.decisions(items)
         rows = [minutes_view.dump_decision(decision) for decision in decisions]
-        deferred = [change.metadata.name for change in minutes_view.deferred(items, decisions, app.now())]
+        deferred = [change.metadata.name for change, _ in minutes_view.deferred(items, app.now()).values()]
         gap = minutes_view.gap_of_minutes(items) if archive is None else " ".join(lost)
         output.show_data(app, {"decisions": rows, "deferred": deferred, **({"notIncluded": gap} if gap else {})})
         return

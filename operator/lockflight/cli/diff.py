@@ -19,7 +19,7 @@ from lockflight.operations.builds import list_for_application
 from lockflight.operations.errors import NotFoundError
 from lockflight.operations.objects import get, list_all
 from lockflight.operations.reading import zone_of_stack
-from lockflight.policy.account.course import review_acts
+from lockflight.policy.account.decisions import review_acts
 from lockflight.policy.account.statements import Account, Part, Statement, Weight, by_label, within
 from lockflight.policy.plans.whole_difference import WholeDifference
 

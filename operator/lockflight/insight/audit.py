@@ -83,6 +83,7 @@ MANIFEST: Final = "manifest.json"
 SIGNATURE: Final = "manifest.json.sig"
 REPORT: Final = "report.md"
 CHANGES: Final = "changes.csv"
+CHANGE_RECORDS: Final = "changes/"
 CUSTODY: Final = "custody.csv"
 
 
@@ -280,13 +281,20 @@ def json_lines(objects: Iterable[Mapping[str, Any]]) -> Iterator[bytes]:
 # Queries for auditors, over the records of a cluster or an archive
 
 
+def in_order_of_events(records: Iterable[AuditRecord]) -> list[AuditRecord]:
+    """By time. The mark on a rejected release follows the rejection, although it is written first."""
+    return sorted(
+        records, key=lambda r: (r.spec.at, r.spec.action is AuditAction.RELEASE_REJECTED, r.spec.stack, r.spec.sequence)
+    )
+
+
 def records_of_change(records: Iterable[AuditRecord], namespace: str, change: str) -> tuple[AuditRecord, ...]:
     """All records of a change and of the promotions that ran under it, in chronological order.
 
     For a bulk change, pass the records of all stacks. Records Described tell of no step, so they are left out, unless
     there are no others.
     """
-    ordered = sorted(records, key=lambda r: (r.spec.at, r.spec.stack, r.spec.sequence))
+    ordered = in_order_of_events(records)
     uids = {
         r.spec.subject.uid
         for r in ordered

@@ -13,6 +13,7 @@ from lockflight.insight.population import approvals_of_start, describe_approval
 from lockflight.policy.approvals.required import has_quorum, merge_role_counts
 from lockflight.policy.audit.events import (
     Decided,
+    Described,
     RecordedDebt,
     RecordedDecision,
     RulesChanged,
@@ -115,12 +116,16 @@ def ratification_of(change: ChangeRequest) -> Ratification | None:
 
 
 class Ratifications:
-    """The ratifications among audit records. Those of the operator's namespace say which roles ratify."""
+    """The ratifications among audit records: that of the change itself, as its last record Described has it.
+
+    Earlier versions wrote no such record. Then the decisions and starts tell it, and the rules say which roles ratify.
+    """
 
     def __init__(self, records: Iterable[AuditRecord] = ()) -> None:
         self._decisions: dict[str, list[AuditRecordSpec]] = {}
         self._rules: dict[tuple[object, object], Mapping[str, Any]] = {}
         self._debts: dict[str, RecordedDebt] = {}
+        self._described: dict[str, Described] = {}
         starts: dict[str, list[Start]] = {}
         for spec in sorted((record.spec for record in records), key=lambda each: (each.at, each.sequence)):
             if spec.action in _CHOICES and spec.subject.kind == "ChangeRequest":
@@ -130,6 +135,8 @@ class Ratifications:
                 self._rules[spec.subject.uid, version.generation] = version.spec
             elif debt := ratification_debt(spec):
                 self._debts[spec.subject.uid] = debt
+                if described := Described.at(spec):
+                    self._described[spec.subject.uid] = described
             elif (start := Start.at(spec)) and start.under.type is ChangeType.EMERGENCY:
                 starts.setdefault(start.under.uid, []).append(start)
         self._needs = {uid: self._needs_of(uid, found) for uid, found in starts.items()}
@@ -153,6 +160,8 @@ class Ratifications:
         """The ratification of a change; None unless it is an emergency with a start among the records."""
         if change_uid not in self._emergencies:
             return None
+        if described := self._described.get(change_uid):
+            return ratification_of(described.change_request)
         decisions = [(Decided.of(spec), self.word_for(spec) or "") for spec in self._decisions.get(change_uid, ())]
         debt = self._debts.get(change_uid)
         return _ratification(decisions, self._needs[change_uid], is_settled=bool(debt.settled_by) if debt else None)

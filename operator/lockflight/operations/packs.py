@@ -18,6 +18,7 @@ from typing import IO, Any, Final
 from zoneinfo import ZoneInfo
 
 from lockflight.api.auditrecord import AuditRecord
+from lockflight.api.common import Tier
 from lockflight.api.kinds import CHANGE_REQUEST, ENVIRONMENT, PROMOTION, RELEASE
 from lockflight.api.release_record import PrunedEntry
 from lockflight.insight import audit
@@ -25,6 +26,7 @@ from lockflight.insight.custody.report import WHOLE_TRAIL, Custody
 from lockflight.insight.documents.gaps import WITH_ARCHIVE
 from lockflight.insight.documents.model import Table, clean
 from lockflight.insight.documents.overview import SharedRecords
+from lockflight.insight.documents.recorded import ALWAYS, RecordedChanges
 from lockflight.insight.documents.rules import changed_rules
 from lockflight.insight.population import recorded_changes
 from lockflight.insight.pruned import Named, names_in, subjects_of, without_moved
@@ -145,6 +147,8 @@ def pack_whole_chains(
     custody = read_custody(WHOLE_TRAIL, of_stacks, pack.chains.get(root, ()))
     documents, about_documents = _signed_documents(custody, archive, registries)
     text = "\n".join([_report(pack.chains, is_signed=is_signed), *gaps, *about_documents])
+    for name, content in _change_records(pack.chains, None):
+        pack.add(name, [content])
     return _completed(pack, {**documents, audit.REPORT: text.encode()}, app.now(), tables=about_tables())
 
 
@@ -172,6 +176,7 @@ def pack_period(  # noqa: PLR0913
         files[audit.CUSTODY] = report.custody_csv(custody).encode("utf-8-sig")
     del custody
     chains = _with_records(trail.chains, (*(each.stack for each in report.period.checked), root))
+    needed |= RecordedChanges(_all(chains), scope.begin, scope.end).subjects()
     pack = Pack(
         {stack: audit.part_for_period(chain, scope.begin, scope.end, needed) for stack, chain in chains.items()}
     )
@@ -184,6 +189,8 @@ def pack_period(  # noqa: PLR0913
     files[audit.REPORT] = "\n".join([*lines, markdown.write(report.overview(ZoneInfo("UTC")))]).encode()
     files[audit.CHANGES] = report.csv().encode("utf-8-sig")
     del report
+    for name, content in _change_records(pack.chains, scope):
+        pack.add(name, [content])
     outside = differences(files, _files_with_tables(_report_from(pack.chains, scope)))
     return _completed(pack, files, app.now(), scope, about_tables(outside))
 
@@ -195,6 +202,31 @@ def _report_from(chains: Mapping[str, Sequence[AuditRecord]], scope: Scope) -> A
     shared = [record for record in needed if record.spec.stack == record.metadata.namespace]
     of_stacks = tuple(record for record in needed if record.spec.stack != record.metadata.namespace)
     return AuditReport.of(scope, Period(of_stacks, (), tuple(unreadable)), SharedRecords("", shared, ()))
+
+
+def _all(chains: Mapping[str, Sequence[AuditRecord]]) -> Iterator[AuditRecord]:
+    return (record for _, chain in sorted(chains.items()) for record in chain)
+
+
+def _change_records(chains: Mapping[str, Sequence[AuditRecord]], scope: Scope | None) -> Iterator[tuple[str, bytes]]:
+    """The files with the record of each change that has an audit record in the period, from these chains alone."""
+    changes = RecordedChanges(_all(chains), *((scope.begin, scope.end) if scope else ALWAYS))
+    under_changes = [
+        record for _, chain in sorted(chains.items()) for record in chosen(chain, about_tier(Tier.PRODUCTION))
+    ]
+    for name, record in changes.documents(under_changes):
+        yield f"{audit.CHANGE_RECORDS}{name}.md", markdown.write(record).encode()
+
+
+def _edited_change_records(
+    files: Mapping[str, bytes], chains: Mapping[str, Sequence[AuditRecord]], scope: Scope | None
+) -> Iterator[Finding]:
+    unexpected = {name for name in files if name.startswith(audit.CHANGE_RECORDS)}
+    for name, content in _change_records(chains, scope):
+        unexpected.discard(name)
+        if files.get(name) != content:
+            yield Finding(Flaw.EDITED, name, "it is not what the records say" if name in files else "it is missing")
+    yield from (Finding(Flaw.EDITED, name, "the records have no such change") for name in sorted(unexpected))
 
 
 def _files_with_tables(report: AuditReport) -> dict[str, bytes]:
@@ -220,6 +252,9 @@ def compare_tables(files: Mapping[str, bytes], verified: Iterable[audit.Chain]) 
             compared = replace(compared, findings=[*report.period.findings, *compared.findings])
         elif is_comparable:
             compared = compare_cells(files, {audit.REPORT: _report(chains, is_signed=False).encode()})
+        if is_comparable:
+            edited = _edited_change_records(files, chains, Scope.of(stated) if stated else None)
+            compared = replace(compared, findings=[*compared.findings, *edited])
     except (ValueError, LookupError, TypeError, AttributeError, csv.Error, CliError) as error:
         problem = f"its tables cannot be computed again: {str(error).partition('\n')[0]}"
         return Comparison([Finding(Flaw.UNREADABLE, audit.MANIFEST, problem)])
@@ -272,7 +307,8 @@ signatures/ has the signed documents on which the deployments have relied."""
 
 
 _ABOUT_A_PERIOD = """\
-This report and changes.csv list the changes of one period, in the tiers and stacks named below.
+This report and changes.csv list the changes of one period, in the tiers and stacks named below. changes/ has the
+record of each change on which anything was recorded in the period: who decided what and when, and how that ended.
 
 records/ holds more, because a hash chain can only be verified with all its links. Of each chain, it has one unbroken
 part, with the records of all tiers. That part reaches from the last record before the period to the first one after

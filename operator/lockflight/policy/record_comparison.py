@@ -43,7 +43,7 @@ _LASTING: Final = {
 }
 """Facts that do not change after they were recorded. For all other actions, every fact has to stay the same."""
 
-_ATTRIBUTION: Final = frozenset({"person", "onBehalfOfPerson"})
+_ATTRIBUTION: Final = frozenset({"person", "onBehalfOfPerson", "notBefore"})
 """Facts that only records have: objects store the names."""
 _PLACE: Final = {"list", "index", "environment", "application"}
 """Facts of people's entries and findings that only repeat the record's key, or what never changes."""

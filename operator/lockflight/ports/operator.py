@@ -1,10 +1,11 @@
 """What the operator itself uses: the time, its leader Lease, events, metrics, and notifications."""
 
 from collections.abc import Iterable, Mapping, Sequence
+from dataclasses import dataclass
 from datetime import datetime, timedelta
 from email.message import EmailMessage
 from enum import StrEnum
-from typing import Protocol
+from typing import Final, Protocol
 
 from lockflight.api.models import AnyObject
 from lockflight.policy.notifications.addresses import Address, MailOAuth
@@ -24,8 +25,35 @@ class Clock(Protocol):
         ...
 
 
+@dataclass(frozen=True, slots=True)
+class Outage:
+    """The time in which nobody held the Lease: from its last renewal until this process took it."""
+
+    since: datetime
+    until: datetime
+
+
+_NOTICEABLE: Final = timedelta(minutes=1)
+"""Documents show minutes. A standby takes over sooner."""
+CATCHING_UP: Final = timedelta(minutes=10)
+"""How long an operator may take to look at every object once."""
+
+
+def unwatched_since(leadership: Leadership, now: datetime) -> datetime | None:
+    """The earliest time of an entry that is first seen now, if it may have been written during an outage."""
+    outage = leadership.outage
+    if outage is None or outage.until - outage.since < _NOTICEABLE:
+        return None
+    return outage.since if outage.until <= now + _NOTICEABLE and now <= outage.until + CATCHING_UP else None
+
+
 class Leadership(Protocol):
     """The leader election Lease."""
+
+    @property
+    def outage(self) -> Outage | None:
+        """What preceded this term; None for the first leader, and until it leads."""
+        ...
 
     @property
     def holder(self) -> str:

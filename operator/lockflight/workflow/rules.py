@@ -59,7 +59,7 @@ from lockflight.policy.gates.unplaced import describe_unplaced
 from lockflight.policy.snapshot import EffectiveEnvironment
 from lockflight.policy.terms.approving import how_to_approve
 from lockflight.policy.terms.request import Request
-from lockflight.ports.operator import Severity
+from lockflight.ports.operator import Severity, unwatched_since
 from lockflight.workflow.gather import gatherer
 from lockflight.workflow.gather.rule_lookup import calendar_of, uses_of
 from lockflight.workflow.gather.rule_objects import (
@@ -460,7 +460,9 @@ async def reconcile_standard_change(deps: Deps, standard: StandardChange) -> dat
         observed_generation=generation,
         conditions=merge(standard.status.conditions, conditions),
         plan_digest=ballot.plan_digest,
-        observed=first_seen(standard.status.approvals, standard.status.observed, now),
+        observed=first_seen(
+            standard.status.approvals, standard.status.observed, now, unwatched_since(deps.leadership, now)
+        ),
         approvals_summary=count.summary or None,
         missing_approvals=count.missing_counts(),
         uncounted_approvals=count.uncounted,

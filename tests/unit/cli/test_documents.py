@@ -237,7 +237,7 @@ def test_the_change_record_has_decisions_deployments_and_review() -> None:
         "RolledBack",
         "Succeeded",
         "WithIssues",
-        "There are no audit records about it.",
+        "No step is on record so far.",
     ):
         assert fact in wanted, fact
 
@@ -493,7 +493,7 @@ def test_the_record_of_an_unauthorized_change_asks_for_a_review_and_not_for_appr
     by_hand["spec"] |= {"type": "Emergency", "unauthorized": {"application": "payments"}}
     del by_hand["spec"]["releaseRef"]
     said = data(run(FakeApi(by_hand), "report", "change", "by-hand", "-o", "json"))
-    (summary,) = said["sections"][0]["blocks"]
+    summary, _ = said["sections"][0]["blocks"]
     assert "Approved by" not in summary["facts"]
     assert summary["facts"]["Open"] == "changed without permission; needs a review"
     assert said["sections"][2]["blocks"][0]["table"][0]["Who"] == "Lockflight"

@@ -16,7 +16,6 @@ from lockflight.api.replacing import ImmutableChange
 from lockflight.policy.changes.review import NOT_ASSESSED, owes_security_impact, stated_security_impact
 from lockflight.policy.changes.risk import (
     Facts,
-    change_base,
     compute_risk,
     declared_risk,
     failure_history,
@@ -25,6 +24,7 @@ from lockflight.policy.changes.risk import (
 )
 from lockflight.policy.plans.comparison import ObjectChange
 from lockflight.policy.plans.difference import PlanDifference, VersionChange, VersionStep
+from lockflight.policy.terms.digests import change_base
 from tests.unit.policy.builders import (
     FIVE,
     NOW,

@@ -184,7 +184,7 @@ def records(stack: str = "payments") -> list[Manifest]:
     applied = {"tier": "Production", "application": "payments", "version": "2.3.1", "action": "Deploy",
                "releaseDigest": digest("payments-2.3.1"),
                "components": [], "change": {"name": "chg-1031", "planDigest": plan, "approvals": approvals},
-               "authorization": {"approvals": approvals},
+               "authorization": {"approvals": [{"index": 0, **approvals[0]}]},
                "evidence": [{"type": "unit-tests", "result": "Passed"}], "verdicts": []}  # fmt: skip
     rules = {"generation": 1, "digest": digest("rules"), "spec": {"tier": "Production"}}
     entries: list[tuple[AuditAction, str, str, str | None, dict[str, Any]]] = [

@@ -788,6 +788,11 @@ spec:
                       description: Index of the entry in its list, starting at 0.
                       format: int64
                       type: integer
+                    notBefore:
+                      description: 'After an outage of the operator: when that began.'
+                      format: date-time
+                      pattern: ^[12][0-9]{3}-[0-9]{2}-[0-9]{2}T[0-9]{2}:[0-9]{2}:[0-9]{2}(\.[0-9]{1,9})?(Z|[+-](0[0-9]|1[0-4]):[0-5][0-9])$
+                      type: string
                   required:
                   - index
                   - at

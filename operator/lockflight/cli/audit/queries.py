@@ -11,7 +11,7 @@ from zoneinfo import ZoneInfo
 
 import click
 
-from lockflight.api.auditrecord import AuditAction, AuditRecord
+from lockflight.api.auditrecord import AuditAction, AuditRecord, AuditRecordSpec
 from lockflight.api.changerequest import ChangeRequest
 from lockflight.api.common import Tier
 from lockflight.cli import output
@@ -45,8 +45,10 @@ from lockflight.policy.calendar.times import InvalidTime, load_time_zone
 from lockflight.policy.retention.descriptions import Description
 from lockflight.ports.audit import Archive
 lazy from lockflight.cli.diff import read_change_diff, show_summary
+lazy from lockflight.insight.documents.change import describe_approvers, with_holds
 lazy from lockflight.insight.views.change import fact_of
 lazy from lockflight.policy.account import account_of
+lazy from lockflight.policy.account.course import with_recorded_covers
 lazy from lockflight.policy.account.statements import Part
 
 _COMPARED_WITHIN: Final = timedelta(hours=2)
@@ -298,14 +300,19 @@ def show(app: App, change: str, root: str, archive: Archive | None) -> None:
     if not matching:
         msg = f"there are no audit records of change {change} in {app.namespace}: check the name and --namespace"
         raise NotFoundError(_with_left(msg, chains, app.namespace))
+    of_stack = chains.get(app.namespace, [])
+    described = described_change(of_stack, app.namespace, change)
+    matching = tuple(with_holds(described.change, matching, of_stack)) if described else matching
     if app.as_data:
         output.show_data(app, [record.spec.dump() for record in matching])
         return
     by_hand = [r.spec for r in matching if r.spec.action is AuditAction.UNAUTHORIZED]
     if by_hand:
         output.line(f"{'Changed by:':<13}{hands_in(by_hand).describe()}")
-    described = described_change(chains.get(app.namespace, []), app.namespace, change)
-    for name, person in zip(HEADERS, people_in(matching, described.change if described else None), strict=True):
+    people = dict(zip(HEADERS, people_in(matching, described.change if described else None), strict=True))
+    if described and people["Approved by"] == "-":
+        people["Approved by"] = describe_approvers(described.change, (), matching) or "-"
+    for name, person in people.items():
         if person != "-" or not by_hand:
             output.line(f"{name + ':':<13}{person}")
     ratifications = Ratifications(r for stack in {root, *selected} for r in chains.get(stack, []))
@@ -313,8 +320,12 @@ def show(app: App, change: str, root: str, archive: Archive | None) -> None:
     for ratification in filter(None, map(ratifications.of, changes)):
         output.line(f"Ratified by: {ratification.cell}" if ratification.ratifiers else ratification.sentence)
     zone = zone_of_stack(app, root) or ZoneInfo("UTC")
-    _show_account(app, change, described, changes, zone)
+    _show_account(app, change, described, changes, zone, [each.spec for each in of_stack])
     output.show_table(output.table(view.RECORD_HEADERS, [view.record_row(r, zone, ratifications) for r in matching]))
+    if described and (lines := list(view.edits_and_ends(described.change, [each.spec for each in of_stack], zone))):
+        output.heading("Edits, and how decisions have ended")
+        for text in lines:
+            output.line(text, 2)
     for applied in (r for r in matching if r.spec.action is AuditAction.APPLIED):
         output.heading(f"Basis of {applied.spec.subject.name} ({applied.metadata.name})")
         for text in view.basis(applied, ratifications):
@@ -323,18 +334,23 @@ def show(app: App, change: str, root: str, archive: Archive | None) -> None:
 
 
 def _show_account(
-    app: App, name: str, described: Description | None, recorded_uids: Collection[str], zone: ZoneInfo
+    app: App,
+    name: str,
+    described: Description | None,
+    recorded_uids: Collection[str],
+    zone: ZoneInfo,
+    records: Sequence[AuditRecordSpec],
 ) -> None:
     """The request and the way of its release: from the change if the reader can get it, or else from its records."""
     try:
         change = get(app, ChangeRequest, name)
         # The name may have been given to another change since.
         is_recorded = change.metadata.uid in recorded_uids or bool(change.status.used_by)
-        account = read_change_diff(app, change).account(zone) if is_recorded else None
+        account = read_change_diff(app, with_recorded_covers(change, records)).account(zone) if is_recorded else None
     except ForbiddenError, NotFoundError:
         account = None
     if account is None and described is not None:
-        account = account_of(described.change, zone, release=described.release)
+        account = account_of(with_recorded_covers(described.change, records), zone, release=described.release)
         note(f"the change is shown as record {described.record.metadata.name} has it")
     if account is None:
         command = app.command(f"report change {name}")

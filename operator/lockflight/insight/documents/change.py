@@ -4,11 +4,12 @@ from collections.abc import Iterable, Iterator, Sequence
 from dataclasses import replace
 from datetime import tzinfo
 
-from lockflight.api.auditrecord import AuditRecord
+from lockflight.api.auditrecord import AuditAction, AuditRecord
 from lockflight.api.changerequest import ChangeRequest
 from lockflight.api.promotion import Promotion
+from lockflight.api.reasons import STANDARD_PATTERN
 from lockflight.api.standardchange import StandardChange
-from lockflight.insight.audit import records_of_change
+from lockflight.insight.audit import in_order_of_events, records_of_change
 from lockflight.insight.documents.gaps import gaps_of_change
 from lockflight.insight.documents.measurements import measurements
 from lockflight.insight.documents.model import (
@@ -41,11 +42,11 @@ from lockflight.insight.population import describe_approval, people
 from lockflight.insight.views.change import diff_command, object_name
 from lockflight.insight.views.drift import running_now
 from lockflight.policy.account import account_of
-from lockflight.policy.account.course import course_of, holds_of
+from lockflight.policy.account.course import course_of, holds_of, with_recorded_covers
 from lockflight.policy.account.outcome import describe_use
 from lockflight.policy.account.statements import Account, Part, Statement, Weight, by_label, moment
 from lockflight.policy.audit.events import Applied, RecordedDecision
-from lockflight.policy.changes.counted import counted_approvals
+from lockflight.policy.changes.counted import counted_approvals, describe_count
 
 
 def change_record(change: ChangeRequest, m: Material, pattern: StandardChange | None = None) -> Document:
@@ -53,6 +54,7 @@ def change_record(change: ChangeRequest, m: Material, pattern: StandardChange | 
 
     Its first page is enough to check the change. The rest has the details, and the digests come last.
     """
+    change = with_recorded_covers(change, (each.spec for each in m.records or ()))
     meta, spec = change.metadata, change.spec
     release = next((each for each in m.releases if each.metadata.name == spec.release), None)
     outcomes = m.outcomes.of_change(change)
@@ -81,25 +83,31 @@ def change_record(change: ChangeRequest, m: Material, pattern: StandardChange | 
         section("Impact and risk", *_risk(account), _conflicts(change), _freezes(change)),
         section("Rollback plan", *_way_back(account)),
         section("Approved plan", *_plans(change)),
-        section("Decisions", _submissions(change), without_columns(decisions([change]), "Plan")),
-        section("Deployments", deployments(m, own, _no_deployments(change)), artifacts(own), _uses(change)),
+        section("Decisions", _submissions(change), without_columns(decisions([change], m.zone), "Plan")),
+        section("Deployments", deployments(m, own, _no_deployments(change, m)), artifacts(own), _uses(change)),
         section("Gates at the start", _gates(own, records or ())),
         section("Verification", *_verification(account, tested)),
         measurements(m, [spec.release] if spec.release else [], own),
         _emergency(change),
         _findings(change),
         section("Review", _review(change)),
-        trail(records and _with_holds(change, records, m.records or ()), m.records),
+        trail(records and _steps(with_holds(change, records, m.records or ())), m.records),
         section("Digests", _digests(account, m.zone)),
         zone=m.zone,
+        present=("Open", "Running", "Refers to"),
     )
     return replace(record, opens_with_summary=True)
 
 
-def _with_holds(change: ChangeRequest, own: Sequence[AuditRecord], records: Sequence[AuditRecord]) -> list[AuditRecord]:
+def with_holds(change: ChangeRequest, own: Sequence[AuditRecord], records: Sequence[AuditRecord]) -> list[AuditRecord]:
+    """The ``own`` records of a change, and among ``records`` those of the holds on its release."""
     hashes = {each.hash for each in holds_of(change, (each.spec for each in records))}
     holds = (each for each in records if each.spec.hash in hashes)
-    return sorted((*own, *holds), key=lambda each: (each.spec.at, each.spec.stack, each.spec.sequence))
+    return in_order_of_events((*own, *holds))
+
+
+def _steps(records: Iterable[AuditRecord]) -> list[AuditRecord]:
+    return [each for each in records if each.spec.action is not AuditAction.DESCRIBED]
 
 
 def _facts(statements: Iterable[Statement]) -> Facts:
@@ -114,27 +122,39 @@ def _summary(account: Account, m: Material) -> Facts:
         ("Phase", status.phase.value if status.phase else "New"),
         *_facts(account.key(Part.REQUEST, Part.CONTENT)).rows,
         ("Risk", account.risk if status.risk else None),
-        ("Approved by", _approvers(change, m)),
+        ("Approved by", describe_approvers(change, m.promotions, m.records or ())),
         *((each.label, each.whole) for each in account.key(Part.OUTCOME)),
         ("Open", status.waits_for),
         ("Running", running_now(change, m.environments) or None),
     )
 
 
-def _approvers(change: ChangeRequest, m: Material) -> str | None:
+def describe_approvers(
+    change: ChangeRequest, promotions: Iterable[Promotion], records: Sequence[AuditRecord]
+) -> str | None:
     """The approvals that counted, and how many were required."""
     if change.spec.unauthorized is not None:
         return None
     if change.spec.standard_change_ref is not None:
-        return 'nobody, because its pattern was approved in advance: see "Gates at the start"'
+        uses = {use.promotion_uid for use in change.status.used_by}
+        starts = (each for each in Applied.among(records) if each.record.subject.uid in uses)
+        verdicts = [each.verdict_of(STANDARD_PATTERN).message for each in starts]
+        verdicts += (
+            gate.message
+            for p in promotions
+            if p.metadata.uid in uses
+            for gate in p.status.gates
+            if gate.name == STANDARD_PATTERN
+        )
+        return ": ".join(["nobody, because its pattern was approved in advance", *verdicts[:1]])
     status = change.status
     if len(rounds := [*dict.fromkeys(use.approvals for use in status.used_by if use.approvals)]) > 1:
         last = ", ".join(map(describe_approval, RecordedDecision.like_each(counted_approvals(change, rounds[-1]))))
         return f"{last}; an earlier start had other approvals"
-    _, approvers, *_ = people(change, m.promotions, m.records or ())
+    _, approvers, *_ = people(change, promotions, records)
     if approvers == NOTHING:
-        return "nobody whose approval still stands" if status.approvals else "nobody"
-    return f"{approvers}; {status.approvals_summary}" if status.approvals_summary else approvers
+        approvers = "nobody whose approval still stands" if status.approvals else "nobody"
+    return "; ".join(filter(None, (approvers, describe_count(change))))
 
 
 def _exceptions(account: Account) -> Block:
@@ -142,7 +162,7 @@ def _exceptions(account: Account) -> Block:
         return facts(*((each.label, each.whole) for each in account.unusual))
     if account.change.status.history is None:
         return text("None is known. The version of Lockflight that handled this change kept no history of its release.")
-    return text("There are none.")
+    return text("There are none so far.")
 
 
 def _gates(promotions: Sequence[Promotion], records: Iterable[AuditRecord]) -> Block | None:
@@ -158,9 +178,13 @@ def _gates(promotions: Sequence[Promotion], records: Iterable[AuditRecord]) -> B
     return table(("Start of", "Gate", "Why it was open"), rows, "") if rows else None
 
 
-def _no_deployments(change: ChangeRequest) -> str:
+def _no_deployments(change: ChangeRequest, m: Material) -> str:
     if change.status.used_by:
-        return "The Promotion objects are no longer in the cluster. The first page says what they did."
+        return (
+            "The Promotion objects are no longer in the cluster. The first page says what they did."
+            if m.has_promotions
+            else "The first page says what was deployed."
+        )
     return "Nothing was deployed under this change."
 
 
@@ -168,15 +192,17 @@ def _course(account: Account, promotions: Sequence[Promotion], m: Material) -> I
     acts = course_of(account, promotions, (record.spec for record in m.records or ()))
     rows = [
         (
-            act.at or "not recorded",
+            act.seen or "not recorded",
             act.what,
             f"{act.who} ({act.role})" if act.role else act.who,
             ": ".join(filter(None, (act.terms, act.comment))),
+            act.describe_ends(m.zone),
         )
         for act in acts
     ]
-    yield table(("When", "Step", "Who", "Result or comment"), rows, "")
-    if any(act.at is None for act in acts):
+    yield table(("When", "Step", "Who", "Result or comment", "Since then"), rows, "")
+    yield text("A person's step has the time at which Lockflight saw it. After an outage, it has both bounds.")
+    if any(act.seen is None for act in acts):
         yield text("A step whose time is not recorded may have come later than its place in this table suggests.")
 
 

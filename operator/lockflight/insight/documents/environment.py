@@ -8,6 +8,7 @@ from lockflight.api import reasons
 from lockflight.api.auditrecord import AuditRecord, AuditRecordSpec
 from lockflight.api.changerequest import ChangePhase, ChangeRequest
 from lockflight.api.common import ChangeType, find
+from lockflight.api.coverage import Coverage
 from lockflight.api.environment import Environment, Item, TargetStatus
 from lockflight.api.freezewindow import FreezeWindow
 from lockflight.api.promotion import Action, Promotion
@@ -42,6 +43,7 @@ from lockflight.insight.views.board import running_version
 from lockflight.insight.views.drift import drift_in, drift_lines
 from lockflight.policy.audit.events import Event, Unauthorized
 from lockflight.policy.changes.following import followed_destination
+from lockflight.policy.changes.revisions import covers_at, covers_on_record
 from lockflight.policy.delivery import ENDS, End, deliveries
 from lockflight.policy.environments.effective import merge_baseline
 from lockflight.policy.history.deliveries import DeliveryRecords
@@ -51,6 +53,11 @@ from lockflight.policy.terms.baselines import baseline_for_tier
 from lockflight.policy.terms.status_text import when_verified
 
 _CARRIED_OUT: Final = (ChangePhase.IMPLEMENT, ChangePhase.REVIEW, ChangePhase.CLOSED)
+_PRESENT: Final = (
+    "Changed by hand", "Requirements", "Who has access", "Running releases", "Freezes", "Outcome", "Title", "Phase",
+    "Open follow-up", "Review", "Approved by", "Released by", "Reviewed by", "Ratified by", "Effect", "Succeeded",
+    "Failed or rolled back", "Ended unfinished", "Refers to",
+)  # fmt: skip
 
 
 def environment_history(environment: Environment, m: Material, start: datetime | None, end: datetime) -> Document:
@@ -60,7 +67,19 @@ def environment_history(environment: Environment, m: Material, start: datetime |
     def inside(when: datetime | None) -> bool:
         return when is not None and (start is None or start <= when) and when < end
 
-    promotions = [p for p in m.promotions if p.spec.environment_ref.name == name and inside(_when(p))]
+    def is_listed(promotion: Promotion) -> bool:
+        """One that still waits will belong to the period in which it begins or ends."""
+        has_time = bool(began(promotion) or promotion.status.finished_at)
+        return inside(_when(promotion)) and (has_time or m.now <= end)
+
+    def covered(change: ChangeRequest) -> Sequence[Coverage]:
+        """At its first use, or else at the last decision. Without either, it follows the present."""
+        if m.now <= end or any(use.at < end for use in change.status.used_by):
+            return covers_on_record(change)
+        last = max((each.index for each in change.status.observed if each.at < end), default=None)
+        return covers_at(change, last) if last is not None else ()
+
+    promotions = [p for p in m.promotions if p.spec.environment_ref.name == name and is_listed(p)]
     used_changes = {p.status.change for p in promotions}
     changes_here = [c for c in m.changes if name in c.spec.environments]
     changes = [
@@ -99,12 +118,17 @@ def environment_history(environment: Environment, m: Material, start: datetime |
             sign_offs(promotions, unknown),
         ),
         section(
-            "Changes", _changes(changes), covered_table(changes, m.stack), involved(m, changes), decisions(changes)
+            "Changes",
+            _changes(changes),
+            covered_table(changes, m.stack, covered),
+            involved(m, changes),
+            decisions(changes, m.zone, end),
         ),
         section("Freezes", _freezes(environment, m.freezes)),
         section("Changed rules", changed_rules(rule_records, m.records)) if m.records is not None else None,
         trail(records, m.records),
         zone=m.zone,
+        present=_PRESENT,
     )
 
 

@@ -1,7 +1,7 @@
 """The content of a document. All text is plain; writers escape it for their format."""
 
 import re
-from collections.abc import Callable, Iterable, Mapping, Sequence
+from collections.abc import Callable, Collection, Iterable, Mapping, Sequence
 from dataclasses import dataclass, field, replace
 from datetime import UTC, datetime
 from itertools import compress
@@ -18,13 +18,15 @@ from lockflight.api.release import Release, ReleaseType
 from lockflight.insight.population import HEADERS, people
 from lockflight.insight.ratifications import Ratifications, ratification_of
 from lockflight.insight.text import on_one_line
+from lockflight.policy.account.course import seen_in
+from lockflight.policy.account.decisions import Seen, decision_acts
 from lockflight.policy.audit.losses import Gap
-from lockflight.policy.changes.ratifications import decision_words
 from lockflight.policy.changes.tickets import relayed_from
 from lockflight.policy.history.outcomes import Outcomes
 from lockflight.policy.terms.progress import failed_watch
 
 NOTHING: Final = "-"
+AS_OF_TODAY: Final = "As of today: "
 _UTC: Final = ZoneInfo("UTC")
 _DIGEST: Final = re.compile(r"sha256:[0-9a-f]{64}")
 _SHORT: Final = 12
@@ -195,13 +197,13 @@ def _figure(block: Heading | Flow | Planner) -> dict[str, Any]:
 class Instant(str):
     """A time as text in UTC, which ``document`` replaces with the time zone of the document."""
 
-    __slots__ = ("when",)
-    when: datetime
+    __slots__ = ("seen",)
+    seen: Seen
 
-    def __new__(cls, when: datetime) -> Self:
-        """A time as text, together with its value for sorting."""
-        instant = super().__new__(cls, f"{when.astimezone(UTC):%Y-%m-%d %H:%M:%SZ}")
-        instant.when = when
+    def __new__(cls, seen: Seen) -> Self:
+        """A time as text, together with its value."""
+        instant = super().__new__(cls, f"{seen.at.astimezone(UTC):%Y-%m-%d %H:%M:%SZ}")
+        instant.seen = seen
         return instant
 
 
@@ -213,8 +215,8 @@ def clean(value: object) -> str:
         return "yes" if value else "no"
     if isinstance(value, Instant):
         return value
-    if isinstance(value, datetime):
-        return Instant(value)
+    if isinstance(value, datetime | Seen):
+        return Instant(value if isinstance(value, Seen) else Seen(value))
     if isinstance(value, list | tuple | set | frozenset):
         return ", ".join(clean(item) for item in value) or NOTHING
     return on_one_line(str(value)) or NOTHING
@@ -252,21 +254,26 @@ def section(title: str, *blocks: Block | None) -> Section | None:
     return Section(clean(title), shown_blocks) if shown_blocks else None
 
 
-def document(title: str, subtitle: str, *sections: Section | None, zone: ZoneInfo = _UTC) -> Document:
+def document(
+    title: str, subtitle: str, *sections: Section | None, zone: ZoneInfo = _UTC, present: Collection[str] = ()
+) -> Document:
     """A document without empty sections, with times in ``zone``.
 
-    Digests are shortened, and an appendix lists them in full.
+    Digests are shortened, and an appendix lists them in full. The sections, columns, and facts that are named in
+    ``present`` get a remark that they follow the present. All else is about the past, and must not change later.
     """
     digests: dict[str, None] = {}
 
     def printed(text: str) -> str:
         if isinstance(text, Instant):
-            return f"{text.when.astimezone(zone):%Y-%m-%d %H:%M %Z}"
+            return text.seen.describe(zone)
         digests.update(dict.fromkeys(_DIGEST.findall(text)))
         return _DIGEST.sub(lambda match: match[0][: _SHORT + len("sha256:")], text)
 
     shown_sections = [
-        replace(s, blocks=tuple(_changed(b, printed) for b in s.blocks)) for s in sections if s is not None
+        replace(s, blocks=(*(_changed(b, printed) for b in s.blocks), *_as_of_today(s, present)))
+        for s in sections
+        if s is not None
     ]
     if digests:
         rows = tuple((digest[: _SHORT + len("sha256:")], digest) for digest in digests)
@@ -274,6 +281,15 @@ def document(title: str, subtitle: str, *sections: Section | None, zone: ZoneInf
             Section("Appendix: digests in full", (Table(("In this document", "Digest (SHA-256)"), rows),))
         )
     return Document(clean(title), clean(subtitle), tuple(shown_sections))
+
+
+def _as_of_today(part: Section, present: Collection[str]) -> list[Paragraph]:
+    if part.title in present:
+        return [Paragraph(f"{AS_OF_TODAY}this section.")]
+    names = [name for block in part.blocks if isinstance(block, Table) for name in block.headers]
+    names += [name for block in part.blocks if isinstance(block, Facts) for name, _ in block.rows]
+    named = ", ".join(dict.fromkeys(name for name in names if name in present))
+    return [Paragraph(f"{AS_OF_TODAY}{named}.")] if named else []
 
 
 def _changed(block: Block, text_of: Callable[[str], str]) -> Block:
@@ -473,32 +489,28 @@ def involved(material: Material, changes: Iterable[ChangeRequest]) -> Block | No
     return table(headers, (cells[: len(headers)] for cells in rows), "") if rows else None
 
 
-def decisions(changes: Iterable[ChangeRequest]) -> Block:
-    """All decisions on changes, and whether they apply to the current plan."""
+def decisions(changes: Iterable[ChangeRequest], zone: ZoneInfo, end: datetime | None = None) -> Block:
+    """All decisions on changes, or those before ``end``, and what has become of them."""
     rows = [
         (
-            change.metadata.name,
-            entry.role,
-            word,
-            entry.by,
+            change.metadata.name, act.role, act.what, entry.by,
             ", ".join(filter(None, (entry.on_behalf_of, relayed_from(change, entry)))),
-            seen.get(index),
-            "this version" if _current(change, entry) else "an earlier version",
-            entry.plan_digest,
-            entry.comment,
+            act.seen, _version(change, entry), entry.plan_digest, entry.comment, act.describe_ends(zone),
         )
         for change in changes
-        for seen in ({o.index: o.at for o in change.status.observed},)
-        for index, (entry, word) in enumerate(
-            zip(change.status.attributed_approvals, decision_words(change), strict=True)
-        )
-    ]
-    headers = ("Change", "Role", "Decision", "By", "On behalf of", "Recorded", "Refers to", "Plan", "Comment")
+        for act in decision_acts(change)
+        if act.index is not None and not (end and act.seen and end <= act.seen.at)
+        for entry in [change.status.attributed_approvals[act.index]]
+    ]  # fmt: skip
+    headers = (
+        "Change", "Role", "Decision", "By", "On behalf of", "Recorded", "Refers to", "Plan", "Comment", "Since then",
+    )  # fmt: skip
     return table(headers, rows, "There are no decisions.")
 
 
-def _current(change: ChangeRequest, entry: Approval) -> bool:
-    return entry.generation == change.metadata.generation and entry.plan_digest == change.status.plan_digest
+def _version(change: ChangeRequest, entry: Approval) -> str:
+    is_current = (entry.generation, entry.plan_digest) == (change.metadata.generation, change.status.plan_digest)
+    return "this version" if is_current else "an earlier version"
 
 
 def not_included(m: Material, gaps: Iterable[str]) -> Section | None:
@@ -518,7 +530,7 @@ def trail(records: Sequence[AuditRecord] | None, among: Sequence[AuditRecord] | 
     rows = [
         (
             r.metadata.name,
-            r.spec.instant,
+            seen_in(r.spec),
             ratifications.word_for(r.spec) or r.spec.action.value,
             f"{r.spec.subject.kind} {r.spec.subject.name}",
             r.spec.by or "Lockflight",
@@ -527,4 +539,4 @@ def trail(records: Sequence[AuditRecord] | None, among: Sequence[AuditRecord] | 
         for r in records
     ]
     headers = ("Record", "Recorded", "Action", "Object", "By", "Hash")
-    return section("Audit trail", table(headers, rows, "There are no audit records about it."))
+    return section("Audit trail", table(headers, rows, "No step is on record so far."))

@@ -99,6 +99,16 @@ def audit_overview(  # noqa: PLR0913
         section("All changes", _changes(changes, ratifications, zone)),
         rules_section(of_stacks, shared, start, end),
         zone=zone,
+        present=(
+            "Exceptions: rejected, and later approved",
+            "Outcome",
+            "Review",
+            "Ratified by",
+            "Notes",
+            "Effect",
+            "Deployments that were rolled back",
+            "Records complete",
+        ),
     )
 
 

@@ -37,6 +37,7 @@ from lockflight.insight.documents.tools import artifacts
 from lockflight.insight.views.wording import at
 from lockflight.policy.approvals.failures import replaced_failures
 from lockflight.policy.approvals.replaced import describe_replacement
+from lockflight.policy.changes.counted import describe_count
 from lockflight.policy.changes.route_status import describe_lateness, takes_train
 from lockflight.policy.changes.route_warnings import route_warnings
 from lockflight.policy.environments.soak_time import soaked_time
@@ -68,7 +69,7 @@ def release_note(release: Release, m: Material) -> Document:
             _changes(changes),
             covered_table(changes, m.stack),
             involved(m, changes),
-            decisions(changes),
+            decisions(changes, m.zone),
         ),
         section(
             "Verification and sign-offs",
@@ -86,6 +87,7 @@ def release_note(release: Release, m: Material) -> Document:
         section("Rollback plan", *_way_back(release)),
         trail(records, m.records),
         zone=m.zone,
+        present=("Summary", "Deployment path", "Outcome", "Phase", "Approvals", "Refers to"),
     )
 
 
@@ -249,7 +251,7 @@ def _changes(changes: Sequence[ChangeRequest]) -> Block:
             c.spec.environments,
             c.status.phase.value if c.status.phase else "New",
             c.status.risk.effective.value if c.status.risk else None,
-            c.status.approvals_summary,
+            describe_count(c),
         )
         for c in changes
     ]

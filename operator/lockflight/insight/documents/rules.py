@@ -1,17 +1,34 @@
 """The rules that were changed in a period, from the audit trail."""
 
-from collections.abc import Iterable, Sequence
+import json
+from collections import defaultdict
+from collections.abc import Iterable, Iterator, Sequence
+from datetime import UTC
+from math import inf
+from typing import Final
 
-from lockflight.api.auditrecord import AuditAction, AuditRecord
+from lockflight.api.auditrecord import AuditRecord, AuditRecordSpec
+from lockflight.api.common import shortened
 from lockflight.api.environment import Environment
-from lockflight.insight.documents.model import Block, table
-from lockflight.insight.population import approvers
+from lockflight.insight.documents.model import Block, clean, table
+from lockflight.insight.population import approvers, describe_approval
+from lockflight.policy.account.course import seen_in
 from lockflight.policy.audit.events import Decided, Event, RulesChanged, TookEffect
+from lockflight.policy.gates.rules import field_changes
+from lockflight.policy.terms.digests import canonical_json
+from lockflight.policy.terms.secrecy import mask_secrets, numbered_mask
+
+_WITH_DETAILS: Final = ("Environment", "ReleaseCalendar", "FreezeWindow", "Delegation")
+_OF_A_NEW_RULE: Final = ("reason", "from", "to", "roles", "start", "end", "applications")
+_MAX_DETAIL: Final = 300
 
 
 def author_of(record: AuditRecord) -> str | None:
     """Who made an edit or a decision, or else everybody who may have; None if the record names nobody."""
-    spec = record.spec
+    return _author(record.spec)
+
+
+def _author(spec: AuditRecordSpec) -> str | None:
     editors: Sequence[str] = [spec.by] if spec.by else Event.of(spec).one_of
     if not spec.by and (edit := RulesChanged.at(spec)) and edit.editors:
         # The API server does not list a rule's creator among its editors, so the creator is always a possible one.
@@ -26,24 +43,63 @@ def changed_rules(in_period: Iterable[AuditRecord], all_records: Sequence[AuditR
 
     An approval may come after the period, so it is looked for in ``all_records``.
     """
-    approvals = [
-        r for r in all_records if r.spec.action is AuditAction.APPROVED and r.spec.subject.kind != "ChangeRequest"
-    ]
+    decisions = defaultdict[str, list[Decided]](list)
+    for decision in Decided.among(r for r in all_records if r.spec.subject.kind not in ("ChangeRequest", "Promotion")):
+        decisions[decision.record.subject.uid].append(decision)
     effects = list(TookEffect.among(all_records))
     rows = []
-    for record in sorted(in_period, key=lambda r: (r.spec.at, r.spec.stack, r.spec.sequence)):
-        spec = record.spec
-        if (edit := RulesChanged.at(spec)) is None:
-            continue
-        generation, changed = edit.generation, [row["path"] for row in edit.diff or ()]
-        given = Decided.among(r for r in approvals if r.spec.subject.uid == spec.subject.uid)
+    for edit in RulesChanged.among(sorted(in_period, key=lambda r: (r.spec.at, r.spec.stack, r.spec.sequence))):
+        spec, generation = edit.record, edit.generation
+        given = [each for each in decisions[spec.subject.uid] if each.generation == generation]
         without_diff = "new" if generation in (None, 1) else "not known"
-        change_text = "deleted" if edit.deleted else ", ".join(changed) or without_diff
+        changed = "deleted" if edit.deleted else ", ".join(row["path"] for row in edit.diff or ()) or without_diff
         name = f"{spec.subject.kind} {spec.subject.namespace}/{spec.subject.name}"
-        people = author_of(record), approvers(each for each in given if each.generation == generation)
-        rows.append((spec.instant, name, generation, change_text, *people, _effect(edit, effects)))
-    headers = ("At", "Rule", "Version", "Changed", "By", "Approved by", "Effect")
+        effect = _effect(edit, effects)
+        # Whoever withdraws after it has taken effect has still approved it.
+        took_effect = next(
+            (
+                e.record.sequence
+                for e in effects
+                if (e.record.subject.uid, e.record.key) == (spec.subject.uid, spec.key)
+            ),
+            None,
+        )
+        counted = approvers(each for each in given if each.record.sequence < (took_effect or inf))
+        objections = [_objection(each) for each in given if each.decision != "Approved"]
+        details = "; ".join(_details(edit))
+        rows.append(
+            (
+                seen_in(spec),
+                name,
+                generation,
+                changed,
+                _author(spec),
+                counted,
+                ". ".join(filter(None, (*objections, effect))),
+                details,
+            )
+        )
+    headers = ("At", "Rule", "Version", "Changed", "By", "Approved by", "Effect", "Details")
     return table(headers, rows, empty or "No rules were changed.")
+
+
+def _objection(decision: Decided) -> str:
+    word = "Deferred" if decision.deferred else decision.decision
+    text = f"{word} by {describe_approval(decision)} on {seen_in(decision.record).describe(UTC)}"
+    return f"{text}: {decision.comment}" if decision.comment else text
+
+
+def _details(edit: RulesChanged) -> Iterator[str]:
+    """What a new freeze or delegation says, and the old and new values of an edit. Helm's values are left out."""
+    kind = edit.record.subject.kind
+    if kind not in _WITH_DETAILS or edit.deleted:
+        return
+    if edit.diff is None:
+        yield from (f"{name}: {clean(edit.spec[name])}" for name in _OF_A_NEW_RULE if name in edit.spec)
+    for row in (each for each in edit.diff or () if "/values" not in each["path"]):
+        # In the order of a pack's files, so that its tables can be computed again.
+        old, new = mask_secrets(json.loads(canonical_json([row.get("from"), row.get("to")])), numbered_mask())
+        yield from (shortened(str(each), _MAX_DETAIL) for each in field_changes(row["path"], old, new))
 
 
 def _effect(edit: RulesChanged, effects: Sequence[TookEffect]) -> str | None:

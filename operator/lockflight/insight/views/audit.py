@@ -6,7 +6,8 @@ from datetime import UTC, datetime, timedelta, tzinfo
 from typing import Any, Final
 
 from lockflight.api.address import cluster_of
-from lockflight.api.auditrecord import AuditAction, AuditRecord
+from lockflight.api.auditrecord import AuditAction, AuditRecord, AuditRecordSpec
+from lockflight.api.changerequest import ChangeRequest
 from lockflight.api.rejections import SignOffRejection
 from lockflight.insight.audit import RuleVersion
 from lockflight.insight.chain_survey import ChainSurvey
@@ -21,6 +22,8 @@ from lockflight.insight.population import (
     without_ticket,
 )
 from lockflight.insight.ratifications import Ratifications
+from lockflight.policy.account.course import edits_of, seen_in
+from lockflight.policy.account.decisions import decision_acts
 from lockflight.policy.approvals.replaced import describe_replacement
 from lockflight.policy.audit import events
 from lockflight.policy.audit.chain import Finding, Flaw
@@ -449,15 +452,26 @@ def chain(checked: Checked) -> dict[str, Any]:
 
 def record_row(record: AuditRecord, zone: tzinfo, ratifications: Ratifications | None = None) -> tuple[str, ...]:
     """One record, as a row below ``RECORD_HEADERS``, with its time in ``zone``."""
-    spec, subject = record.spec, record.spec.subject
+    spec, subject, seen = record.spec, record.spec.subject, seen_in(record.spec)
     return (
-        f"{spec.instant.astimezone(zone):%Y-%m-%d %H:%M:%S %Z}",
+        seen.describe(zone) if seen.not_before else f"{spec.instant.astimezone(zone):%Y-%m-%d %H:%M:%S %Z}",
         (ratifications and ratifications.word_for(spec)) or spec.action.value,
         f"{subject.kind} {subject.name}",
         _who(record),
         _what(record),
         record.metadata.name,
     )
+
+
+def edits_and_ends(change: ChangeRequest, records: Sequence[AuditRecordSpec], zone: tzinfo) -> Iterator[str]:
+    """What no record says by its action: the edits and holds of a change, and the ends of its decisions."""
+    ended = (each for each in decision_acts(change) if not all(end.is_use for end in each.ends))
+    for act in sorted(
+        (*ended, *edits_of(change, records)), key=lambda each: each.seen.at.timestamp() if each.seen else 0
+    ):
+        when = f" ({act.seen.describe(zone)})" if act.seen else ""
+        said = act.comment if act.index is None else ""
+        yield "; ".join(filter(None, (f"{describe_decision(act.what, act.who)}{when}", said, act.describe_ends(zone))))
 
 
 def _who(record: AuditRecord) -> str:

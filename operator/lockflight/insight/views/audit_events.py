@@ -13,6 +13,7 @@ from lockflight.insight.ratifications import Ratifications
 from lockflight.insight.views.audit import describe_outcome, record_row
 from lockflight.insight.views.headline import Tone
 from lockflight.insight.views.wording import Fact, short
+from lockflight.policy.account.course import seen_in
 from lockflight.policy.approvals.replaced import describe_replacement
 from lockflight.policy.audit.events import (
     Applied,
@@ -70,6 +71,7 @@ class Event:
     text: str
     tone: Tone
     detail: str = ""
+    not_before: datetime | None = None
 
 
 def event(record: AuditRecord, ratifications: Ratifications) -> Event:
@@ -97,7 +99,7 @@ def event(record: AuditRecord, ratifications: Ratifications) -> Event:
             words = re.sub(r"(?<=[a-z])(?=[A-Z])", " ", spec.action.value).capitalize()
             text, tone = _OTHERS.get(spec.action, (f"{words} by {spec.by}" if spec.by else words, Tone.QUIET))
             detail = record_row(record, UTC)[4]
-    return Event(spec.instant, record.metadata.name, text, tone, detail)
+    return Event(spec.instant, record.metadata.name, text, tone, detail, seen_in(spec).not_before)
 
 
 def _decision(entry: Said, ratifications: Ratifications) -> tuple[str, Tone, str]:

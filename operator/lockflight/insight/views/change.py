@@ -20,13 +20,14 @@ from lockflight.insight.views.immutable import describe_immutable
 from lockflight.insight.views.measurements import Series, dump_series, series_of_release, summary_of
 from lockflight.insight.views.wording import Fact, one_line, short
 from lockflight.policy.account import account_of
-from lockflight.policy.account.course import Act, decision_acts
+from lockflight.policy.account.decisions import Act, decision_acts
 from lockflight.policy.account.statements import Account, Part, Statement, detail, unusual
 from lockflight.policy.approvals.decisions import change_approvals
 from lockflight.policy.changes.bulk import with_all_targets
+from lockflight.policy.changes.counted import describe_count
 from lockflight.policy.changes.obstacles import describe_closed_gates
 from lockflight.policy.changes.past import decision_events, in_order
-from lockflight.policy.changes.ratifications import VOID_WITHDRAWAL, describe_decision
+from lockflight.policy.changes.ratifications import VOID_WITHDRAWAL, decision_words, describe_decision
 from lockflight.policy.changes.removals import removal_notes
 from lockflight.policy.changes.unauthorized import change_application
 from lockflight.policy.history.outcome import Outcome as DeploymentOutcome
@@ -374,7 +375,7 @@ def _field_row(row: FieldChange) -> tuple[str, str, str, str]:
 
 def approvals_title(change: ChangeRequest) -> str:
     """How many approvals there are."""
-    return f"Approvals: {change.status.approvals_summary or 'none yet'}"
+    return f"Approvals: {describe_count(change) or 'none yet'}"
 
 
 def describe_act(act: Act) -> str:
@@ -384,16 +385,15 @@ def describe_act(act: Act) -> str:
 
 
 def approvals(change_diff: ChangeDiff) -> Iterator[str]:
-    """Each decision so far, with why it does not count, or that its author has decided again."""
+    """Each decision so far, with why it does not count, or what else has ended it."""
     change = change_diff.change
     status, acts = change.status, [act for act in decision_acts(change) if act.what != "Submitted"]
     notes = {each.index: f"does not count: {each.message}" for each in status.uncounted_approvals or ()}
-    last = {(act.who, act.role): act for act in acts if act.index is not None and act.what != VOID_WITHDRAWAL}
     for act in acts:
         if act.index in notes:
             yield f"{describe_act(act)} ({notes[act.index]})"
-        elif act.what == "Approved" and last[act.who, act.role] is not act:
-            yield f"{describe_act(act)} (replaced by their later decision)"
+        elif ends := "; ".join(each.cause for each in act.ends if not each.is_use):
+            yield f"{describe_act(act)} ({ends})"
         else:
             yield describe_act(act)
     if status.required_approvals or status.uncounted_approvals:
@@ -415,6 +415,13 @@ def _dump_changes(plan: ChangePlan | None) -> Mapping[str, object]:
     if plan is None:
         return {"changes": [], "moreChanges": None}
     return {"changes": [change.dump() for change in plan.changes], "moreChanges": plan.more_changes}
+
+
+def _ratifications(change: ChangeRequest) -> list[dict[str, object]]:
+    """In ``approvals``, they look like any other decision."""
+    entries = enumerate(zip(change.status.approvals, decision_words(change), strict=True))
+    named = ((index, each, word) for index, (each, word) in entries if word not in (each.choice, VOID_WITHDRAWAL))
+    return [{"index": index, "by": each.by, "called": word} for index, each, word in named]
 
 
 def _dump(change_diff: ChangeDiff) -> Mapping[str, object]:
@@ -458,6 +465,7 @@ def _dump(change_diff: ChangeDiff) -> Mapping[str, object]:
         "route": _dump_one(status.route),
         "replaces": _dump_one(change.spec.replaces),
         "approvals": _dump_all(status.approvals),
+        **({"ratifications": named} if (named := _ratifications(change)) else {}),
         "submissions": _dump_all(status.submissions),
         "review": _dump_all(status.review),
         "spec": spec.dump(),

@@ -2,7 +2,7 @@
 
 from collections.abc import Iterable, Iterator, Mapping, Sequence
 from dataclasses import dataclass
-from datetime import datetime
+from datetime import datetime, timedelta
 from typing import Final
 
 from lockflight.api.auditrecord import AuditAction, AuditRecord, AuditRecordSpec
@@ -66,6 +66,9 @@ class ExceptionList:
 
 
 _STARTS: Final = (AuditAction.APPLIED, AuditAction.STARTED)
+
+
+_ONE_SELF_TEST: Final = timedelta(minutes=1)
 
 
 def find_exceptions(
@@ -312,7 +315,8 @@ class _Trail:
         by_change: dict[str, list[AuditRecordSpec]] = {}
         for spec in self._in_period(AuditAction.APPROVED):
             uid = spec.subject.uid
-            is_used = uid in self._starts or self._end_of(uid).used_by
+            uses = [each.instant for each in self._starts.get(uid, ())]
+            is_used = any(at < self._scope.end for at in uses or (use.at for use in self._end_of(uid).used_by))
             if spec.subject.kind == "ChangeRequest" and not is_used:
                 by_change.setdefault(uid, []).append(spec)
         return by_change.values()
@@ -394,10 +398,17 @@ class _Trail:
                 yield ExceptionEntry(spec.instant, cells, summary, tuple(owed))
 
     def policies(self) -> Iterator[ExceptionEntry]:
-        """When the self-test failed. That concerns all tiers."""
+        """When the self-test failed, with all that one run has found. That concerns all tiers."""
+        runs: list[list[AuditRecordSpec]] = []
         for spec in self._in_period(AuditAction.POLICY_TAMPERED):
-            name, problem = spec.subject.name, PolicyTampered.of(spec).problem
-            yield ExceptionEntry(spec.instant, (spec.instant, name, problem), f"{name} was not enforced", (problem,))
+            if not runs or spec.instant - runs[-1][0].instant > _ONE_SELF_TEST:
+                runs.append([])
+            runs[-1].append(spec)
+        for found in runs:
+            names = list(dict.fromkeys(each.subject.name for each in found))
+            problems = tuple(dict.fromkeys(PolicyTampered.of(each).problem for each in found))
+            summary = f"{', '.join(names)} {'were' if names[1:] else 'was'} not enforced"
+            yield ExceptionEntry(found[0].instant, (found[0].instant, names, "; ".join(problems)), summary, problems)
 
 
 def _describe_owing(row: Owed) -> str:

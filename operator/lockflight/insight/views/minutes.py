@@ -8,27 +8,27 @@ from typing import Final
 from zoneinfo import ZoneInfo
 
 from lockflight.api.approval_conditions import ApprovalCondition
-from lockflight.api.change_records import Review, ReviewOutcome
+from lockflight.api.change_records import Review
 from lockflight.api.changerequest import Approval, ChangePhase, ChangeRequest, ChangeRequestStatus
-from lockflight.api.common import ChangeType, find
+from lockflight.api.common import ChangeType
 from lockflight.api.environment import Environment
 from lockflight.api.freezewindow import FreezeWindow
 from lockflight.api.models import Rule
-from lockflight.api.reasons import APPROVED, STALLED
 from lockflight.insight.documents.coverage import covered_table
 from lockflight.insight.documents.gaps import describe_gap, with_pruned_changes
 from lockflight.insight.documents.model import Document, Paragraph, Section, document, section, table, text
 from lockflight.insight.views.agenda import Agenda, is_to_decide, rule_name
 from lockflight.policy.account import account_of
+from lockflight.policy.account.decisions import Act, Seen, decision_acts, times_of
 from lockflight.policy.account.statements import Part, by_label
 from lockflight.policy.approvals.conditions import author_of, condition_of, describe_end, remark_of, state_of_condition
 from lockflight.policy.calendar.freezes import is_lifted
 from lockflight.policy.changes.answers import open_deferrals
-from lockflight.policy.changes.counted import person_id
+from lockflight.policy.changes.counted import describe_count, describe_count_at, had_approvals_at
 from lockflight.policy.changes.ratifications import VOID_WITHDRAWAL, decision_words, describe_decision
 from lockflight.policy.changes.revisions import covers_at
+from lockflight.policy.retention.finished import ended_at
 from lockflight.policy.terms.edits import rejection_of
-from lockflight.policy.terms.undone_text import awaiting_acceptance
 
 _STATES: Final = {
     ChangePhase.NEW: "raised",
@@ -48,11 +48,16 @@ class Decision:
 
     subject: ChangeRequest | Rule
     entry: Approval
-    at: datetime
+    seen: Seen
     word: str = ""
     """What it is called, if that is not its choice, such as Ratified."""
     index: int = 0
     """Its place in ``status.approvals``."""
+
+    @property
+    def at(self) -> datetime:
+        """When the operator saw it."""
+        return self.seen.at
 
     @property
     def name(self) -> str:
@@ -75,7 +80,7 @@ def decisions(items: Agenda) -> list[Decision]:
         entries = status.attributed_approvals if isinstance(status, ChangeRequestStatus) else status.approvals
         seen = [e for e in subject.status.observed if e.index < len(entries) and _on(e.at, items.zone) == items.day]
         words = decision_words(subject) if seen and isinstance(subject, ChangeRequest) else [e.choice for e in entries]
-        recorded += (Decision(subject, entries[each.index], each.at, words[each.index], each.index) for each in seen)
+        recorded += (Decision(subject, entries[n], at, words[n], n) for n, at in times_of(seen).items())
     return sorted(recorded, key=lambda decision: decision.at)
 
 
@@ -85,89 +90,65 @@ class Reviewed:
 
     change: ChangeRequest
     entry: Review
-    at: datetime
+    seen: Seen
 
 
 def reviews(items: Agenda) -> list[Reviewed]:
     """What was reviewed on the day, the earliest first."""
     recorded = [
-        Reviewed(change, change.status.review[seen.index], seen.at)
+        Reviewed(change, change.status.review[index], seen)
         for change in items.all_changes
-        for seen in change.status.observed_reviews
-        if seen.index < len(change.status.review) and _on(seen.at, items.zone) == items.day
+        for index, seen in times_of(change.status.observed_reviews).items()
+        if index < len(change.status.review) and _on(seen.at, items.zone) == items.day
     ]
-    return sorted(recorded, key=lambda row: row.at)
+    return sorted(recorded, key=lambda row: row.seen.at)
 
 
-def deferred(items: Agenda, recorded: Sequence[Decision], now: datetime) -> list[ChangeRequest]:
-    """Changes that waited for a decision on that day and got none or were deferred, whatever became of them later."""
+def deferred(items: Agenda, now: datetime) -> dict[str, tuple[ChangeRequest, list[str]]]:
+    """By UID: the changes that the day has left undecided, even if that changed later, with who had deferred them."""
     if items.day > _on(now, items.zone):
-        return []
-    entries: dict[str, list[Approval]] = {}
-    for decision in (each for each in recorded if each.word != VOID_WITHDRAWAL):
-        entries.setdefault(decision.subject.metadata.uid, []).append(decision.entry)
-
-    def is_deferred(change: ChangeRequest) -> bool:
-        of_day = entries.get(change.metadata.uid)
-        if change.spec.type is ChangeType.EMERGENCY and of_day:
-            # Its required approvals do not say when it is ratified.
-            return of_day[-1].choice == "Deferred"
-        if of_day:
-            choices = {each.choice for each in _last_words(of_day)}
-            return "Deferred" in choices and "Rejected" not in choices
-        if _waiting_for_answer(change, items.day, items.zone):
-            return True
-        return not _stood_approved(change, items.day, items.zone) and _waited(change, items.day, items.zone)
-
-    return list(filter(is_deferred, items.all_changes))
+        return {}
+    end = min(datetime.combine(items.day, time.max, items.zone), now)
+    found = {}
+    for change in items.all_changes:
+        acts = [each for each in decision_acts(change) if each.index is not None and each.seen and each.seen.at <= end]
+        of_day = [each for each in acts if each.seen and _on(each.seen.at, items.zone) == items.day]
+        # The deferral of a ratification is about the day on which it is made. Any other stops the change until it ends.
+        is_open = _was_open(change, end)
+        people = [each.who for each in (acts if is_open else of_day) if _is_deferral(change, each, end, of_day)]
+        is_waiting = is_open and not of_day and _waited_for_board(change, end)
+        if is_waiting or (people and all(each.what != "Rejected" for each in of_day)):
+            found[change.metadata.uid] = change, list(dict.fromkeys(people))
+    return found
 
 
-def _waiting_for_answer(change: ChangeRequest, day: date, zone: ZoneInfo) -> list[str]:
-    """Who had deferred it by the end of ``day``, and still keeps it from starting."""
+def _was_open(change: ChangeRequest, instant: datetime) -> bool:
+    """Whether it had neither begun nor ended by then."""
+    schedule = change.spec.schedule
+    limits = [ended_at(change), schedule.end if schedule else None, *(use.at for use in change.status.used_by)]
+    return change.spec.unauthorized is None and all(each is None or instant < each for each in limits)
+
+
+def _is_deferral(change: ChangeRequest, act: Act, instant: datetime, of_day: Sequence[Act]) -> bool:
+    """Whether it is one that stood at that time. One of the day itself stands even if it was answered at once."""
+    if act.what == VOID_WITHDRAWAL or change.status.approvals[act.index or 0].choice != "Deferred":
+        return False
+    if act in of_day:
+        return act is [each for each in of_day if (each.who, each.role) == (act.who, act.role)][-1]
+    return all(each.seen is not None and instant < each.seen.at for each in act.ends)
+
+
+def _waited_for_board(change: ChangeRequest, instant: datetime) -> bool:
+    """Whether it lacked approvals, or the confirmation of a condition. An emergency waits for no meeting."""
     status = change.status
-    if status.used_by or status.phase is None or status.phase.ended:
-        return []
-    seen = {each.index for each in status.observed if _on(each.at, zone) <= day}
-    return [each.by for each in open_deferrals(change) if each.index in seen]
-
-
-def _last_words(entries: Iterable[Approval]) -> Iterable[Approval]:
-    return {(person_id(each.on_behalf_of or each.by), each.role): each for each in entries}.values()
-
-
-def _stood_approved(change: ChangeRequest, day: date, zone: ZoneInfo) -> bool:
-    """Whether it had its approvals at the end of ``day``, even if an edit or a missed train has voided them since."""
-    status, approved = change.status, find(change.status.conditions, APPROVED)
-    was_lacking = approved is None or (approved.status != "True" and _on(approved.last_transition_time, zone) <= day)
-    seen = (each.index for each in status.observed if _on(each.at, zone) <= day)
-    entries = [status.approvals[index] for index in sorted(seen) if index < len(status.approvals)]
-    if was_lacking or not entries or awaiting_acceptance(change):
+    if change.spec.type is ChangeType.EMERGENCY or (
+        change.spec.type is ChangeType.STANDARD and not status.roles_required
+    ):
         return False
-    version = entries[-1].generation, entries[-1].plan_digest
-    current = (each for each in _last_words(entries) if (each.generation, each.plan_digest) == version)
-    roles = [each.role for each in current if each.choice == "Approved"]
-    return all(roles.count(need.role) >= need.count for need in status.roles_required)
-
-
-def _waited(change: ChangeRequest, day: date, zone: ZoneInfo) -> bool:
-    """Whether the change waited for the CAB on ``day``."""
-    if is_to_decide(change, day, zone):
-        return True
-    schedule, status = change.spec.schedule, change.status
-    if change.spec.type is ChangeType.EMERGENCY or (schedule is not None and _on(schedule.end, zone) < day):
-        return False
-    if any(_on(seen.at, zone) > day for seen in status.observed):
-        return True
-    ended = find(status.conditions, STALLED)
-    has_ended_later = ended is not None and ended.status == "True" and _on(ended.last_transition_time, zone) > day
-    return has_ended_later and not _was_approved(change)
-
-
-def _was_approved(change: ChangeRequest) -> bool:
-    """Whether enough people approved it at some time. The summary no longer counts approvals that have expired."""
-    approvals = (each for each in change.status.approvals if each.decision == "Approved")
-    given = {(each.role, person_id(each.on_behalf_of or each.by)) for each in approvals}
-    return all(sum(role == need.role for role, _ in given) >= need.count for need in change.status.roles_required)
+    seen = {each.index for each in status.observed if each.at <= instant}
+    conditions = (each for each in status.approval_conditions or () if each.index in seen)
+    is_unmet = any(each.ended_by is None or instant < (each.ended_at or instant) for each in conditions)
+    return is_unmet or not had_approvals_at(change, instant)
 
 
 def _on(instant: datetime, zone: ZoneInfo) -> date:
@@ -206,6 +187,7 @@ def dump_decision(decision: Decision) -> dict[str, object]:
     subject = {"change": meta.name} if is_change else {"rule": f"{decision.subject.kind}/{meta.name}"}
     entry = decision.entry
     parts = {"called": decision.word or entry.choice, "condition": condition_of(entry), "remark": remark_of(entry)}
+    parts["notBefore"] = f"{earliest:%Y-%m-%dT%H:%M:%SZ}" if (earliest := decision.seen.not_before) else None
     known = {name: part for name, part in parts.items() if part}
     return {"namespace": meta.namespace, **subject, "at": f"{decision.at:%Y-%m-%dT%H:%M:%SZ}", **entry.dump(), **known}
 
@@ -239,17 +221,12 @@ def minutes_document(  # noqa: PLR0913
     for decision in recorded:
         by_subject.setdefault(decision.subject.metadata.uid, []).append(decision)
     rows = [_decided_row(decisions_on_it, zone) for decisions_on_it in by_subject.values()]
-    headers = ("Change or rule", "Title", "Decisions", "Plan", "State now", "Approvals")
+    headers = ("Change or rule", "Title", "Decisions", "Plan", "Approvals then", "State now", "Approvals")
     # In a table of their own, so that no comment can look like a decision.
-    comments = [(d.name, d.at, d.word, d.entry.by, remark) for d in recorded if (remark := remark_of(d.entry))]
+    comments = [(d.name, d.seen, d.word, d.entry.by, remark) for d in recorded if (remark := remark_of(d.entry))]
     deferred_rows = [
-        (
-            c.metadata.name,
-            c.spec.title,
-            _since_then(c, items.day, zone),
-            _deferred_by(by_subject.get(c.metadata.uid, ()), _waiting_for_answer(c, items.day, zone)),
-        )
-        for c in deferred(items, recorded, now)
+        (c.metadata.name, c.spec.title, _since_then(c, items.day, zone), people or "nobody: it was not decided")
+        for c, people in deferred(items, now).values()
     ]
     changes = {d.subject.metadata.uid: d.subject for d in recorded if isinstance(d.subject, ChangeRequest)}
     return document(
@@ -274,17 +251,18 @@ def minutes_document(  # noqa: PLR0913
         section(
             "Reviews",
             table(
-                ("Recorded", "Change", "Title", "Outcome", "Role", "By", "Accepted", "Summary"),
+                ("Recorded", "Change", "Title", "Outcome", "Role", "By", "Accepted", "Summary", "State now"),
                 [
                     (
-                        r.at,
+                        r.seen,
                         r.change.metadata.name,
                         r.change.spec.title,
-                        _outcome(r) + ", asks to revert it" * bool(r.entry.revert_drift),
+                        r.entry.outcome.value + ", asks to revert it" * bool(r.entry.revert_drift),
                         r.entry.role,
                         r.entry.by,
                         ", ".join(r.entry.accepts),
                         r.entry.summary,
+                        _phase(r.change),
                     )
                     for r in reviewed
                 ],
@@ -304,14 +282,8 @@ def minutes_document(  # noqa: PLR0913
             table(("Change", "Title", "State", "Deferred by"), deferred_rows, "There are no deferred items."),
         ),
         zone=zone,
+        present=("What it was about", "Title", "Approvals", "State"),
     )
-
-
-def _outcome(reviewed: Reviewed) -> str:
-    """A change that went wrong does not close as Successful, whatever its review says."""
-    stated, closed_as = reviewed.entry.outcome, reviewed.change.status.outcome
-    is_overruled = stated is ReviewOutcome.SUCCESSFUL and closed_as not in (None, stated)
-    return f"{closed_as}, although reviewed as {stated}" if is_overruled else stated.value
 
 
 def _subjects(changes: Iterable[ChangeRequest], zone: ZoneInfo) -> Section | None:
@@ -361,16 +333,21 @@ def _decided_row(recorded: Sequence[Decision], zone: ZoneInfo) -> tuple[object, 
         notes += [f"version {entry.generation}", entry.plan_digest] if differs else []
         about = ", ".join(filter(None, notes))
         what = describe_decision(decision.word, f"{entry.by or '?'} ({about})")
+        if decision.seen.not_before is not None:
+            return f"{what} {decision.seen.describe(zone)}"
         return f"{what} at {decision.at.astimezone(zone):%H:%M}"
 
     decided = "; ".join(map(describe, recorded))
-    return last.name, last.title, decided, plans, *_state_now(last)
+    count = describe_count_at(last.subject, last.at) if isinstance(last.subject, ChangeRequest) else None
+    return last.name, last.title, decided, plans, count, *_state_now(last)
 
 
 def _state_now(decision: Decision) -> tuple[str, str | None]:
     """The state and the approvals of a change, or of the version of a rule that was decided on."""
     subject, digest = decision.subject, decision.entry.plan_digest
-    if isinstance(subject, ChangeRequest) or digest in (None, subject.status.plan_digest):
+    if isinstance(subject, ChangeRequest):
+        return _phase(subject), describe_count(subject)
+    if digest in (None, subject.status.plan_digest):
         return _phase(subject), subject.status.approvals_summary
     in_force = getattr(subject.status, "in_force", None)
     if in_force is not None and in_force.plan_digest == digest:
@@ -380,18 +357,12 @@ def _state_now(decision: Decision) -> tuple[str, str | None]:
     return f"replaced by version {subject.metadata.generation}", None
 
 
-def _deferred_by(recorded: Iterable[Decision], earlier: Iterable[str]) -> str:
-    deferrals = (d for d in recorded if d.entry.choice == "Deferred" and d.word != VOID_WITHDRAWAL)
-    people = dict.fromkeys(d.entry.by or "?" for d in deferrals)
-    return ", ".join(people or earlier) or "nobody: it was not decided"
-
-
 def _since_then(change: ChangeRequest, day: date, zone: ZoneInfo) -> str:
     """What a deferred change waits for, or what became of it."""
-    waits = is_to_decide(change, day, zone)
-    if not waits and _waiting_for_answer(change, day, zone):
+    status, waits = change.status, is_to_decide(change, day, zone)
+    if not waits and status.phase is ChangePhase.SCHEDULED and open_deferrals(change):
         return f"{_phase(change)}, but waits for an answer"
-    return (waits and change.status.waits_for) or f"{_phase(change)} by now"
+    return (waits and status.waits_for) or f"{_phase(change)} by now"
 
 
 def _phase(subject: ChangeRequest | Rule) -> str:

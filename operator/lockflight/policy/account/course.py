@@ -1,121 +1,199 @@
 """Who did what under a change, and when: from the build of its release to its review."""
 
+from collections import defaultdict
 from collections.abc import Iterable, Iterator, Mapping, Sequence
-from dataclasses import dataclass
+from contextlib import suppress
+from dataclasses import replace
 from datetime import UTC, datetime
+from itertools import islice
 from typing import Final
 
 from lockflight.api.auditrecord import AuditAction, AuditRecordSpec
-from lockflight.api.changerequest import Approval, ChangeRequest
-from lockflight.api.history import EventType, StageResult
+from lockflight.api.changerequest import ChangePhase, ChangeRequest
+from lockflight.api.history import ChangeHistory, FormerCoverage, StageResult
 from lockflight.api.promotion import Promotion
+from lockflight.policy.account.decisions import REPLACED, Act, End, Seen, decision_acts, review_acts
 from lockflight.policy.account.outcome import began_at, describe_use, use_result
 from lockflight.policy.account.statements import Account
 from lockflight.policy.account.way import describe_checks, describe_stage
-from lockflight.policy.approvals.conditions import author_of, condition_of, remark_of
-from lockflight.policy.audit.events import Event
+from lockflight.policy.audit.chain import json_differences
+from lockflight.policy.audit.events import LOCKFLIGHT, Applied, ChangeEnded, Described, Event, RulesChanged, Said
 from lockflight.policy.audit.facts import UnreadableRecordError
-from lockflight.policy.changes.answers import answers_to
-from lockflight.policy.changes.ratifications import RATIFIED, decision_words
+from lockflight.policy.changes.revisions import covers_on_record
 from lockflight.policy.changes.stages import MISSING, PENDING, SIGN_OFF_MISSING, SIGN_OFF_VOID, SIGNED_OFF
-from lockflight.policy.changes.tickets import relayed_from
-from lockflight.policy.terms.rejections import describe_accepted
+from lockflight.policy.retention.finished import ended_at
+from lockflight.policy.terms.digests import pointer_segments
+from lockflight.policy.terms.edits import editor_since
 
-_LOCKFLIGHT: Final = "Lockflight"
 _OUTSTANDING: Final = (PENDING, MISSING, SIGN_OFF_MISSING)
 _ACCESS: Final = {AuditAction.ACCESS_GRANTED: "Access granted", AuditAction.ACCESS_ENDED: "Access ended"}
-_HOLDS: Final = {AuditAction.PUT_ON_HOLD: "Release put on hold", AuditAction.RESUMED: "Hold of the release ended"}
+HOLDS: Final = {AuditAction.PUT_ON_HOLD: "Release put on hold", AuditAction.RESUMED: "Hold of the release ended"}
+_SIGN_OFFS: Final = {
+    AuditAction.SIGNED_OFF: "Approved",
+    AuditAction.REFUSED: "Rejected",
+    AuditAction.WITHDRAWN: "Withdrawn",
+    AuditAction.DEFERRED: "Deferred",
+}
 _LONG_AGO: Final = datetime.min.replace(tzinfo=UTC)
 
-_Times = Mapping[tuple[str, str], datetime]
-"""When people's entries were recorded, by the UID of their object and their key, such as ``signOffs/0``."""
-
-
-@dataclass(frozen=True, slots=True)
-class Act:
-    """Something that a person, a pipeline, or the operator did."""
-
-    what: str
-    """Such as "Approved" or "Signed off in uat"."""
-    who: str
-    at: datetime | None
-    """None if nobody has recorded the time."""
-    role: str = ""
-    terms: str = ""
-    """What qualifies a decision, such as its condition."""
-    comment: str = ""
-    """Their own words, or the results."""
-    index: int | None = None
-    """For a decision on the change: its place in ``status.approvals``."""
+_SignOffs = Mapping[str, Sequence[Act]]
+"""By the UID of their promotion, oldest first. Each is called by its choice."""
 
 
 def course_of(account: Account, promotions: Sequence[Promotion], records: Iterable[AuditRecordSpec]) -> list[Act]:
     """All acts in the order of time. One without a time follows the act to which it belongs.
 
-    People's entries carry no time. ``records`` have that of submissions, holds, and temporary access, and together
-    with the ``promotions`` that of sign-offs.
+    Only ``records`` have the edits, holds, and temporary access, and the times of submissions and sign-offs.
     """
     change, meta = account.change, account.change.metadata
     records = tuple(records)
-    times = {(each.subject.uid, each.key): each.instant for each in records}
-    signed_at = {
-        (promotion.metadata.uid, f"{entry.by}/{entry.role}"): at
-        for promotion in promotions
-        for index, entry in enumerate(promotion.status.sign_offs)
-        if entry.decision == "Approved" and (at := times.get((promotion.metadata.uid, f"signOffs/{index}")))
-    }
+    own = [each for each in records if each.subject.uid == meta.uid]
     stages = {each.promotion_uid: each for each in account.stages}
     uses = {use.promotion_uid for use in change.status.used_by}
+    sign_offs = _sign_offs(promotions, (each for each in records if each.subject.uid in stages))
     acts = [
-        act for each in account.stages if each.promotion_uid not in uses for act in _of_stage(change, each, signed_at)
+        act for each in account.stages if each.promotion_uid not in uses for act in _of_stage(change, each, sign_offs)
     ]
-    acts.append(
-        Act("Raised", _LOCKFLIGHT if change.spec.unauthorized else meta.creator or "?", meta.creation_timestamp)
-    )
-    permits = (each.status.authorization for each in promotions if each.metadata.uid in uses)
+    creator = LOCKFLIGHT if change.spec.unauthorized else meta.creator or "?"
+    acts.append(Act("Raised", creator, _seen(meta.creation_timestamp)))
+    permits = [each.status.authorization for each in promotions if each.metadata.uid in uses]
+    permits += (start.authorization for each in records if each.subject.uid in uses and (start := Applied.at(each)))
     passed = (freeze for permit in permits if permit for freeze in permit.freezes)
-    acts += decision_acts(change, times, {index: each.freeze for each in passed for index in each.overridden_by})
+    submitted = {Said.of(each).index or 0: seen_in(each) for each in own if each.action is AuditAction.SUBMITTED}
+    acts += decision_acts(change, submitted, {index: each.freeze for each in passed for index in each.overridden_by})
     for use in change.status.used_by:
         stage = stages.get(use.promotion_uid)
         who = _asked_by(stage) if stage is not None and stage.promotion else _asked_for_rollback(account, use.at)
-        what = describe_use(change, use)
-        acts.append(Act(f"{what[0].upper()}{what[1:]}", who, began_at(use, stage), comment=use_result(use, stage)))
-        acts += _checks_of(change, stage, signed_at) if stage is not None else ()
+        what, result = describe_use(change, use), End(use_result(use, stage), None, is_use=True)
+        acts.append(Act(f"{what[0].upper()}{what[1:]}", who, Seen(began_at(use, stage)), ends=(result,)))
+        acts += _checks_of(change, stage, sign_offs) if stage is not None else ()
     acts += review_acts(change)
-    acts += (act for each in promotions if each.metadata.uid in stages for act in _objections(each, times))
-    of_change = (each for each in records if each.subject.uid == meta.uid and each.action in _ACCESS)
-    acts += (Act(_ACCESS[each.action], _LOCKFLIGHT, each.instant) for each in of_change)
-    acts += (_hold_act(each) for each in holds_of(change, records))
+    acts += (act for stage in account.stages for act in _objections(stage, sign_offs))
+    acts += (Act(_ACCESS[each.action], LOCKFLIGHT, seen_in(each)) for each in own if each.action in _ACCESS)
+    acts += edits_of(change, records)
+    for end in filter(None, map(ChangeEnded.at, own)):
+        if end.phase == ChangePhase.EXPIRED or (end.phase == ChangePhase.CANCELED and change.spec.cancel is None):
+            acts.append(Act(f"Ended as {end.phase}", LOCKFLIGHT, seen_in(end.record), comment=end.message or ""))
     last, order = _LONG_AGO, []
     for act in acts:
-        last = act.at or last
+        last = act.seen.at if act.seen else last
         order.append(last)
     return [act for _, act in sorted(zip(order, acts, strict=True), key=lambda pair: pair[0])]
 
 
+def seen_in(record: AuditRecordSpec) -> Seen:
+    """When the operator saw what a record is about."""
+    return Seen(record.instant, Event.of(record).not_before)
+
+
+def _seen(at: datetime | None) -> Seen | None:
+    return Seen(at) if at else None
+
+
+def edits_of(change: ChangeRequest, records: Sequence[AuditRecordSpec]) -> list[Act]:
+    """The holds on its release and its train, and its own edits, holds, and cancellation."""
+    of_release = [_hold_act(each) for each in holds_of(change, records)]
+    own = list(_edit_acts(descriptions_of(change, records) if change.metadata.generation > 1 else ()))
+    return [
+        *_with_ends(of_release, HOLDS[AuditAction.PUT_ON_HOLD], HOLDS[AuditAction.RESUMED]),
+        *_with_ends(own, "Put on hold", "Hold ended"),
+        *_train_holds(change, records),
+    ]
+
+
+def _train_holds(change: ChangeRequest, records: Iterable[AuditRecordSpec]) -> Iterator[Act]:
+    """Those that its history has. Each is a FreezeWindow, whose records say who has ended it."""
+    held = {(each.train, each.by) for each in (change.status.history or ChangeHistory()).events if each.train}
+    versions = defaultdict[str, list[RulesChanged]](list)
+    for record in (each for each in records if held and each.subject.kind == "FreezeWindow"):
+        versions[record.subject.uid] += filter(None, [RulesChanged.at(record)])
+    for first, *later in filter(None, versions.values()):
+        train, applications = (first.spec.get("train") or {}).get("name"), first.spec.get("applications")
+        if (train, first.record.by) in held:
+            ends = [
+                End(f"ended by {e.record.by or '?'}", seen_in(e.record)) for e in later if e.deleted or "lift" in e.spec
+            ]
+            what = f"Train {train} put on hold{f' for {", ".join(applications)}' if applications else ''}"
+            reason = first.spec.get("reason", "")
+            yield Act(what, first.record.by or "?", seen_in(first.record), comment=reason, ends=tuple(ends[:1]))
+
+
+def _with_ends(acts: Sequence[Act], hold: str, end: str) -> Iterator[Act]:
+    for index, act in enumerate(acts):
+        ends = (End(f"ended by {each.who}", each.seen) for each in acts[index:] if each.what == end)
+        yield replace(act, ends=tuple(islice(ends, 1))) if act.what == hold else act
+
+
+def descriptions_of(change: ChangeRequest, records: Iterable[AuditRecordSpec]) -> Iterator[tuple[ChangeRequest, Seen]]:
+    """The change in each of its records Described that can be read, oldest first."""
+    for each in records:
+        if each.action is AuditAction.DESCRIBED and each.subject.uid == change.metadata.uid:
+            with suppress(UnreadableRecordError):
+                yield Described.of(each).change_request, seen_in(each)
+
+
+def _edit_acts(versions: Iterable[tuple[ChangeRequest, Seen]]) -> Iterator[Act]:
+    """What each recorded version has changed. Of the edits before the first, only a hold or a cancellation shows."""
+    before: ChangeRequest | None = None
+    since: datetime | None = None
+    for change, recorded in versions:
+        meta, spec = change.metadata, change.spec
+        old = before.spec if before else spec.with_fields(hold=None, cancel=None)
+        generation, editors = (before.metadata.generation, before.metadata.editors) if before else (1, frozenset())
+        who = editor_since(meta, generation, editors) or _one_of(sorted(meta.editors))
+        # A version that waits for its submission is not recorded, so the edit can be older than this record.
+        is_prompt = meta.generation <= generation + 1 and not change.status.submissions
+        seen = recorded if is_prompt else Seen(recorded.at, since or meta.creation_timestamp)
+        paths = (pointer_segments(each["path"]) for each in json_differences(old.dump(), spec.dump()))
+        if fields := [".".join(each) for each in paths if each[0] not in ("hold", "cancel")]:
+            yield Act("Edited", who, seen, comment=", ".join(fields))
+        if spec.hold != old.hold:
+            yield Act("Put on hold", who, seen, comment=spec.hold.reason) if spec.hold else Act("Hold ended", who, seen)
+        if spec.cancel is not None and old.cancel is None:
+            yield Act("Canceled", who, seen, comment=spec.cancel.reason)
+        before, since = change, recorded.at
+
+
+def _one_of(people: Sequence[str]) -> str:
+    return f"one of {', '.join(people)}" if people[1:] else next(iter(people), "?")
+
+
 def holds_of(change: ChangeRequest, records: Iterable[AuditRecordSpec]) -> list[AuditRecordSpec]:
     """The records of holds on the change's release, and of their ends, until the change has ended."""
-    meta, records = change.metadata, tuple(records)
-    has_ended = change.status.phase is not None and change.status.phase.ended
-    until = max((each.instant for each in records if each.subject.uid == meta.uid), default=None) if has_ended else None
     stages = (change.status.history.stages if change.status.history else None) or ()
     # An earlier release may have had the same name.
     built_at = next((each.at for each in stages if each.environment is None), None) or _LONG_AGO
-    release = ("Release", meta.namespace, change.spec.release)
-    holds = (each for each in records if each.action in _HOLDS and built_at <= each.instant <= (until or each.instant))
+    release, until = ("Release", change.metadata.namespace, change.spec.release), ended_at(change)
+    holds = (each for each in records if each.action in HOLDS and built_at <= each.instant <= (until or each.instant))
     return [each for each in holds if (each.subject.kind, each.subject.namespace, each.subject.name) == release]
 
 
 def _hold_act(record: AuditRecordSpec) -> Act:
+    event = Event.of(record)
     try:
-        comment = Event.of(record).comment or ""
+        return Act(
+            HOLDS[record.action], record.by or _one_of(event.one_of), seen_in(record), comment=event.comment or ""
+        )
     except UnreadableRecordError as error:
-        comment = str(error)
-    return Act(_HOLDS[record.action], record.by or "?", record.instant, comment=comment)
+        return Act(HOLDS[record.action], record.by or "?", Seen(record.instant), comment=str(error))
+
+
+def _sign_offs(promotions: Iterable[Promotion], records: Iterable[AuditRecordSpec]) -> _SignOffs:
+    """Only the records have their times."""
+    found = defaultdict[str, dict[int, Act]](dict)
+    for promotion in promotions:
+        for index, entry in enumerate(promotion.status.sign_offs):
+            act = Act(entry.choice, entry.by or "?", None, entry.role, comment=entry.comment or "")
+            found[promotion.metadata.uid][index] = act
+    for record in (each for each in records if each.action in _SIGN_OFFS):
+        said = Said.of(record)
+        act = Act(_SIGN_OFFS[record.action], record.by or "?", seen_in(record), said.role, comment=said.comment or "")
+        found[record.subject.uid][said.index or 0] = act
+    return {uid: [act for _, act in sorted(acts.items())] for uid, acts in found.items()}
 
 
 def _asked_by(stage: StageResult) -> str:
-    return stage.by or f"{_LOCKFLIGHT}, automatically"
+    return stage.by or f"{LOCKFLIGHT}, automatically"
 
 
 def _asked_for_rollback(account: Account, started_at: datetime) -> str:
@@ -123,7 +201,7 @@ def _asked_for_rollback(account: Account, started_at: datetime) -> str:
     events = (concern.event for concern in account.story.concerns if not concern.event.predecessor)
     rollback = next((each for each in events if each.promotion and each.at and each.at >= started_at), None)
     if rollback is not None and rollback.automatic:
-        return f"{_LOCKFLIGHT}, automatically"
+        return f"{LOCKFLIGHT}, automatically"
     return rollback.by if rollback is not None and rollback.by else "see the audit trail"
 
 
@@ -131,115 +209,66 @@ def _named(change: ChangeRequest, stage: StageResult, what: str) -> str:
     return f"{what} ({stage.stack}/{stage.release})" if change.spec.releases else what
 
 
-def _of_stage(change: ChangeRequest, stage: StageResult, signed_at: _Times) -> Iterator[Act]:
+def _of_stage(change: ChangeRequest, stage: StageResult, sign_offs: _SignOffs) -> Iterator[Act]:
     if stage.environment is None:
         own = [each for each in stage.checks if (each.by, each.at) == (stage.by, stage.at)]
         comment = ": ".join(filter(None, (stage.release, describe_checks(own, with_names=False))))
-        yield Act(_named(change, stage, "Built"), stage.by or "?", stage.at, comment=comment)
+        yield Act(_named(change, stage, "Built"), stage.by or "?", _seen(stage.at), comment=comment)
         for each in (each for each in stage.checks if each not in own and each.result not in _OUTSTANDING):
             comment = describe_checks([each], with_names=False)
-            yield Act(_named(change, stage, "Evidence"), each.by or _LOCKFLIGHT, each.at, comment=comment)
+            yield Act(_named(change, stage, "Evidence"), each.by or LOCKFLIGHT, _seen(each.at), comment=comment)
         return
-    if all(each.result in (SIGNED_OFF, SIGN_OFF_VOID, *_OUTSTANDING) for each in stage.checks):
-        who = _asked_by(stage) if stage.promotion else "?"
-        what = "Another deployment to" if stage.environment in change.spec.environments else "Deployment to"
-        yield Act(
-            _named(change, stage, f"{what} {stage.environment}"),
-            who,
-            stage.at,
-            comment="" if stage.checks else describe_stage(stage),
-        )
-    yield from _checks_of(change, stage, signed_at)
+    who = _asked_by(stage) if stage.promotion else "?"
+    what = "Another deployment to" if stage.environment in change.spec.environments else "Deployment to"
+    ends = () if stage.checks and stage.result != "NotPassed" else (End(describe_stage(stage), None, is_use=True),)
+    yield Act(_named(change, stage, f"{what} {stage.environment}"), who, _seen(stage.at), ends=ends)
+    yield from _checks_of(change, stage, sign_offs)
 
 
-def _checks_of(change: ChangeRequest, stage: StageResult, signed_at: _Times) -> Iterator[Act]:
-    """One act for all of its tests, at the time of the last result, and one for each sign-off."""
-    sign_offs = [each for each in stage.checks if each.result in (SIGNED_OFF, SIGN_OFF_VOID)]
+def _checks_of(change: ChangeRequest, stage: StageResult, sign_offs: _SignOffs) -> Iterator[Act]:
+    """One act for each test, and for each sign-off."""
+    signed = [each for each in stage.checks if each.result in (SIGNED_OFF, SIGN_OFF_VOID)]
     # What is still to come is nobody's act.
-    if tests := [each for each in stage.checks if each not in sign_offs and each.result not in _OUTSTANDING]:
-        reporters = list(dict.fromkeys(each.by or _LOCKFLIGHT for each in tests))
-        results = describe_checks(tests, stage.more_checks, with_names=bool(reporters[1:]))
-        at = max((each.at for each in tests if each.at), default=None)
-        yield Act(_named(change, stage, f"Tested in {stage.environment}"), ", ".join(reporters), at, comment=results)
+    for each in (each for each in stage.checks if each not in signed and each.result not in _OUTSTANDING):
+        what, result = (
+            _named(change, stage, f"Tested in {stage.environment}"),
+            describe_checks([each], with_names=False),
+        )
+        yield Act(what, each.by or LOCKFLIGHT, _seen(each.at), comment=result)
+    what, entries = (
+        _named(change, stage, f"Signed off in {stage.environment}"),
+        sign_offs.get(stage.promotion_uid or ""),
+    )
+    if entries is None:
+        entries = [Act("Approved", each.by or "?", None, each.name, comment=each.comment or "") for each in signed]
     # The promotion ends with its last sign-off, so the time of the only one is known.
-    only_time = stage.finished_at if len(sign_offs) == 1 and stage.result == "Passed" else None
-    for each in sign_offs:
-        at = signed_at.get((stage.promotion_uid or "", f"{each.by}/{each.name}"), only_time)
-        terms = "does not count" if each.result == SIGN_OFF_VOID else ""
-        what = _named(change, stage, f"Signed off in {stage.environment}")
-        yield Act(what, each.by or "?", at, each.name, terms, each.comment or "")
+    only_time = _seen(stage.finished_at) if len(entries) == 1 and stage.result == "Passed" else None
+    void = {(each.by, each.name) for each in signed if each.result == SIGN_OFF_VOID}
+    for index, act in ((index, act) for index, act in enumerate(entries) if act.what == "Approved"):
+        later = (each for each in entries[index + 1 :] if (each.who, each.role) == (act.who, act.role))
+        ends = [
+            End(f"withdrawn by {each.who}" if each.what == "Withdrawn" else REPLACED, each.seen)
+            for each in islice(later, 1)
+        ]
+        ends = ends or [End("does not count", None)] * ((act.who, act.role) in void)
+        yield replace(act, what=what, seen=act.seen or only_time, ends=tuple(ends))
 
 
-def _objections(promotion: Promotion, times: _Times) -> Iterator[Act]:
+def _objections(stage: StageResult, sign_offs: _SignOffs) -> Iterator[Act]:
     """The sign-offs that were rejected, deferred, or withdrawn."""
-    for index, entry in enumerate(promotion.status.sign_offs):
-        if entry.decision != "Approved":
-            what = f"Sign-off {entry.choice.lower()} in {promotion.spec.environment_ref.name}"
-            at = times.get((promotion.metadata.uid, f"signOffs/{index}"))
-            yield Act(what, entry.by or "?", at, entry.role, comment=entry.comment or "")
+    for act in sign_offs.get(stage.promotion_uid or "", ()):
+        if act.what != "Approved":
+            yield replace(act, what=f"Sign-off {act.what.lower()} in {stage.environment}")
 
 
-def decision_acts(
-    change: ChangeRequest, times: _Times | None = None, overridden: Mapping[int, str] | None = None
-) -> Iterator[Act]:
-    """Who has submitted it, and each decision on it with its answers, in the order in which they were written.
-
-    ``overridden`` has the freeze that an approval has let it pass, by the index of the approval.
-    """
-    status, uid, times = change.status, change.metadata.uid, times or {}
-    submitted_at = {id(each): times.get((uid, f"submissions/{n}")) for n, each in enumerate(status.submissions)}
-    for each in (each for each in status.submissions if not each.answers):
-        yield Act("Submitted", each.by or "?", submitted_at[id(each)], each.role, comment=each.comment or "")
-    seen_at = {each.index: each.at for each in status.observed}
-    for index, (entry, word) in enumerate(zip(status.attributed_approvals, decision_words(change), strict=True)):
-        terms = ", ".join(dict.fromkeys(_terms(change, index, word, (overridden or {}).get(index))))
-        yield Act(word, _decider(change, entry), seen_at.get(index), entry.role, terms, remark_of(entry) or "", index)
-        for answer in answers_to(change, index):
-            yield Act("Answered", answer.by or "?", submitted_at[id(answer)], comment=answer.comment or "")
-    for pause in status.inherited_pauses or ():
-        what, noun = ("Hold ended", "hold") if pause.type is EventType.HELD else ("Answered", f"deferral of {pause.by}")
-        for answer in answers_to(change, pause.number):
-            terms = f"for the {noun} in change {pause.change}"
-            yield Act(what, answer.by or "?", submitted_at[id(answer)], terms=terms, comment=answer.comment or "")
-
-
-def _decider(change: ChangeRequest, entry: Approval) -> str:
-    if source := relayed_from(change, entry):
-        return f"{entry.on_behalf_of}, {source}"
-    return f"{entry.by or '?'} for {entry.on_behalf_of}" if entry.on_behalf_of else entry.by or "?"
-
-
-def _terms(change: ChangeRequest, index: int, word: str, overridden: str | None) -> Iterator[str]:
-    status, entry = change.status, change.status.approvals[index]
-    if condition := condition_of(entry):
-        yield f'under the condition "{condition}"'
-    earlier = (status.approvals[each] for each in entry.confirms or () if 0 <= each < index)
-    yield from (f"confirming the condition of {each.on_behalf_of or each.by}" for each in earlier)
-    for each in status.approval_conditions or ():
-        if each.change and each.index in (entry.confirms or ()):
-            yield f"confirming the condition of {author_of(each)}"
-        if each.taken_back_by and each.index in (entry.takes_back or ()):
-            yield f'taking back the condition "{each.text}"'
-    if entry.accepts_loss_of:
-        yield f"accepting {describe_accepted(entry.accepts_loss_of)}"
-    counted = {each for use in status.used_by for each in use.approvals or ()}
-    if overridden is not None:
-        yield f"{'before the start, and also ' * (word == RATIFIED)}permitting the exception from freeze {overridden}"
-    # A use does not list the approvals that only overrode a freeze.
-    elif word == "Approved" and counted and index not in counted and not any(use.freezes for use in status.used_by):
-        is_outdated = (entry.generation, entry.plan_digest) != (change.metadata.generation, status.plan_digest)
-        yield f"{'for an earlier version, and so ' * is_outdated}not among the approvals that started it"
-
-
-def review_acts(change: ChangeRequest) -> Iterator[Act]:
-    """Each review, with what it accepts."""
-    seen_at = {each.index: each.at for each in change.status.observed_reviews}
-    for index, review in enumerate(change.status.review):
-        terms = [f"with the outcome {review.outcome.value}"]
-        # A review may accept a gate that was never skipped, or that was made up for before.
-        at = seen_at.get(index)
-        owed = {each.gate for each in change.status.debts if not (at and each.settled_at and each.settled_at < at)}
-        accepted = ", ".join(gate for gate in review.accepts if gate in owed)
-        terms += [f"accepting permanently that it skipped {accepted}"] if accepted else []
-        terms += ["asking to revert it"] if review.revert_drift else []
-        yield Act("Reviewed", review.by or "?", at, review.role, ", ".join(terms), review.summary)
+def with_recorded_covers(change: ChangeRequest, records: Iterable[AuditRecordSpec]) -> ChangeRequest:
+    """The change with what it covered at its last decision, if an earlier version has only left that in its records."""
+    decisions = len(change.status.approvals)
+    if not decisions or covers_on_record(change):
+        return change
+    then = next((each for each, _ in descriptions_of(change, records) if len(each.status.approvals) == decisions), None)
+    if then is None:
+        return change
+    former = FormerCoverage(decisions=decisions, covers=then.status.covers)
+    history = (change.status.history or ChangeHistory()).with_fields(former_covers=(former,))
+    return change.with_fields(status=change.status.with_fields(history=history))

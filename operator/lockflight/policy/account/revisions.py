@@ -17,7 +17,8 @@ def revision_statements(change: ChangeRequest, zone: tzinfo | None) -> Iterator[
     """What has voided approvals: failures, new plans, and each edit."""
     status, revisions = change.status, revisions_of(change)
     approvals = [each for each in status.approvals if each.decision == "Approved"]
-    outdated = [each for each in approvals if each.plan_digest != status.plan_digest]
+    # Without a plan, nothing says that it will be another one.
+    outdated = [each for each in approvals if status.plan_digest not in (None, each.plan_digest)]
     # The digest of a plan includes what is known against its release. Then nothing else is deployed than before.
     for failure in (each for each in revisions if each.causes == (FAILURES,)):
         if voided := [each for each in outdated if each.plan_digest == failure.former_plan]:
@@ -25,7 +26,8 @@ def revision_statements(change: ChangeRequest, zone: tzinfo | None) -> Iterator[
             yield unusual(Part.WAY, "Approvals void", text, "a failure has voided an approval")
             outdated = [each for each in outdated if each not in voided]
     if outdated:
-        causes = (_describe_causes(each, zone) for each in revisions if each.causes and each.causes != (FAILURES,))
+        plans = {each.plan_digest for each in outdated}
+        causes = (describe_causes(e) + _time(e, zone) for e in revisions if e.causes and e.former_plan in plans)
         plan = unusual(Part.WAY, "Plan changed", _after(outdated), "its plan changed after an approval")
         yield replace(plan, more=tuple(causes))
     # Canceling is an edit, too, but nobody is asked again.
@@ -60,9 +62,10 @@ def _describe_field(edited: EditedField) -> str:
     return f"{edited.field} from {edited.old} to {edited.new}"
 
 
-def _describe_causes(revision: Revision, zone: tzinfo | None) -> str:
+def describe_causes(revision: Revision) -> str:
+    """Why there was a new plan."""
     causes = revision.causes or ()
     settings = [each for each in causes if each != FAILURES]
     texts = [f"the settings of its environment changed: {', '.join(settings)}"] if settings else []
     texts += [_FAILURE] if FAILURES in causes else []
-    return f"{', and '.join(texts)}{_time(revision, zone)}"
+    return ", and ".join(texts)

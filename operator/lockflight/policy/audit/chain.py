@@ -174,6 +174,16 @@ def attributed(entry: AuditEntry, persons: Persons) -> AuditEntry:
     return replace(entry, facts=(event | identities.without_empty()).dump())
 
 
+_OF_EDITS: Final = (AuditAction.DESCRIBED, AuditAction.RULES_CHANGED, AuditAction.PUT_ON_HOLD, AuditAction.RESUMED)
+
+
+def with_earliest_time(entry: AuditEntry, outage_since: datetime | None) -> AuditEntry:
+    """After an outage, the entry of what a person did says since when nobody could have seen it."""
+    if outage_since is None or not (entry.by or entry.action in _OF_EDITS):
+        return entry
+    return replace(entry, facts=(entry.says(Event) | Event(not_before=outage_since)).dump())
+
+
 def next_record(stack: str, head: Head, entry: AuditEntry, now: datetime) -> AuditRecordSpec:
     """The record that seals ``entry`` after ``head``. Raises ValueError if its facts are not valid canonical JSON."""
     open_one = AuditRecordSpec(

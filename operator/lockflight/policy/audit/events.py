@@ -59,6 +59,8 @@ class Event(Facts):
     on_behalf_of_person: str | None = None
     one_of: tuple[str, ...] = ()
     """Who may have made an edit, if the stamps allow several people."""
+    not_before: Time | None = None
+    """If what a person did was seen after an outage of the operator: when that began."""
 
     @classmethod
     def of(cls, record: AuditRecordSpec) -> Self:

@@ -49,13 +49,14 @@ from lockflight.policy.calendar.meetings import end_of_lead_time
 from lockflight.policy.calendar.times import InvalidTime, load_time_zone, local_and_utc, local_or_utc
 from lockflight.policy.changes.answers import open_deferrals
 from lockflight.policy.changes.back_out import uses_with_setbacks
+from lockflight.policy.changes.counted import describe_count, with_void_approvals
 from lockflight.policy.changes.emergency import Ratification, check_emergency, emergency_terms_of, owes_ratification
 from lockflight.policy.changes.hotfix import hotfix_approvals
 from lockflight.policy.changes.lifecycle import ChangeState, change_state, missing_statements
 from lockflight.policy.changes.outcome import actual_outcome
 from lockflight.policy.changes.override import override_approvals
 from lockflight.policy.changes.review import owes_security_impact, reviewing_role
-from lockflight.policy.changes.risk import change_base, declared_risk, effective_risk, highest_risk
+from lockflight.policy.changes.risk import declared_risk, effective_risk, highest_risk
 from lockflight.policy.changes.route import asks_to_skip_lead_time, replacement_approvals
 from lockflight.policy.changes.strategies import Reversal
 from lockflight.policy.environments.absence import why_change_has_ended
@@ -63,6 +64,7 @@ from lockflight.policy.environments.effective import normal_change_approvals
 from lockflight.policy.environments.urgency import is_emergency
 from lockflight.policy.snapshot import EffectiveEnvironment
 from lockflight.policy.terms.approving import how_to_approve
+from lockflight.policy.terms.digests import change_base
 from lockflight.policy.terms.kubectl import append_command
 from lockflight.policy.terms.persons import Persons
 from lockflight.policy.terms.rights import Rights
@@ -171,14 +173,16 @@ def change_status(  # noqa: PLR0913
     statements = (
         missing_statements(change, rights.persons, production=production, reversals=reversals) if is_open else ()
     )
-    # A rejection takes the place of its author's approval, so what counted before it is no longer true.
-    is_just_rejected = verdict.phase is ChangePhase.REJECTED and change.status.phase is not ChangePhase.REJECTED
-    is_counted_now = may_start or (is_just_rejected and not change.status.used_by)
-    summary = count.summary if is_counted_now else _when_used(change, ballot, rights)
-    # Rules may change later. What was required when the change was used stays on record.
-    keeps_summary = not may_start and summary == change.status.approvals_summary
+    is_counted = change.status.plan_digest is not None and (may_start or _ends_with_count(change, verdict.phase))
+    void = with_void_approvals(change, count, now) if is_counted else change.status.void_approvals
+    # Rules may change later. What was required when the change was used or ended stays on record.
+    required = (() if may_start else change.status.roles_required) or needs[:MAX_ROLES]
+    on_record = {"phase": verdict.phase, "void_approvals": void, "required_approvals": required}
+    past = change.with_fields(status=change.status.with_fields(uncounted_approvals=uncounted, **on_record))
+    summary = count.summary if may_start else describe_count(past)
     return Assessment(
         change.status.with_fields(
+            void_approvals=void,
             observed_generation=generation,
             conditions=conditions,
             phase=verdict.phase,
@@ -188,7 +192,7 @@ def change_status(  # noqa: PLR0913
             risk=risk if _is_risk_known(change, effective_environments) else None,
             plan_digest_demanded=_plan_digest_is_required(change, effective_environments, risk.effective),
             how_to_approve=how_to_approve(change, missing[0].role, change.status.plan_digest) if missing else None,
-            required_approvals=change.status.roles_required if keeps_summary else needs[:MAX_ROLES],
+            required_approvals=required,
             missing_approvals=missing,
             uncounted_approvals=uncounted,
             unmet_conditions=unmet or None,
@@ -295,14 +299,9 @@ def _may_start(change: ChangeRequest, phase: ChangePhase, count: Count, promotio
     return not count.expired and not started.issuperset(change.spec.environments)
 
 
-def _when_used(change: ChangeRequest, ballot: Ballot[Approval], rights: Rights) -> str:
-    """The approvals that counted when the change was used or ended, although they have expired or the approver left."""
-    count_without_expiry = replace(ballot, valid_for=None, closes=None).count(rights)
-    return (
-        count_without_expiry.summary
-        if count_without_expiry.complete
-        else change.status.approvals_summary or count_without_expiry.summary
-    )
+def _ends_with_count(change: ChangeRequest, phase: ChangePhase) -> bool:
+    """Whether it is rejected or expires just now. Canceling is an edit, but that is not why its approvals end."""
+    return phase in (ChangePhase.REJECTED, ChangePhase.EXPIRED) and phase is not change.status.phase
 
 
 def with_gates(change: ChangeRequest, status: ChangeRequestStatus, gates: Verdict) -> ChangeRequestStatus:
@@ -487,8 +486,24 @@ def required_approvals(
     )
 
 
-def observed_approvals(change: ChangeRequest, now: datetime) -> tuple[Observed, ...]:
-    """When each approval was first seen, and the risk and what ran at that time.
+def with_entries_seen(change: ChangeRequest, now: datetime, not_before: datetime | None) -> ChangeRequest:
+    """The change with the times of its new decisions. Without stored plans, its approvals wait for the first ones."""
+    status = change.status
+    observed = observed_approvals(change, now, not_before) if status.plans else status.observed
+    reviews = first_seen(status.review, status.observed_reviews, now, not_before)
+    answers = status.observed_answers
+    # Only while one is asked for: earlier versions have seen answers without noting when.
+    if status.how_to_submit is not None:
+        submissions = first_seen(status.submissions, answers or (), now, not_before)
+        answers = tuple(each for each in submissions if status.submissions[each.index].answers) or None
+    seen = status.with_fields(observed=observed, observed_reviews=reviews, observed_answers=answers)
+    return change.with_fields(status=seen)
+
+
+def observed_approvals(
+    change: ChangeRequest, now: datetime, not_before: datetime | None = None
+) -> tuple[Observed, ...]:
+    """When each approval was first seen, and the risk, what ran, and what was required at that time.
 
     ``change`` has the plans that its approvers saw: those in its stored status, not newer ones.
     """
@@ -499,6 +514,8 @@ def observed_approvals(change: ChangeRequest, now: datetime) -> tuple[Observed, 
         or Observed(
             index=index,
             at=now,
+            not_before=not_before,
+            required=change.status.required_approvals,
             risk=risk,
             base=base,
             enforces_condition=is_enforced_when_seen(change, entry) or None,

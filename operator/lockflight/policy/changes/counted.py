@@ -1,13 +1,17 @@
 """The approvals that counted, according to the status of a change or to an audit record."""
 
+from collections import Counter
 from collections.abc import Iterable, Sequence
+from datetime import datetime
 
 from lockflight.api.authorization import CountedApproval
-from lockflight.api.changerequest import Approval, ChangeRequest
-from lockflight.api.common import ChangeType
+from lockflight.api.ballots import MAX_VOID, VoidApproval
+from lockflight.api.changerequest import Approval, ChangePhase, ChangeRequest
+from lockflight.api.common import ChangeType, RoleCount
 from lockflight.policy.approvals.conditions import condition_of
-from lockflight.policy.approvals.required import same_person
+from lockflight.policy.approvals.required import Count, same_person
 from lockflight.policy.audit.events import RecordedDecision
+from lockflight.policy.calendar.windows import FOREVER
 from lockflight.policy.changes.emergency import emergency_approvers
 from lockflight.policy.terms.persons import BUILT_IN
 
@@ -62,6 +66,7 @@ def approvals_in_status(change: ChangeRequest) -> Sequence[RecordedDecision]:
     if sealed:
         return RecordedDecision.like_each(counted_approvals(change, sealed))
     uncounted = {each.index for each in status.uncounted_approvals or ()}
+    uncounted |= {each.index for each in status.void_approvals or () if each.until is None}
     roles = {need.role for need in status.required_approvals or ()} or {entry.role for entry in status.approvals}
     entries = RecordedDecision.like_each({**entry.dump(), "index": index} for index, entry in status.decisions.items())
     standing = standing_approvals(entries, change.metadata.generation, status.plan_digest)
@@ -70,6 +75,61 @@ def approvals_in_status(change: ChangeRequest) -> Sequence[RecordedDecision]:
     if change.spec.type is ChangeType.EMERGENCY and (started_it := emergency_approvers(change)):
         standing = [each for each in standing if same_person(each.on_behalf_of or each.by or "") in started_it]
     return [each.as_inferred() for each in standing] if change.lacks_counted_approvals else standing
+
+
+def describe_count(change: ChangeRequest) -> str:
+    """Such as "1/2 cab". While something may still start under the change, that is the operator's count.
+
+    After that, it counts the approvals that documents name. Earlier versions kept a text that could be outdated.
+    """
+    status = change.status
+    if status.phase is None or not (status.phase.ended or status.phase is ChangePhase.REVIEW):
+        return status.approvals_summary or ""
+    return _describe_count((each.role for each in approvals_in_status(change)), status.roles_required)
+
+
+def describe_count_at(change: ChangeRequest, instant: datetime) -> str:
+    """The same at an earlier time, by what was recorded until then."""
+    return _describe_count(*_count_at(change, instant))
+
+
+def had_approvals_at(change: ChangeRequest, instant: datetime) -> bool:
+    """Whether that count was complete."""
+    given, needs = _count_at(change, instant)
+    return bool(given) and all(given.count(need.role) >= need.count for need in needs)
+
+
+def _count_at(change: ChangeRequest, instant: datetime) -> tuple[list[str], Sequence[RoleCount]]:
+    """The role of each approval that stood, and what was required at the last decision."""
+    status = change.status
+    seen = {each.index: each for each in status.observed if each.at <= instant and each.index < len(status.approvals)}
+    if not seen:
+        return [], status.roles_required
+    last = status.approvals[max(seen)]
+    entries = [{**entry.dump(), "index": index} for index, entry in status.decisions.items() if index in seen]
+    standing = standing_approvals(RecordedDecision.like_each(entries), last.generation, last.plan_digest)
+    void = {each.index for each in status.void_approvals or () if each.at <= instant < (each.until or FOREVER)}
+    roles = [each.role for each in standing if each.index not in void]
+    return roles, seen[max(seen)].required or status.roles_required
+
+
+def _describe_count(roles: Iterable[str], needs: Iterable[RoleCount]) -> str:
+    given = Counter(roles)
+    return ", ".join(f"{min(given[need.role], need.count)}/{need.count} {need.role}" for need in needs)
+
+
+def with_void_approvals(change: ChangeRequest, count: Count, now: datetime) -> tuple[VoidApproval, ...] | None:
+    """``status.voidApprovals`` after this count. An approval keeps the first reason for as long as it is void."""
+    void = [
+        each.with_fields(until=now) if each.until is None and each.index in count.counted else each
+        for each in change.status.void_approvals or ()
+    ]
+    known = {each.index for each in void if each.until is None}
+    void += (VoidApproval(index=e.index, reason=e.reason, at=now) for e in count.uncounted if e.index not in known)
+    while len(void) > MAX_VOID:
+        # There are fewer approvals than that, and each has one entry without an end at most.
+        void.remove(next(each for each in void if each.until is not None))
+    return tuple(void) or None
 
 
 def standing_approvals(

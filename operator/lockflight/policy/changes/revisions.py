@@ -30,7 +30,7 @@ from lockflight.policy.audit.chain import json_differences
 from lockflight.policy.changes.bound_rules import BoundSettings
 from lockflight.policy.changes.past import stamped
 from lockflight.policy.changes.rule_effects import differing
-from lockflight.policy.terms.digests import canonical_digest, pointer_segments
+from lockflight.policy.terms.digests import canonical_digest, change_base, pointer_segments
 from lockflight.policy.terms.edits import editor_since
 
 FAILURES: Final = "knownFailures"
@@ -97,7 +97,12 @@ def _brought(covers: Iterable[Coverage]) -> list[tuple[object, ...]]:
 
 def covers_at(change: ChangeRequest, decision: int) -> tuple[Coverage, ...]:
     """What the change covered at the decision with this index in its approvals; empty if that is not on record."""
-    return next((each.covers for each in _former_covers(change) if decision < each.decisions), change.status.covers)
+    status = change.status
+    if former := [each for each in _former_covers(change) if decision < each.decisions]:
+        return former[0].covers
+    # Earlier versions noted neither former covers nor what was required, but they noted what ran at a decision.
+    bases = {each.base for each in status.observed if each.index == decision and each.required is None}
+    return status.covers if bases <= {None, change_base(status.plans, {})} else ()
 
 
 def covers_on_record(change: ChangeRequest) -> tuple[Coverage, ...]:

@@ -342,11 +342,6 @@ def running_base(s: GateInput) -> str:
     return s.observed.running or running_digest(s.observed.revisions)
 
 
-def change_base(plans: Iterable[ChangePlan], now: Mapping[str, str]) -> str:
-    """Return one digest of everything that runs in all targets; ``now`` replaces the digests in the status."""
-    return canonical_digest({plan.environment: now.get(plan.environment, plan.base or "") for plan in plans})
-
-
 def used_environments(change: ChangeRequest) -> frozenset[str]:
     """Return the environments in which the change was already used."""
     return frozenset(use.environment for use in change.status.used_by)

@@ -36,7 +36,7 @@ from lockflight.policy.changes.hotfix import hotfix_approvals
 from lockflight.policy.changes.leaving import cancel_step
 from lockflight.policy.changes.pause_steps import held_or_deferred
 from lockflight.policy.changes.pauses import as_it_stops, without_inherited_pauses
-from lockflight.policy.changes.risk import change_base, effective_risk, running_base, target_risk, used_environments
+from lockflight.policy.changes.risk import effective_risk, running_base, target_risk, used_environments
 from lockflight.policy.changes.route import replacement_approvals
 from lockflight.policy.changes.route_advice import change_command
 from lockflight.policy.changes.strategies import advised_strategy, reversal_of
@@ -50,7 +50,7 @@ from lockflight.policy.gates.assumed_change import assume_approved
 from lockflight.policy.gates.gate import Bearing, Cause, Gate, Opening
 from lockflight.policy.gates.unknown import plan_missing
 from lockflight.policy.snapshot import GateInput, PartialInput
-from lockflight.policy.terms.digests import change_digest
+from lockflight.policy.terms.digests import change_base, change_digest
 from lockflight.policy.terms.gate_steps import platform_repairs, raise_change
 from lockflight.policy.terms.plan import Plan, PlanProblem
 from lockflight.policy.terms.request import Request

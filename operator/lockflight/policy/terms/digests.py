@@ -119,6 +119,11 @@ def _data(release: Release) -> list[Any]:
     return sorted([component, each.name, each.class_.value] for component, each in release.spec.data())
 
 
+def change_base(plans: Iterable[ChangePlan], now: Mapping[str, str]) -> str:
+    """Return one digest of everything that runs in all targets; ``now`` replaces the digests in the status."""
+    return canonical_digest({plan.environment: now.get(plan.environment, plan.base or "") for plan in plans})
+
+
 def change_digest(plans: Sequence[ChangePlan]) -> str:
     """The digest of all plans of a change, with their contexts. Approvals are bound to it."""
     return canonical_digest(

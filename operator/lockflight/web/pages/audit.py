@@ -14,6 +14,7 @@ from lockflight.api.auditrecord import AuditAction, AuditRecord
 from lockflight.api.common import Tier
 from lockflight.api.kinds import AUDIT_RECORD
 from lockflight.insight.audit import records_of_change, rule_version, rules_on
+from lockflight.insight.documents.change import with_holds
 from lockflight.insight.documents.model import Table
 from lockflight.insight.documents.rules import author_of, changed_rules
 from lockflight.insight.population import (
@@ -196,6 +197,7 @@ def _story(visit: Visit, related: Sequence[AuditRecord], stack: str, name: str) 
     uids = dict.fromkeys(spec.subject.uid for spec in own)
     starts = [each for each in done if each.record.spec.action is AuditAction.APPLIED]
     described = described_change(related, stack, name)
+    records = tuple(with_holds(described.change, records, related)) if described else records
     names = people_in(records, described.change if described else None)
     people = {header: name_in(records[0], who) for header, who in zip(HEADERS, names, strict=True)}
     rejections = [spec for spec in own if spec.action is AuditAction.REFUSED]
@@ -208,6 +210,7 @@ def _story(visit: Visit, related: Sequence[AuditRecord], stack: str, name: str) 
         "done": done,
         "taken_back": describe_taken_back((each.afterward for each in done), visit.zone, visit.now),
         "recorded": _recorded(visit, described) if described else None,
+        "ends": list(view.edits_and_ends(described.change, [r.spec for r in related], visit.zone)) if described else [],
         "events": [event(record, ratifications) for record in records],
         "starts": [(each, grounds(each), list(view.basis(each.record, ratifications))) for each in starts],
     }

@@ -29,7 +29,7 @@ from lockflight.operations.matters import (
     why_closed,
 )
 from lockflight.operations.rejections import rejections_to_accept
-from lockflight.policy.account.course import review_acts
+from lockflight.policy.account.decisions import review_acts
 from lockflight.policy.account.request import SKIPPED, subject
 from lockflight.policy.account.statements import HISTORY, Part, by_label
 from lockflight.policy.changes.answers import open_deferrals, rejecting_entry

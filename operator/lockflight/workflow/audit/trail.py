@@ -61,6 +61,7 @@ from lockflight.policy.audit.chain import (
     next_record,
     rule_changed,
     rule_deleted,
+    with_earliest_time,
 )
 from lockflight.policy.audit.events import Compared, read
 from lockflight.policy.audit.facts import LOST_KEY, describe_unreadable
@@ -80,7 +81,7 @@ from lockflight.policy.terms.persons import Persons
 from lockflight.ports.audit import Archive, Span, TimeLimit, archived_numbers
 from lockflight.ports.errors import PortError, UnreachableError
 from lockflight.ports.kubernetes import Hub
-from lockflight.ports.operator import Clock
+from lockflight.ports.operator import Clock, Leadership, unwatched_since
 from lockflight.workflow.audit.reading import stream_records
 from lockflight.workflow.audit.release_record import seal_adverse_events, seal_events_of_promotion
 from lockflight.workflow.audit.unsealed import EntryKey, entries_after_archived_end, unsealed_entries
@@ -203,8 +204,18 @@ class AuditTrail:
     Reading years of records takes a while, so each chain can be used as soon as the list has passed it.
     """
 
-    def __init__(self, hub: Hub, clock: Clock, root: str, archive: Archive | None = None, *, persons: Persons) -> None:
-        """``root`` is the operator's namespace."""
+    def __init__(
+        self,
+        hub: Hub,
+        clock: Clock,
+        root: str,
+        archive: Archive | None = None,
+        *,
+        persons: Persons,
+        leadership: Leadership | None = None,
+    ) -> None:
+        """``root`` is the operator's namespace. ``leadership`` tells of an outage before this process."""
+        self._leadership = leadership
         self._archive = archive
         self._limit, self._listing_limit = TimeLimit(), TimeLimit()
         self._persons = persons
@@ -339,7 +350,9 @@ class AuditTrail:
         while not entry.is_among(chain.sealed):
             if chain.problem:
                 raise UnreachableError(chain.problem)
-            spec = next_record(stack, chain.head, attributed(entry, self._persons), self._clock.now())
+            now = self._clock.now()
+            not_before = unwatched_since(self._leadership, now) if self._leadership else None
+            spec = next_record(stack, chain.head, with_earliest_time(attributed(entry, self._persons), not_before), now)
             if await self._hub.create(record_manifest(spec, self._root)) is not None:
                 chain.add(spec)
             else:

@@ -29,7 +29,7 @@ from lockflight.policy.changes.back_out import first_rollback
 from lockflight.policy.changes.base_failures import with_base_failures
 from lockflight.policy.changes.base_release import is_overtaken
 from lockflight.policy.changes.bulk import next_free_slot, schedule_conflicts
-from lockflight.policy.changes.change import current_uses, observed_approvals
+from lockflight.policy.changes.change import current_uses, with_entries_seen
 from lockflight.policy.changes.emergency import owes_ratification
 from lockflight.policy.changes.leaving import needs_normal_change
 from lockflight.policy.changes.lifecycle import awaits_only_review
@@ -48,6 +48,7 @@ from lockflight.policy.snapshot import EffectiveEnvironment, with_observed
 from lockflight.policy.terms.digests import change_digest
 from lockflight.policy.terms.plan import PlanProblem
 from lockflight.policy.terms.verdicts import Verdict, passed
+from lockflight.ports.operator import unwatched_since
 from lockflight.workflow.audit.release_record import adverse_events
 from lockflight.workflow.change import assess as activities
 from lockflight.workflow.change.assess import Assessment as EnvironmentAssessment
@@ -188,10 +189,7 @@ async def with_plans(  # noqa: PLR0913
         # Nobody can decide without a plan, and the release or the environment may be gone for good.
         plans, digest = change.status.plans, change.status.plan_digest
     # People decided on the stored plans, so their approvals are recorded before those are replaced.
-    if change.status.plans:
-        change = change.with_fields(
-            status=change.status.with_fields(observed=observed_approvals(change, deps.clock.now()))
-        )
+    change = with_entries_seen(change, deps.clock.now(), unwatched_since(deps.leadership, deps.clock.now()))
     replaced = tuple(each for deployed in releases for each in replaced_failures(deployed, promotions))
     status = change.status.with_fields(
         plans=plans,

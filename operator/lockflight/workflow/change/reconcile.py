@@ -18,7 +18,7 @@ from lockflight.policy.changes.change import observed_approvals
 from lockflight.policy.changes.emergency import add_debts
 from lockflight.policy.changes.pauses import has_unseen_end_of_hold
 from lockflight.policy.promotion.change_decision import ChangeDecision, decide_change
-from lockflight.ports.operator import Severity
+from lockflight.ports.operator import Severity, unwatched_since
 from lockflight.workflow.audit import trail
 from lockflight.workflow.change.consequences import with_consequences
 from lockflight.workflow.change.debts import debts_owed_again
@@ -170,7 +170,7 @@ async def record_use(  # noqa: PLR0913
         "used_by": (*other_uses, use),
         "debts": add_debts(change.status.debts, (*owes, *debts_owed_again(deps, change, promotion))),
         # The change itself may not have been reconciled since the last approval.
-        "observed": observed_approvals(change, use.at),
+        "observed": observed_approvals(change, use.at, unwatched_since(deps.leadership, use.at)),
         "covers": with_coverage(change, covers).status.covers,
         # From now on, it must not be deleted. Its phase follows up to ten seconds later.
         "in_use": True,

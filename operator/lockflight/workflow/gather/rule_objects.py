@@ -51,6 +51,7 @@ from lockflight.policy.terms.baselines import baseline_for_tier
 from lockflight.policy.terms.persons import Persons
 from lockflight.policy.terms.rights import Question, Rights
 from lockflight.ports.errors import PortError
+from lockflight.ports.operator import unwatched_since
 from lockflight.workflow.gather.rule_lookup import calendar_namespaces, calendar_of, uses_of
 from lockflight.workflow.runtime.deps import Deps
 from lockflight.workflow.runtime.status import write_status
@@ -346,6 +347,7 @@ def _status_fields(
     generation = in_force.generation if in_force is not None and not versions.edit_waits else rule.metadata.generation
     new = isinstance(rule, FreezeWindow) and generation == 1
     open_ = status.approved or new or not needs
+    now = deps.clock.now()
     update = {
         "plan_digest": status.digest if needs else None,
         "approvals_summary": status.count.summary if needs and not new else None,
@@ -353,7 +355,7 @@ def _status_fields(
         "uncounted_approvals": status.count.uncounted if needs else None,
         "how_to_approve": status.approve_command if needs and not open_ and not status.count.rejected_by else None,
         "governance": governance,
-        "observed": first_seen(rule.status.approvals, rule.status.observed, deps.clock.now()),
+        "observed": first_seen(rule.status.approvals, rule.status.observed, now, unwatched_since(deps.leadership, now)),
         "approved_spec": versions.approved_spec,
         "in_force": in_force,
     }
