@@ -97,6 +97,7 @@ SLOW = (
     # Long stories about what people are told, or about how a release gets through.
     "tests/accounts/test_first_screen.py",
     "tests/accounts/test_histories.py",
+    "tests/accounts/test_past.py",
     "tests/transcripts/test_fixes.py",
     "tests/transcripts/test_trains.py",
     "tests/simulation/test_obedient_user.py",

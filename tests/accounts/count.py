@@ -13,6 +13,7 @@ from tests.accounts.histories import HISTORIES, readings_of
 from tests.accounts.table import Channel
 
 _SUFFIXES = {Channel.PAGE: "html", Channel.JSON: "json", Channel.RECORD: "md", Channel.MINUTES: "md"}
+_SUFFIXES |= {Channel.CSV: "csv", Channel.PACK: "md", Channel.DELIVERY: "md"}
 
 
 def _write(folder: Path, readings: list[Reading], cells: list[Cell]) -> None:

@@ -28,6 +28,8 @@ class Fact:
     """The change in which it happened, and which has it as a decision of its own."""
     reason_for: str = ""
     """The row of the event for which somebody has written this."""
+    denial: str = ""
+    """What contradicts just this fact."""
 
 
 @dataclass(frozen=True)
@@ -90,7 +92,8 @@ def cells_of(readings: Iterable[Reading]) -> list[Cell]:
 def _judge(fact: Fact, reading: Reading) -> tuple[Flaw | None, str]:
     row = ROWS[fact.row]
     duty, passages = row.duties[reading.channel], reading.passages
-    if denial := row.denial and _find([each for each in passages if _may_be_about(each, fact)], row.denial):
+    false = fact.denial or row.denial
+    if denial := false and _find([each for each in passages if _may_be_about(each, fact)], false):
         return Flaw.DENIED, denial
     if duty is HIDES:
         # Also where no reader would see it, such as in an attribute.

@@ -7,6 +7,7 @@ import asyncio
 import json
 from collections.abc import Awaitable, Callable
 from dataclasses import replace
+from datetime import date
 from pathlib import Path
 
 from lockflight.api.auditrecord import AuditAction
@@ -15,14 +16,14 @@ from lockflight.api.history import EventType
 from lockflight.api.routes import RouteKind
 from lockflight.ports.helm import HelmJob, Rendered
 from tests.accounts.facts import Reading
-from tests.accounts.people import AFTERWARDS, ANY_TIME, REQUESTS, People
-from tests.accounts.table import GATES, Channel
+from tests.accounts.people import AFTERWARDS, ANY_TIME, CARRIED_OUT, REQUESTS, People
+from tests.accounts.table import GATES, LISTS, Channel
 from tests.comparing import compare_targets
 from tests.fakes.helm import rendering
 from tests.fakes.metrics_servers import FakeMetricsServers
 from tests.fakes.tools import merged
 from tests.waiting import MAX_WAIT
-from tests.workflow.bank import EVIDENCE
+from tests.workflow.bank import BOARD, EVIDENCE
 from tests.workflow.company import Company, live
 from tests.workflow.fleet import small_fleet
 from tests.workflow.measured import WATCH, MeasuredWorld
@@ -30,17 +31,17 @@ from tests.workflow.test_unreadable_facts import DAMAGE, damage
 from tests.workflow.world import ROOT
 
 FIRST = "payments-1.0.0"
-HISTORIES: dict[str, Callable[[Path], Awaitable[list[Reading]]]] = {}
+HISTORIES: dict[str, Callable[..., Awaitable[People]]] = {}
 _PLAYED: dict[str, list[Reading]] = {}
 
 
 def history(beginning=live):
     def register(play):
-        async def played(folder: Path) -> list[Reading]:
-            people = People(await beginning(folder))
+        async def played(folder: Path, **options) -> People:
+            people = People(await beginning(folder), **options)
             _note_first_release(people)
             await play(people, people.company)
-            return people.readings
+            return people
 
         HISTORIES[play.__name__] = played
         return play
@@ -51,7 +52,7 @@ def history(beginning=live):
 async def readings_of(name: str, folder: Path) -> list[Reading]:
     """Each history is played once."""
     if name not in _PLAYED:
-        _PLAYED[name] = await HISTORIES[name](folder)
+        _PLAYED[name] = (await HISTORIES[name](folder)).readings
     return _PLAYED[name]
 
 
@@ -107,7 +108,72 @@ async def train(people: People, company: Company):
     await company.until("2027-02-23")
     await people.see_deployed(change, "1.1.0")
     await people.review(change, "WithIssues")
-    await people.read(change, *AFTERWARDS, Channel.MINUTES)
+    people.note_count(change, "2/2 cab")
+    people.note_train(change, "2027.02", 1)
+    await people.read(change, *CARRIED_OUT, Channel.MINUTES, Channel.DELIVERY)
+
+
+@history()
+async def second_thoughts(people: People, company: Company):
+    """Approvals end in every way, one comes during an outage, and a held release is overtaken by the next one."""
+    release = await people.build("1.1.0")
+    await people.pass_system_test(release)
+    change = await people.raise_change("chg-2", release, RouteKind.TRAIN)
+    await company.until("2027-02-16")
+    await people.sign_off(release, "uat")
+    await people.approve(change)
+    assessment, editor = people.mark("text"), people.mark("developer")
+    await people.act(change, editor, f"change edit {change} --assessment {assessment}", "edit")
+    people.note_spec(change, {"risk": {"assessment": assessment}})
+    people.note_void(change, f"edit.*{editor}")
+    await people.approve_as_board(change)
+
+    await company.until("2027-02-17")
+    await _require_approvals(company, 3)
+    people.note_void(change, "changeControl")
+    await people.act(change, people.mark("manager"), f"change hold {change} --reason Wait", "on hold")
+    await people.act(change, people.mark("manager"), f"change unhold {change}", "hold.*ended")
+    await company.until("2027-02-18")
+    await people.approve_unseen(change, hours=2)
+    await people.approve_as_board(change)
+    await people.read(change, Channel.MINUTES, Channel.RECORD)
+    await people.act(change, people.mark("manager"), f"hold {release} --reason Leak", "on hold|PutOnHold")
+
+    await company.until("2027-02-25", hour=9)
+    people.note_void(change, "expire")
+    await company.until("2027-03-01")
+    await _require_approvals(company, 2)
+    successor = await people.build("1.2.0")
+    await people.pass_system_test(successor)
+    later = await people.raise_change("chg-3", successor, RouteKind.TRAIN, contains=[release])
+    await company.until("2027-03-16")
+    await people.sign_off(successor, "uat")
+    await people.approve_as_board(later)
+    await company.until("2027-03-23")
+    await people.see_deployed(later, "1.2.0")
+    people.note_train(later, "2027.02", 0)
+    people.note_train(later, "2027.03", 1)
+    await people.read(later, *LISTS, Channel.DELIVERY)
+    people.note_count(change, "0/[23] cab")
+    await people.read(change, *AFTERWARDS)
+
+
+@history()
+async def refused_emergency(people: People, company: Company):
+    """One member of the board ratifies an emergency, and another refuses."""
+    fix = await people.build("1.0.1", f"--hotfix-of {FIRST}")
+    change, person = "chg-2", people.mark("engineer")
+    await people.run(person, f"emergency deploy {fix} --env production --incident INC-7 --reason Down --name {change}")
+    people.note_change(change, person, RouteKind.EMERGENCY, {"releaseRef": {"name": fix}, "type": "Emergency"})
+    await people.approve(change, role="ecab")
+    await people.test(fix, "system-test")
+    await people.see_deployed(change, "1.0.1")
+    await company.until("2027-02-04")
+    await people.approve(change, ratifies=True)
+    await people.read(change, *LISTS)
+    await people.run(member := people.mark("member"), f"reject {change} --role cab --reason Needless")
+    people.note_decision("ratification refused", change, member)
+    await people.read(change, *CARRIED_OUT, Channel.MINUTES)
 
 
 @history()
@@ -135,10 +201,12 @@ async def late_replacement(people: People, company: Company):
     await people.pass_system_test(fix)
     await people.approve(change)
     reason = people.note_event_with_reason(EventType.TRAIN_HELD, change, holder := people.mark("manager"))
-    await people.run(holder, f"train hold --reason {reason}")
+    await people.act(change, holder, f"train hold --reason {reason}", "train.*on hold")
     await people.read(change, *REQUESTS)
     await people.approve_as_board(change)
     await people.read(change, Channel.MINUTES, Channel.RECORD)
+    await people.act(change, people.mark("manager"), "train unhold", "ended by")
+    await people.read(change, Channel.RECORD, Channel.AUDIT, Channel.PACK)
 
 
 @history()
@@ -153,6 +221,7 @@ async def second_attempt(people: People, company: Company):
     await company.until("2027-02-17")
     await people.approve_with_condition(first)
     await people.reject(first)
+    people.note_count(first, "1/2 cab")
     await people.read(first, *AFTERWARDS, Channel.MINUTES)
 
     await people.run("jo", f"hold {release} --reason Wait")
@@ -200,7 +269,7 @@ async def rolled_back(people: People, company: Company):
     await people.approve_as_board(back)
     await people.see_deployed(back, "1.0.0")
     await people.review(back)
-    await people.read(back, *AFTERWARDS, Channel.MINUTES)
+    await people.read(back, *CARRIED_OUT, Channel.MINUTES)
     await people.read(change, *AFTERWARDS)
     await _next_train(people, release)
 
@@ -259,7 +328,10 @@ async def standard(people: People, company: Company):
     await people.read(change, Channel.TICKET)
     await company.until("2027-02-04")
     await people.see_deployed(change, "1.0.1")
-    await people.read(change, *AFTERWARDS)
+    for member in BOARD:
+        people.note("approval that counted", change, member, day=date.min)
+    people.note_train(change, "2027.01", 1)
+    await people.read(change, *CARRIED_OUT, Channel.DELIVERY)
 
     change = await people.raise_change("chg-3", candidate, RouteKind.TRAIN)
     people.note("lost fix", change, patch)
@@ -305,7 +377,7 @@ async def hotfix(people: People, company: Company):
     await company.advance(hours=25)
     await people.see_deployed(change, "1.0.1")
     await people.review(change)
-    await people.read(change, *AFTERWARDS)
+    await people.read(change, *CARRIED_OUT)
 
 
 @history()
@@ -345,7 +417,7 @@ async def emergency(people: People, company: Company):
     reviewer = await people.review(change, "WithIssues", f"{accepts} --security-impact {impact}")
     people.note("review.securityImpact", change, impact)
     people.note_decision("review.accepts", change, reviewer, near=[GATES[Bypass.SOAK]])
-    await people.read(change, *AFTERWARDS, Channel.MINUTES)
+    await people.read(change, *CARRIED_OUT, Channel.MINUTES)
 
 
 @history()
@@ -448,6 +520,29 @@ async def several_services(people: People, company: Company):
     await people.read(change, *AFTERWARDS, Channel.MINUTES)
 
 
+async def much_later(people: People) -> None:
+    """Nothing of this may reach back: other rules, the end of all open changes, and one more release in production."""
+    company = people.company
+    await company.until("2027-04-01")
+    people.after_step(company, "April 1")
+    await _require_approvals(company, 3)
+    people.after_step(company, "a stricter rule")
+    for each in company.cluster.everything():
+        if each.kind == "ChangeRequest" and each.status.phase in ("Assess", "Authorize", "Scheduled", "OnHold"):
+            await people.run("jo", f"-n {each.metadata.namespace} change cancel {each.metadata.name} --reason Old")
+    await _require_approvals(company, 1)
+    release = await people.build(
+        "2.0.0", application=(await company.status("Environment", "production"))["targets"][0]["application"]
+    )
+    await company.run(
+        "jo", f"emergency deploy {release} --env production --incident INC-9 --reason Down --name last", exit_code=None
+    )
+    await company.run("erin", "approve last --role ecab", exit_code=None)
+    company.unreported = set()
+    await company.until("2027-04-30")
+    people.after_step(company, "one more release")
+
+
 def _note_first_release(people: People) -> None:
     """What ``live`` has done."""
     people.note("build", FIRST, "jo")
@@ -506,6 +601,13 @@ async def _remove(people: People, release: str, options: str, removal: dict[str,
 async def _edit_environment(company: Company, name: str, **patch: object) -> None:
     await company.edit("Environment", name, **merged((await company.raw("Environment", name))["spec"], patch))
     await company.settle()
+    await company.approve_rules()
+
+
+async def _require_approvals(company: Company, count: int) -> None:
+    control = company.cluster.raw("Environment", ROOT, "production")["spec"]["changeControl"]
+    needs = {"normal": {"approvals": [{"role": "cab", "count": count}]}}
+    await company.edit_rule("Environment", "production", changeControl=merged(control, needs))
     await company.approve_rules()
 
 

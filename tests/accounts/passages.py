@@ -3,6 +3,8 @@
 A passage is what a reader takes in as one statement: a line, an item, or a row, with the heading and labels above it.
 """
 
+import csv
+import io
 import json
 import re
 from collections.abc import Iterator
@@ -53,6 +55,11 @@ def of_markdown(text: str) -> list[str]:
         elif line.strip():
             passages.append(_joined(heading, line))
     return passages
+
+
+def of_csv(text: str) -> list[str]:
+    headers, *rows = csv.reader(io.StringIO(text, newline=""))
+    return [_row(headers, cells) for cells in rows]
 
 
 def of_json(text: str) -> list[str]:

@@ -5,8 +5,9 @@ import json
 import re
 import shlex
 from base64 import b64encode
-from collections.abc import Iterator, Mapping, Sequence
+from collections.abc import Callable, Iterator, Mapping, Sequence
 from dataclasses import dataclass, replace
+from datetime import date, timedelta
 from itertools import count
 
 from lockflight.api.history import EventType
@@ -16,6 +17,7 @@ from tests.accounts.facts import Fact, Reading, pattern_of
 from tests.accounts.table import (
     FIELDS,
     IN_CONTAINED_RELEASE,
+    LISTS,
     NEVER_ASKED_FOR,
     OTHER_REQUESTS,
     ROUTINE_IN_TESTS,
@@ -29,7 +31,8 @@ from tests.workflow.company import TESTS, Company
 
 ANY_TIME = (Channel.PAGE, Channel.DIFF, Channel.JSON)
 REQUESTS = (*ANY_TIME, Channel.AGENDA, Channel.NOTIFICATION, Channel.TICKET)
-AFTERWARDS = (*ANY_TIME, Channel.RECORD, Channel.AUDIT)
+AFTERWARDS = (*ANY_TIME, Channel.RECORD, Channel.AUDIT, Channel.PACK)
+CARRIED_OUT = (*AFTERWARDS, *LISTS)
 
 _TESTS_IN = {"integration": ("regression",), "system-test": ("regression", "security")}
 _ROLES = {"system-test": "qa", "uat": "business"}
@@ -76,8 +79,10 @@ def _is_routine(fact: Fact) -> bool:
 
 
 class People:
-    def __init__(self, company: Company) -> None:
-        self.company = company
+    def __init__(self, company: Company, after_step: Callable[[Company, str], None] = lambda *_: None) -> None:
+        self.company, self.after_step = company, after_step
+        self._approvers: dict[str, dict[str, str]] = {}
+        """By change: whose approval stands, and in which role."""
         self.facts: list[Fact] = []
         self.readings: list[Reading] = []
         self._changes: dict[str, _Change] = {}
@@ -159,6 +164,7 @@ class People:
 
     async def read(self, change: str, *wanted: Channel) -> None:
         await self.company.settle()
+        self.after_step(self.company, f"reading {change}")
         for channel in wanted:
             text = await channels.read(self.company, channel, self._changes[change].namespace, change)
             self._have_read(change, channel, text)
@@ -195,7 +201,18 @@ class People:
 
     async def run(self, person: str, line: str) -> str:
         with channels.wide_terminal():
-            return await self.company.run(person, line)
+            printed = await self.company.run(person, line)
+        self.after_step(self.company, f"{person}: {line}")
+        return printed
+
+    def next_minute(self) -> str:
+        """Moves on to a minute in which nothing has happened yet, and returns it."""
+        clock = self.company.clock
+        clock.move_to(clock.now().replace(second=0, microsecond=0) + timedelta(minutes=1))
+        return self.minute()
+
+    def minute(self) -> str:
+        return f"{self.company.clock.now():%Y-%m-%dT%H:%M:00Z}"
 
     async def build(self, version: str, options: str = "", application: str = "payments") -> str:
         release, builder, author = f"{application}-{version}", self.mark("builder"), self.mark("author")
@@ -242,11 +259,16 @@ class People:
     async def sign_off(self, release: str, environment: str, event=EventType.SIGNED_OFF, *, by="") -> str:
         """Returns who did."""
         by, promotion, role = by or self.mark("tester"), self.promotion(release, environment), _ROLES[environment]
+        self.note("role and time of a sign-off", release, by, role, self.next_minute())
         if event is EventType.SIGNED_OFF:
+            self.facts.append(Fact("role of a decision", release, f"{by} {role}", ((by, role),), day=date.min))
             comment = self.note_text("sign-off.comment", release)
             self.note_event(event, release, by, environment=environment)
         else:
             comment = self.note_event_with_reason(event, release, by)
+            self.facts = [
+                each for each in self.facts if (each.row, each.text) != ("role of a decision", f"{by} {role}")
+            ]
         if event is EventType.SIGN_OFF_DEFERRED:
             # Only the page has a button for this.
             raw = await self.company.raw("Promotion", promotion)
@@ -276,6 +298,23 @@ class People:
     async def see_deployed(self, change: str, version: str) -> None:
         assert await self.company.running("production") == {"app": version}, await self.run("jo", f"why {change}")
         self.note("deployment", change, "production")
+        self.note("time of a deployment", change, self.minute())
+        for person, role in self._approvers.get(change, {}).items():
+            self.note_decision("approval that counted", change, person, role, day=date.min)
+
+    def note_train(self, change: str, train: str, deployments: int) -> None:
+        self.note("deployments of a train", change, near=[rf"train {re.escape(train)}; deployments {deployments};"])
+
+    def note_count(self, change: str, count: str) -> None:
+        """Of a change that can get no further approval."""
+        self.note("count of approvals", change, near=[count], denial=rf"(?!{count})\b\d/\d cab")
+
+    def note_void(self, change: str, cause: str, *people: str) -> None:
+        """The approvals of these people, or else of all, end in this minute. ``cause`` is a pattern."""
+        for person in people or list(self._approvers[change]):
+            del self._approvers[change][person]
+            self.note("end of a decision", change, person, self.minute(), near=["approved", cause])
+            self.note("void approval", change, person, denial=rf"(?:Fact Approved by; Value|^Approved by:).*{person}")
 
     # Changes
 
@@ -315,6 +354,8 @@ class People:
         line = f"approve {change} --role {role} --comment {comment} {options}"
         await self._decide(change, person, line, Channel.RATIFY if ratifies else Channel.APPROVE)
         self.note_decision("ratification" if ratifies else "approval.Approved", change, person)
+        if not ratifies:
+            self._approvers.setdefault(change, {})[person] = role
         self.note_decision("approval.comment", change, comment)
         return person
 
@@ -342,6 +383,7 @@ class People:
     async def withdraw(self, change: str, person: str) -> None:
         await self._decide(change, person, f"withdraw {change} --role cab --comment {(comment := self.mark('text'))}")
         self.note_decision("approval.Withdrawn", change, person)
+        self.note_void(change, "withdr", person)
         self.note_decision("approval.comment", change, comment)
 
     async def defer(self, change: str) -> None:
@@ -366,7 +408,12 @@ class People:
         return person
 
     def note_decision(self, row: str, change: str, *values: str, **more) -> None:
-        self.note(row, change, *values, day=self.company.clock.now().date(), **more)
+        self.note(row, change, *values, **{"day": self.company.clock.now().date(), **more})
+
+    async def act(self, change: str, person: str, line: str, words: str) -> None:
+        """For a command that edits a change or its release."""
+        self.note("person and time of an edit", change, person, self.next_minute(), near=[words])
+        await self.run(person, line)
 
     def _note_objection(self, row: str, event: EventType, change: str, person: str, text: str) -> None:
         self.note_decision(row, change, person)
@@ -379,9 +426,22 @@ class People:
             self._note_reason(event, release, text, outside=change)
 
     async def _decide(self, change: str, person: str, line: str, channel: Channel | None = None) -> None:
+        minute, role = self.next_minute(), line.partition("--role ")[2].split()[0]
         printed = await self.run(person, f"-n {self._changes[change].namespace} {line}")
         if channel is not None:
             self._have_read(change, channel, channels.before_question(printed))
+        self.note_decision("role of a decision", change, person, role)
+        self.note_decision("time of a decision", change, person, minute)
+
+    async def approve_unseen(self, change: str, hours: int) -> None:
+        """Somebody approves while no operator runs."""
+        person, company, since = self.mark("member"), self.company, self.next_minute()
+        stopped_at = company.clock.now()
+        company.decide("ChangeRequest", company.stack, change, person)
+        company.clock.advance(timedelta(hours=hours))
+        await company.restart(down_since=stopped_at)
+        self._approvers.setdefault(change, {})[person] = "cab"
+        self.note_decision("time of a decision", change, person, since, self.minute())
 
     def _raw(self, change: str):
         return self.company.cluster.raw("ChangeRequest", self._changes[change].namespace, change)

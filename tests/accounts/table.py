@@ -27,10 +27,19 @@ class Channel(StrEnum):
     STACK_NOTIFICATION = "notification-in-stack"
     """What one stack is sent about a bulk change."""
     TICKET = "ticket"
+    LIST = "audit-list"
+    """Its rows on the page Audit."""
+    CSV = "audit-csv"
+    PACK = "pack"
+    DELIVERY = "delivery"
 
 
-COMPLETE = (Channel.APPROVE, Channel.RATIFY, Channel.REVIEW, Channel.DIFF, Channel.JSON, Channel.PAGE, Channel.RECORD)
+COMPLETE = (
+    Channel.APPROVE, Channel.RATIFY, Channel.REVIEW, Channel.DIFF, Channel.JSON, Channel.PAGE, Channel.RECORD,
+    Channel.PACK,
+)  # fmt: skip
 """These omit nothing."""
+LISTS = (Channel.LIST, Channel.CSV)
 NOTIFICATIONS = (Channel.NOTIFICATION, Channel.STACK_NOTIFICATION)
 OTHER_REQUESTS = (Channel.AGENDA, *NOTIFICATIONS, Channel.TICKET)
 """These ask for an approval, too, and so they have to say where to read the rest."""
@@ -61,7 +70,13 @@ def _duties(agenda, minutes, audit, notification, ticket) -> Duties:
         Channel.MINUTES: minutes,
         Channel.AUDIT: audit,
         Channel.TICKET: ticket,
+        **dict.fromkeys(LISTS, Omits("A row says what was carried out, and on whose word. The record has the rest.")),
+        Channel.DELIVERY: Omits("It only counts."),
     }
+
+
+def _listed(duties: Duties, duty: Duty = SHOWS) -> Duties:
+    return {**duties, **dict.fromkeys(LISTS, duty)}
 
 
 _ELSEWHERE = Omits("It permits nothing, and the request says where to read the rest.")
@@ -221,7 +236,9 @@ DECISIONS = {
     "approval.takesBack": Row(DECISION, r"tak(?:es|en|ing) back"),
     "approval.onBehalfOf": Row(DECISION, r"\bfor\b|behalf|deputy"),
     "approval.acceptsLossOf": Row(DECISION, r"accept"),
-    "ratification": Row(DECISION, r"ratif", denial=r"nobody (?:has )?ratified"),
+    "ratification": Row(_listed(DECISION), r"ratif", denial=r"nobody (?:has )?ratified"),
+    "ratification refused": Row(_listed(DECISION), r"refus", denial=r"^(?!.*(?:refus|cab:|\bwhen\b)).*ratified by"),
+    "role of a decision": Row(DECISION),
     **{f"review.{each}": Row(DECISION, words, denial=_NO_REVIEW) for each, words in _OUTCOMES.items()},
     "review.summary": Row(COMMENT),
     "review.accepts": Row(DECISION, r"accept"),
@@ -259,7 +276,7 @@ WAY = {
     "skipped tier": Row(EXCEPTION, _SKIP, denial=_NO_EXCEPTIONS),
     "lost fix": Row(PERMIT, r"\bundo|\blos[est]"),
     "deployment": Row(
-        PROGRESS,
+        _listed(PROGRESS),
         r"(?<!not )(?<!not been )(?:deployed|applied|succeeded|finished|went live)",
         denial="nothing was deployed",
     ),
@@ -346,6 +363,21 @@ NEVER_ASKED_FOR = {
     "what runs": Row(STATE, denial=r"nothing (?:runs|is running)"),
 }
 
+_AFTERWARD = dict.fromkeys(Channel, Omits("Whoever decides needs to know how it stands, and not since when."))
+_ON_RECORD = {**_AFTERWARD, **dict.fromkeys((Channel.RECORD, Channel.AUDIT, Channel.PACK), SHOWS)}
+
+FOR_AUDITORS = {
+    "time of a decision": Row({**_ON_RECORD, Channel.MINUTES: SHOWS}),
+    "role and time of a sign-off": Row({**_ON_RECORD, Channel.AUDIT: _IN_RECORD}, _SIGN_OFF),
+    "time of a deployment": Row(_listed(_ON_RECORD), r"deploy|rollback|removal"),
+    "person and time of an edit": Row(_ON_RECORD),
+    "end of a decision": Row(_ON_RECORD),
+    "approval that counted": Row(_listed(_ON_RECORD), r"approved by"),
+    "void approval": Row(_listed(_AFTERWARD, HIDES)),
+    "count of approvals": Row({**_AFTERWARD, **dict.fromkeys((Channel.RECORD, Channel.PACK), SHOWS)}),
+    "deployments of a train": Row({**_AFTERWARD, Channel.DELIVERY: SHOWS}),
+}
+
 WHERE_TO_READ = "where to read the rest"
 
 ROWS = {
@@ -358,5 +390,6 @@ ROWS = {
     },
     **ROUTES,
     **NEVER_ASKED_FOR,
+    **FOR_AUDITORS,
     WHERE_TO_READ: Row({**STATE, **dict.fromkeys(OTHER_REQUESTS, SHOWS)}),
 }

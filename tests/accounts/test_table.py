@@ -13,7 +13,17 @@ from lockflight.api.history import EventType
 from lockflight.api.routes import RouteKind
 from tests.accounts.channels import passages_of
 from tests.accounts.facts import Fact, Flaw, Reading, cells_of, pattern_of
-from tests.accounts.table import COMPLETE, FIELDS, NAMES, NEVER_ASKED_FOR, ROWS, SHOWS, WHERE_TO_READ, Channel
+from tests.accounts.table import (
+    COMPLETE,
+    FIELDS,
+    FOR_AUDITORS,
+    NAMES,
+    NEVER_ASKED_FOR,
+    ROWS,
+    SHOWS,
+    WHERE_TO_READ,
+    Channel,
+)
 
 _STAMPS = {"by", "groups", "generation", "planDigest", "role"}
 """Every decision has these. They are no kind of decision."""
@@ -60,7 +70,8 @@ def test_every_kind_of_decision_event_and_route_has_a_row(prefix, names):
 def test_every_row_has_a_duty_for_every_channel_and_the_complete_ones_omit_nothing():
     for name, row in ROWS.items():
         assert row.duties.keys() == set(Channel), name
-        assert name in (*NEVER_ASKED_FOR, WHERE_TO_READ) or {row.duties[each] for each in COMPLETE} == {SHOWS}, name
+        is_for_everybody = name not in (*NEVER_ASKED_FOR, *FOR_AUDITORS, WHERE_TO_READ)
+        assert not is_for_everybody or {row.duties[each] for each in COMPLETE} == {SHOWS}, name
         assert NAMES not in row.duties.values() or row.kind or row.near, name
 
 
