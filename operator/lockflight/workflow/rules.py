@@ -426,7 +426,11 @@ def _period(name: str, spans: NearestSpans) -> Period:
 
 
 async def reconcile_standard_change(deps: Deps, standard: StandardChange) -> datetime | None:
-    """Reconcile once; returns when it expires. Raises PortError."""
+    """Count the approvals and uses of a pattern, and write its status. Returns when it expires. Raises PortError.
+
+    While an edit waits, condition Ready is about the version in force, which changes can still use, and condition
+    Approved is about the edit.
+    """
     now, generation = deps.clock.now(), standard.metadata.generation
     written, uses = as_written(standard), uses_of(deps, standard)
     environments = _environments_of(deps, standard)
@@ -444,6 +448,7 @@ async def reconcile_standard_change(deps: Deps, standard: StandardChange) -> dat
     suspend_after = (rule.suspend_after_failures if rule else None) or DEFAULT_SUSPEND_AFTER
     verdict = check_standard_change(standard, count_in_force, suspend_after, uses, now)
     reason, message = reasons.APPROVED if verdict.open else verdict.reason, verdict.message
+    # Without a rule, no approval is missing, but that must not make the pattern look ready.
     if rule is None:
         reason = reasons.NO_APPROVAL_RULE
         message = "none of the environments it names has changeControl.standard, so it has no effect"
@@ -474,6 +479,7 @@ async def reconcile_standard_change(deps: Deps, standard: StandardChange) -> dat
     )
     before = find(standard.status.conditions, reasons.READY)
     await write_status(deps, standard, status, guarded=True)
+    # An event only marks that the pattern has become usable, or has ceased to be.
     if before is not None and before.status != ("True" if ready else "False"):
         deps.events.emit(standard, Severity.NORMAL if ready else Severity.WARNING, reason, message)
     return verdict.retry_at

@@ -61,7 +61,11 @@ _PRESENT: Final = (
 
 
 def environment_history(environment: Environment, m: Material, start: datetime | None, end: datetime) -> Document:
-    """The history of ``environment`` in [start, end). A ``start`` of None means from the beginning."""
+    """Return the document on what has happened in ``environment`` from ``start`` until just before ``end``.
+
+    A ``start`` of None means from the beginning. The document says what it could not include, so that a missing record
+    or promotion is never taken for a time in which nothing happened.
+    """
     name = environment.metadata.name
 
     def inside(when: datetime | None) -> bool:
@@ -82,6 +86,7 @@ def environment_history(environment: Environment, m: Material, start: datetime |
     promotions = [p for p in m.promotions if p.spec.environment_ref.name == name and is_listed(p)]
     used_changes = {p.status.change for p in promotions}
     changes_here = [c for c in m.changes if name in c.spec.environments]
+    # A change belongs to the period if anything has happened to it then, even without a promotion.
     changes = [
         c
         for c in changes_here
@@ -89,11 +94,13 @@ def environment_history(environment: Environment, m: Material, start: datetime |
     ]
     rules = rules_of_environment(environment, m.records or ())
     in_period = [r for r in m.records or () if inside(r.spec.instant)]
+    # None means that the audit trail was not read, which differs from a period without records.
     records = None if m.records is None else [r for r in in_period if _record_is_of(r, name, promotions)]
     rule_records = [r for r in in_period if r.spec.subject.uid in rules]
     of_changes = (r for r in in_period if name in Event.of(r.spec).environments)
     gaps = gaps_of_environment(m, environment, (start, end), promotions, [*(records or ()), *of_changes])
     sealed = _sealed(name, m, promotions, start, end)
+    # If promotions of the period were deleted, an empty table must not say that nothing was deployed.
     unknown = NOT_KNOWN if sealed or passages_without_promotion(m, m.releases, name, (start, end)) else None
     return document(
         f"Environment {name}",

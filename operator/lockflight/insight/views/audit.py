@@ -479,6 +479,11 @@ def _who(record: AuditRecord) -> str:
 
 
 def _what(record: AuditRecord) -> str:  # noqa: C901
+    """Return what a record says, in one line for the list of records.
+
+    Each type of event has its own few facts that tell it from others of its action. A damaged record shows its problem
+    instead, so that it neither stops the list nor goes missing from it.
+    """
     match event := events.read(record.spec):
         case Unreadable():
             return event.problem
@@ -511,6 +516,7 @@ def _what(record: AuditRecord) -> str:  # noqa: C901
             return describe_record(event)
         case events.SourceRead():
             return f"{event.release}: commit {event.reading.revision} of {event.reading.repository}"
+        # One type stands for both the opening and the closing of the guard.
         case events.GuardChanged() if record.spec.action is AuditAction.GUARD_OPENED:
             return f"{event.namespace} until {event.until}: {event.reason}"
         case events.GuardChanged():
@@ -527,6 +533,7 @@ def _what(record: AuditRecord) -> str:  # noqa: C901
         case events.Reviewed():
             accepted = f", accepts {_cell(event.accepts)}" if event.accepts else ""
             return f"{event.outcome}{accepted}{', asks to revert it' if event.revert_drift else ''}: {event.summary}"
+        # This comes last, because it also matches more specific events, such as a review.
         case Said():
             return ": ".join(filter(None, (", ".join(_terms_of_entry(event)), event.comment)))
         case _:

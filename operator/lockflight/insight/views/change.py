@@ -135,7 +135,11 @@ def change_diff(
     environments: Mapping[str, Environment],
     promotions: Sequence[Promotion],
 ) -> ChangeDiff:
-    """Everything that is shown about a change, from the objects of its stack."""
+    """Return everything that is shown about a change, from the objects of its stack.
+
+    For each environment, it puts the change's plan beside what runs there. An environment that does not exist, or may
+    not be read, still gets its row.
+    """
     plans = {p.environment: p for p in change.status.plans}
     # An earlier promotion can have the same plan with other secret values.
     uses = {use.promotion_uid for use in change.status.used_by}
@@ -146,6 +150,7 @@ def change_diff(
     for name in with_all_targets(change).spec.environments:
         plan, environment = plans.get(name), environments.get(name)
         targets = environment.targets_of(application) if environment else ()
+        # Of several clusters, the one that was deployed last stands for all. `by_cluster` has any differences.
         running = max(targets, key=lambda target: target.deployed_at, default=None)
         rows.append(
             EnvironmentDiff(

@@ -41,7 +41,7 @@ _SignOffs = Mapping[str, Sequence[Act]]
 
 
 def course_of(account: Account, promotions: Sequence[Promotion], records: Iterable[AuditRecordSpec]) -> list[Act]:
-    """All acts in the order of time. One without a time follows the act to which it belongs.
+    """Return all acts under a change in the order of time. One without a time follows the act to which it belongs.
 
     Only ``records`` have the edits, holds, and temporary access, and the times of submissions and sign-offs.
     """
@@ -54,8 +54,10 @@ def course_of(account: Account, promotions: Sequence[Promotion], records: Iterab
     acts = [
         act for each in account.stages if each.promotion_uid not in uses for act in _of_stage(change, each, sign_offs)
     ]
+    # The operator itself raises the change that records an unauthorized modification.
     creator = LOCKFLIGHT if change.spec.unauthorized else meta.creator or "?"
     acts.append(Act("Raised", creator, _seen(meta.creation_timestamp)))
+    # Only the authorization of a start says which approvals overrode a freeze. Its record outlasts the promotion.
     permits = [each.status.authorization for each in promotions if each.metadata.uid in uses]
     permits += (start.authorization for each in records if each.subject.uid in uses and (start := Applied.at(each)))
     passed = (freeze for permit in permits if permit for freeze in permit.freezes)
@@ -72,6 +74,7 @@ def course_of(account: Account, promotions: Sequence[Promotion], records: Iterab
     acts += (Act(_ACCESS[each.action], LOCKFLIGHT, seen_in(each)) for each in own if each.action in _ACCESS)
     acts += edits_of(change, records)
     for end in filter(None, map(ChangeEnded.at, own)):
+        # No person has decided on these ends, so no other act tells of them.
         if end.phase == ChangePhase.EXPIRED or (end.phase == ChangePhase.CANCELED and change.spec.cancel is None):
             acts.append(Act(f"Ended as {end.phase}", LOCKFLIGHT, seen_in(end.record), comment=end.message or ""))
     last, order = _LONG_AGO, []

@@ -14,7 +14,7 @@ _FAILURE: Final = "a failure or a rejection was reported for its release"
 
 
 def revision_statements(change: ChangeRequest, zone: tzinfo | None) -> Iterator[Statement]:
-    """What has voided approvals: failures, new plans, and each edit."""
+    """Yield what has voided approvals of the change: failures, new plans, and each edit."""
     status, revisions = change.status, revisions_of(change)
     approvals = [each for each in status.approvals if each.decision == "Approved"]
     # Without a plan, nothing says that it will be another one.
@@ -35,6 +35,7 @@ def revision_statements(change: ChangeRequest, zone: tzinfo | None) -> Iterator[
         return
     edits = [each for each in revisions if each.former_generation is not None]
     known_since = min((each.former_generation or 0 for each in edits), default=change.metadata.generation)
+    # These approvals are older than the first edit that the status has kept, so only the fact can be told.
     if before := [each for each in approvals if (each.generation or known_since) < known_since]:
         editor = f", last by {change.metadata.last_editor}" if change.metadata.last_editor and not edits else ""
         yield unusual(Part.WAY, "Edited or held", f"{_after(before)}{editor}; the fields are not recorded")
@@ -42,6 +43,7 @@ def revision_statements(change: ChangeRequest, zone: tzinfo | None) -> Iterator[
         after = _after(each for each in approvals if (each.generation or 0) < edit.generation)
         who = f"by {edit.by} {after}" if edit.by else f"{after}; by whom is not recorded"
         rest = [f"and {edit.more_fields} more fields"] if edit.more_fields else []
+        # An edit without fields has raised the generation, and so voided approvals, although nothing differs.
         lines = (*map(_describe_field, edit.fields or ()), *rest) or ("the edit was undone at once",)
         yield replace(unusual(Part.WAY, "Edited", f"{who}{_time(edit, zone)}"), more=lines)
 

@@ -111,6 +111,7 @@ def change_status(  # noqa: PLR0913
     taken the place of its own.
     """
     base, risk = change_base(change.status.plans, {}), _risk(change)
+    # The count depends on when each approval was first seen, and on the uses, so both are updated first.
     observed = observed_approvals(change, now)
     used_by = current_uses(change, promotions)
     change = change.with_fields(status=change.status.with_fields(observed=observed, used_by=used_by))
@@ -145,6 +146,7 @@ def change_status(  # noqa: PLR0913
         reversals=reversals,
         replaced=replaced,
     )
+    # A change from before a service has left must not bring it back. A used one still needs its review.
     if not (verdict.phase.ended or used_by) and (left := _why_service_is_gone(change, release, effective_environments)):
         message = f"{left}: to bring it back, create another change"
         verdict = ChangeState(ChangePhase.CANCELED, reasons.NO_LONGER_MANAGED, message, approved=False)
@@ -160,6 +162,7 @@ def change_status(  # noqa: PLR0913
         ],
     )
     may_start = _may_start(change, verdict.phase, count, promotions)
+    # A standard change is approved by its pattern, so nobody would be asked for its override otherwise.
     if may_start and _lacks_override(change, verdict, count, freezes):
         message = f"{verdict.message}; to override the freeze, it needs {count.missing}"
         verdict = replace(verdict, message=message, awaits_approval=True)
@@ -169,6 +172,7 @@ def change_status(  # noqa: PLR0913
     unmet = count.unmet if may_go_on and change.status.plan_digest is not None else ()
     can_lapse = may_start and change.status.plan_digest is not None
     in_use = verdict.phase in (ChangePhase.IMPLEMENT, ChangePhase.REVIEW)
+    # The requester is only asked for missing statements until the change is used.
     is_open = not verdict.phase.ended and not in_use
     statements = (
         missing_statements(change, rights.persons, production=production, reversals=reversals) if is_open else ()
@@ -207,6 +211,7 @@ def change_status(  # noqa: PLR0913
             waits_for=_waits_for(change, verdict, ratified),
             in_use=in_use,
         ),
+        # While people are still asked, an approval that expires changes what is missing.
         min(filter(None, (verdict.retry_at, count.next_expiry if missing or unmet else None)), default=None),
     )
 

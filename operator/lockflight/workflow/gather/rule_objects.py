@@ -339,12 +339,18 @@ async def stays_in_force(deps: Deps, rule: RuleObject, needs: Sequence[RoleCount
 def _status_fields(
     deps: Deps, rule: RuleObject, versions: Versions, governance: Governance | None, problem: str, *, stays: bool
 ) -> tuple[dict[str, Any], list[Condition]]:
+    """Return the fields of a rule object's status that tell of its approvals, and its condition Approved.
+
+    The message says what is missing, and what applies until then. ``problem`` is why the edit is invalid, and ``stays``
+    whether the last approved version stays in force while the edit waits.
+    """
     status, needs, in_force = (
         RuleStatus(rule, versions.digest or "", versions.count),
         versions.count.needs,
         versions.in_force,
     )
     generation = in_force.generation if in_force is not None and not versions.edit_waits else rule.metadata.generation
+    # A new freeze holds at once. Only its edits need approval.
     new = isinstance(rule, FreezeWindow) and generation == 1
     open_ = status.approved or new or not needs
     now = deps.clock.now()
@@ -359,9 +365,11 @@ def _status_fields(
         "approved_spec": versions.approved_spec,
         "in_force": in_force,
     }
+    # A rule that has never needed approval gets no condition. One that has it must not keep an outdated one.
     if not needs and find(rule.status.conditions, reasons.APPROVED) is None:
         return update, []
     refused = {entry.plan_digest for entry in rule.status.approvals if entry.decision != "Approved"}
+    # Emergencies and rollbacks go on under the last approved version, unless there is none, or it was refused.
     stops_repairs = in_force is None or in_force.plan_digest in refused
     effect = f"no {'release' if stops_repairs else 'planned release'} may enter where it applies"
     if stays and in_force is not None and versions.edit_waits:
@@ -375,6 +383,7 @@ def _status_fields(
             reasons.EFFECTIVE_IMMEDIATELY,
             "a new freeze takes effect immediately; only later edits need approval",
         )
+    # No approval puts an invalid edit into force, so people are asked to correct it instead.
     elif problem and versions.edit_waits and not status.count.rejected_by:
         open_, reason = False, reasons.EDIT_INVALID
         message = f"version {generation} has to be corrected: {problem}; until then, {effect}"
@@ -393,17 +402,19 @@ async def assign_trains(
     promotions: Sequence[Promotion],
     effective_environments: Mapping[str, EffectiveEnvironment],
 ) -> tuple[tuple[Boarded, ...], datetime | None]:
-    """The trains of ``release``, and when to assign them again.
+    """Return the trains of the release, one for each calendar, and when to assign them again.
 
-    A new release gets a train. It moves to the next one only if its train departs while a deployment is waiting,
-    and not once it is live. Its times follow the calendar until it starts in production. Where rules need approval, a
+    A new release gets a train. It moves to the next one only if its train departs while a deployment is waiting, and
+    not once it is live. Its times follow the calendar until it starts in production. Where rules need approval, a
     calendar without an approved version changes nothing.
     """
+    # An adoption takes no train.
     if release.spec.adopts is not None:
         return (), None
     stack, now = release.metadata.namespace, deps.clock.now()
     rows = {row.calendar: row for row in release.status.trains}
     production = [name for name, each in effective_environments.items() if each.spec.tier is Tier.PRODUCTION]
+    # A rollback or a removal that waits does not make the release miss its train.
     deployments = [p for p in promotions if is_open(p) and p.spec.action is Action.DEPLOY]
     deployments = [] if is_live(release, production) else deployments
     follows_calendar = _has_yet_to_start(release, deployments, production)
@@ -428,6 +439,7 @@ async def assign_trains(
             except InvalidTime, UnknownTrain:
                 # The gate reports it. No train is assigned until the calendar is fixed.
                 continue
+            # Only a release whose deployment waits can miss a train. Any other keeps the one that it has.
             if not waits and not fresh and not set(row.missed) <= set(boarded.missed if boarded else ()):
                 continue
             if row != boarded and not await calendar_approved(deps, calendar, needs, stack):
@@ -436,6 +448,7 @@ async def assign_trains(
                     times.append(now + deps.options.plan_retry)
                 continue
             rows[calendar_key(calendar)] = row
+        # If it still waits when its train leaves, it has to get the next one then.
         if waits:
             times.append(rows[calendar_key(calendar)].production_until)
     return tuple(rows.values()), min(times, default=None)
