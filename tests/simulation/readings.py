@@ -15,6 +15,7 @@ from lockflight.insight.documents.overview import Completeness, audit_overview
 from lockflight.insight.population import RecordedChange, recorded_changes
 from lockflight.insight.views import board
 from lockflight.insight.views.audit import Scope
+from lockflight.policy.audit.events import Unreadable, read
 from lockflight.policy.delivery import recent_figures
 from lockflight.policy.history.deliveries import DeliveryRecords
 from lockflight.policy.record_comparison import ActualState, Deployed, compare
@@ -92,6 +93,8 @@ async def read_reports(stage: Stage) -> None:
         [o for o in objects if isinstance(o, kind)] for kind in (Promotion, ChangeRequest, Release)
     )
     unauthorized = [each.metadata.name for each in changes if each.spec.unauthorized]
+    unreadable = [event.problem for each in chains if isinstance(event := read(each.spec), Unreadable)]
+    model.expect(7, "records", not unreadable, f"the operator has written what cannot be read: {unreadable[:2]}")
     statements.check_trail(model, await _audit_verify(stage, promotions, changes), unauthorized)
 
     population = recorded_changes(records, now - _YEAR, now + _YEAR, "Production")

@@ -8,7 +8,6 @@ from pathlib import Path
 import lockflight
 
 SOURCE = Path(lockflight.__file__).parent
-REPLAYS = {"formats/records.py", "insight/recorded_fates.py", "policy/audit/deliveries.py"}
 
 
 @cache
@@ -62,7 +61,7 @@ def test_only_the_types_of_events_look_into_the_facts_of_a_record():
         return any(isinstance(each, ast.Attribute) and each.attr == "facts" for each in used)
 
     # The chain seals and hashes them, whatever they say.
-    assert _files_with(".facts", touches_them) == {"policy/audit/events.py", "policy/audit/chain.py"} | REPLAYS
+    assert _files_with(".facts", touches_them) == {"policy/audit/events.py", "policy/audit/chain.py"}
 
 
 def test_what_people_write_has_one_reader():

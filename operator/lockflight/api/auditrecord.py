@@ -4,9 +4,11 @@ import re
 from collections.abc import Mapping
 from datetime import datetime
 from enum import StrEnum
+from hashlib import sha256
 from typing import Annotated, Any, Literal, Self
 
 from pydantic import Field, ModelWrapValidatorHandler, SerializerFunctionWrapHandler, model_serializer, model_validator
+from pydantic_core import to_json
 
 from lockflight.api.common import API_VERSION, Cel, Digest, Groups, Meta, ObjectName, Schema, Uid, rules
 from lockflight.formats import spellings
@@ -147,6 +149,24 @@ class AuditRecordSpec(Schema):
             return self.dump()
         given = {name: value for name, value in self.__dict__.items() if value is not None}
         return given | {"subject": self.subject.dump(), "groups": list(self.groups)}
+
+    @property
+    def written_entry(self) -> tuple[str, str]:
+        """Action and key as they were written."""
+        former = self._private("_written") or {}
+        return former.get("action", self.action), former.get("key", self.key)
+
+    def has_hash_as_it_is(self) -> bool:
+        """True proves that its hash covers its content. False proves nothing: ``hash_of`` has to decide.
+
+        The API server and the archive give the keys of the facts sorted, so they are nearly always canonical already.
+        """
+        fields = self.__dict__ | {"subject": dict(sorted(self.subject.__dict__.items()))}
+        content = {name: fields[name] for name in sorted(fields) if fields[name] and name != "hash"}
+        try:
+            return self._private("_written") is None and self.hash[7:] == sha256(to_json(content)).hexdigest()
+        except ValueError:
+            return False
 
     @property
     def instant(self) -> datetime:

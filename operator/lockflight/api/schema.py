@@ -5,6 +5,8 @@ import re
 from collections.abc import Collection, Mapping
 from typing import Any, Final
 
+from pydantic_core import from_json
+
 MOST_LEVELS: Final = 128
 """Objects with more levels are not read. The deepest CustomResourceDefinitions of public charts have about 60."""
 MOST_VALUES_LEVELS: Final = 64
@@ -32,9 +34,13 @@ def read_json(text: str | bytes) -> Any:
     the response itself, part of a list, or in a watch event. All other objects are complete.
     """
     data = text.encode() if isinstance(text, str) else text
-    if is_shallow(data):
+    if not is_shallow(data):
+        return _read_deep(data.decode())
+    try:
+        return from_json(data)
+    except ValueError:
+        # It takes half as long again, but also reads half of a surrogate pair.
         return json.loads(data)
-    return _read_deep(data.decode())
 
 
 def at(value: Any, *path: str) -> Any:

@@ -162,7 +162,8 @@ def translate(path: str, data: Any) -> Any:
     Raises ValueError if it has a field under both names with different values.
     """
     for steps, renamed in below(path):
-        data = _at(data, steps, renamed.apply)
+        if not steps or type(data) is not dict or steps[0] in data:
+            data = _at(data, steps, renamed.apply)
     return data
 
 
@@ -257,7 +258,8 @@ def _comparable(value: Any) -> Any:
 
 def translate_record(spec: Any) -> Any:
     """The spec of an audit record in today's spellings; the same object if it has no others."""
-    spec = translate("AuditRecord.spec", spec)
+    if spec.get("action") in _ACTIONS.values():
+        spec = translate("AuditRecord.spec", spec)
     subject = spec.get("subject")
     match spec.get("action"), subject.get("kind") if isinstance(subject, dict) else None:
         case "Finished", "ChangeRequest":

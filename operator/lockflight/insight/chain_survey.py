@@ -13,8 +13,8 @@ from lockflight.policy.record_comparison import (
     ActualState,
     ChainComparison,
     SealedComparison,
-    helm_actions_after,
     last_comparison,
+    uses_helm,
 )
 
 
@@ -41,7 +41,6 @@ class ChainSurvey:
         self.count = 0
         self.first: AuditRecord | None = None
         self.last: AuditRecord | None = None
-        self.earliest: datetime | None = None
         self.sealed: SealedComparison | None = None
         """The operator's last comparison."""
         self.helm_actions: list[HelmAction] = []
@@ -71,6 +70,11 @@ class ChainSurvey:
         return survey
 
     @property
+    def earliest(self) -> datetime | None:
+        """The time of its oldest record."""
+        return self._comparison.first_record_at
+
+    @property
     def namespaces_in_use(self) -> frozenset[str]:
         """The namespaces in which something runs, according to the records."""
         return self._comparison.namespaces_in_use
@@ -90,14 +94,13 @@ class ChainSurvey:
 
     def _read_facts(self, record: AuditRecord) -> None:
         spec = record.spec
-        self.earliest = min(self.earliest or spec.instant, spec.instant)
         self._comparison.add(record)
-        if (sealed := last_comparison([record])) is not None:
+        if spec.action is AuditAction.COMPARED and (sealed := last_comparison([record])) is not None:
             self.sealed, self.helm_actions = (
                 sealed,
                 [each for each in self.helm_actions if each.sequence > sealed.up_to],
             )
-        elif helm_actions_after([record], self.sealed.up_to if self.sealed else 0):
+        elif uses_helm(spec) and spec.sequence > (self.sealed.up_to if self.sealed else 0):
             namespace = Event.of(spec).namespace
             self.helm_actions.append(HelmAction(spec.sequence, record.metadata.name, spec.instant, namespace))
 

@@ -195,10 +195,12 @@ def described_changes(records: Iterable[AuditRecord]) -> Iterator[Description]:
         raise CliError(str(error)) from error
 
 
-def observe_with_archive(app: Session, files: PrunedFiles, is_needed: Callable[[PrunedEntry], bool]) -> Observed:
+def observe_with_archive(
+    app: Session, files: PrunedFiles, is_needed: Callable[[PrunedEntry], bool], since: datetime | None = None
+) -> Observed:
     """What the records of a stack are compared with, including the objects in the needed files. Raises CliError."""
     problems: list[Finding] = []
-    observed = observe_lazily(app, files.stack, problems)
+    observed = observe_lazily(app, files.stack, problems, since)
     changes: list[ChangeRequest] = []
 
     def archived_promotions() -> Iterator[Promotion]:

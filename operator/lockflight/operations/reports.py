@@ -90,7 +90,7 @@ def audit_report(
     app: Session, root: str, scope: view.Scope, archive: Archive | None = None, also: Sequence[str] = ()
 ) -> AuditReport:
     """Read and check the records. Without stacks in the scope: those of the session, and ``also``. Raises CliError."""
-    only, comparisons = scope.stacks or chosen_stacks(app, also), _Comparisons(app, root)
+    only, comparisons = scope.stacks or chosen_stacks(app, also), _Comparisons(app, root, scope.begin)
     if archive is None:
         trail = read_trail(app, root, None, only, about_tier(scope.tier), survey=comparisons.next_survey)
     else:
@@ -104,8 +104,8 @@ class _Comparisons:
     That frees most of the memory of its survey, and leaves less time for a deployment whose records were not read.
     """
 
-    def __init__(self, app: Session, root: str) -> None:
-        self._app, self._root = app, root
+    def __init__(self, app: Session, root: str, since: datetime) -> None:
+        self._app, self._root, self._since = app, root, since
         self._waiting: dict[str, ChainSurvey] = {}
         self.began = app.now()
         self.observed: dict[str, view.Observed] = {}
@@ -113,7 +113,7 @@ class _Comparisons:
     def next_survey(self, stack: str) -> ChainSurvey:
         """The survey for a chain whose first record has just been listed. Raises CliError."""
         for passed in [each for each in self._waiting if is_after_chain(record_name(stack, 1), each)]:
-            self.observed[passed] = observe_lazily(self._app, passed, [])
+            self.observed[passed] = observe_lazily(self._app, passed, [], self._since)
             self._waiting.pop(passed).differences(self.observed[passed].state)
         survey = ChainSurvey(stack)
         if stack != self._root:
@@ -186,7 +186,9 @@ def _checked_period(  # noqa: PLR0913
     surveys = {stack: trail.surveys.get(stack) or ChainSurvey(stack) for stack in selected}
     observed = {
         stack: known.get(stack)
-        or observe_with_archive(app, PrunedFiles(stack, chain, archive), lambda entry: overlaps(entry, begin, finish))
+        or observe_with_archive(
+            app, PrunedFiles(stack, chain, archive), lambda entry: overlaps(entry, begin, finish), begin
+        )
         for stack, chain in selected.items()
     }
 

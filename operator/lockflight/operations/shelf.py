@@ -1,6 +1,5 @@
 """Holds many audit records in little memory. A parsed one takes about 25 KB, and one on a shelf half a kilobyte."""
 
-import json
 import sys
 from collections.abc import Iterator
 from contextlib import contextmanager
@@ -9,6 +8,7 @@ from functools import lru_cache
 from typing import Any, Final, NamedTuple, Self, cast
 
 from lockflight.api.auditrecord import AuditRecord
+from lockflight.api.schema import read_json
 from lockflight.memory import MIB
 from lockflight.memory.spool import Spool
 from lockflight.operations.errors import CliError
@@ -34,14 +34,14 @@ class Shelf:
     def __init__(self) -> None:
         spool = self._spool = Spool()
         self._size = 0
-        self.load = lru_cache(_RECENT)(lambda place: AuditRecord.model_validate(json.loads(spool.get(place))))
+        self.load = lru_cache(_RECENT)(lambda place: AuditRecord.model_validate(read_json(spool.get(place))))
 
     def put(self, record: AuditRecord) -> AuditRecord:
         """What to keep instead of the record. It can be read like one; ``whole`` makes it one again.
 
         Raises CliError.
         """
-        content = json.dumps(record.dump()).encode()
+        content = record.model_dump_json(by_alias=True, exclude_none=True).encode()
         self._size += len(content)
         if self._size <= _PARSED_BYTES:
             return record
@@ -69,12 +69,13 @@ _subject = lru_cache(256)(_Subject)
 class _ShelvedSpec:
     """Has the fields by which records are sorted and found. Any other is read from the file."""
 
-    __slots__ = ("_place", "_shelf", "action", "at", "sequence", "stack", "subject")
+    __slots__ = ("_place", "_shelf", "action", "at", "by", "key", "sequence", "stack", "subject")
 
     def __init__(self, record: AuditRecord, shelf: Shelf, place: int) -> None:
         spec, subject = record.spec, record.spec.subject
         self._shelf, self._place = shelf, place
         self.stack, self.sequence, self.at, self.action = sys.intern(spec.stack), spec.sequence, spec.at, spec.action
+        self.by, self.key = spec.by and sys.intern(spec.by), sys.intern(spec.key)
         self.subject = _subject(sys.intern(subject.kind), sys.intern(subject.namespace), subject.name, subject.uid)
 
     @property

@@ -12,8 +12,8 @@ from collections import defaultdict
 from collections.abc import Callable, Collection, Coroutine, Iterable, Iterator, Mapping, Sequence
 from contextlib import suppress
 from dataclasses import dataclass, field
-from datetime import datetime, timedelta
-from itertools import groupby
+from datetime import UTC, datetime, timedelta
+from itertools import groupby, islice
 from typing import Any, Final
 
 from pydantic import ValidationError
@@ -25,6 +25,7 @@ from lockflight.api.common import STACK_LABEL
 from lockflight.api.environment import Environment
 from lockflight.api.kinds import AUDIT_RECORD
 from lockflight.api.promotion import Promotion
+from lockflight.api.schema import at
 from lockflight.api.unreadable import advice, stack_of_record
 from lockflight.insight.audit import joined_records
 from lockflight.insight.chain_survey import ChainSurvey
@@ -301,10 +302,18 @@ def findings_about(stack: str, findings: Iterable[Finding]) -> list[Finding]:
     return [each for each in findings if stack_of_record(each.record.rpartition("/")[2]) == stack]
 
 
-def _listed(app: Session, root: str, selectors: Sequence[str | None]) -> Iterator[Manifest]:
-    """The records that any of the selectors selects, each once, in the order of their names."""
+def _listed(
+    app: Session, root: str, selectors: Sequence[str | None], first_of: Iterable[str] = ()
+) -> Iterator[Manifest]:
+    """The records that any of the selectors selects, and the first of each stack in ``first_of``.
+
+    Each comes once, in the order of their names.
+    """
     try:
         lists = [stream_manifests(app, AUDIT_RECORD, root, selector) for selector in selectors]
+        lists += (
+            islice(stream_manifests(app, AUDIT_RECORD, root, _among(STACK_LABEL, [each])), 1) for each in first_of
+        )
         yield from (next(same) for _, same in groupby(heapq.merge(*lists, key=_name), key=_name))
     except ForbiddenError as error:
         raise ForbiddenError(error.problem, advice="auditors get it with the ClusterRole lockflight-auditor") from error
@@ -324,7 +333,9 @@ def _in_cluster(
 ) -> Iterator[AuditRecord]:
     chosen, begun = app.chosen_namespace, set[str]()
     concerned = wanted or (() if chosen in (None, root) else (chosen, root))
-    for item in _listed(app, root, selectors):
+    # A report on rules says whether earlier versions are only in the archive, which the first record tells.
+    only_rules = subjects is not None and not subjects and None not in selectors
+    for item in _listed(app, root, selectors, wanted if only_rules else ()):
         name = _name(item)
         if subjects is not None and stack_of_record(name) in begun and _is_about_other(item, subjects):
             continue
@@ -388,10 +399,11 @@ class _Objects[O: (Promotion, ChangeRequest)]:
     model: type[O]
     stack: str
     problems: list[Finding]
+    is_needed: Callable[[Manifest], bool] = bool
 
     def __iter__(self) -> Iterator[O]:
         try:
-            yield from stream_all(self.app, self.model, self.stack) if not self._has_failed() else ()
+            yield from stream_all(self.app, self.model, self.stack, self.is_needed) if not self._has_failed() else ()
         except UnreachableError:
             raise
         except CliError as error:
@@ -402,10 +414,11 @@ class _Objects[O: (Promotion, ChangeRequest)]:
         return any(each.flaw is Flaw.NOT_COMPARED for each in self.problems)
 
 
-def observe_lazily(app: Session, stack: str, problems: list[Finding]) -> Observed:
+def observe_lazily(app: Session, stack: str, problems: list[Finding], since: datetime | None = None) -> Observed:
     """Helm's storage and the objects of a stack, as far as the user may read them. Raises UnreachableError.
 
-    The promotions and changes are only read while they are compared. That adds to ``problems``.
+    The promotions and changes are only read while they are compared. That adds to ``problems``. The promotions that
+    ended before ``since`` are left out: they say nothing about a period that begins then.
     """
     deployed: list[Deployed] = []
     unread: dict[str, str] = {}
@@ -424,7 +437,12 @@ def observe_lazily(app: Session, stack: str, problems: list[Finding]) -> Observe
             raise
         except CliError as error:
             unread[namespace] = error.format_message()
-    promotions, changes = _Objects(app, Promotion, stack, problems), _Objects(app, ChangeRequest, stack, problems)
+    # The operator writes times in this form, which sorts as text.
+    begin = f"{since.astimezone(UTC):%FT%TZ}" if since else ""
+    promotions = _Objects(
+        app, Promotion, stack, problems, lambda each: str(at(each, "status", "finishedAt") or "z") >= begin
+    )
+    changes = _Objects(app, ChangeRequest, stack, problems)
     environments: Sequence[Environment] = ()
     with suppress(ForbiddenError):
         environments = list_all(app, Environment, stack)

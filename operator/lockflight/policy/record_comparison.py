@@ -3,10 +3,12 @@
 import json
 import sys
 from collections import Counter
-from collections.abc import Container, Iterable, Iterator, Mapping, Sequence
+from collections.abc import Iterable, Iterator, Mapping, Sequence
 from dataclasses import dataclass, field, replace
 from datetime import datetime, timedelta
 from typing import Any, Final, NamedTuple
+
+from pydantic_core import to_json
 
 from lockflight.api.address import cluster_of
 from lockflight.api.auditrecord import AuditAction, AuditRecord, AuditRecordSpec, AuditSubject
@@ -181,14 +183,14 @@ class ChainComparison:
         self._in_helm = {each.revision.promotion_uid for each in observed.deployed} if observed else set()
         self._recorded = _RecordedState()
         self._first_sequence = 0
-        self._first_record_at: datetime | None = None
+        self.first_record_at: datetime | None = None
         self._link: AuditRecordSpec | None = None
         self._helm = ActualState()
 
     @property
     def has_records(self) -> bool:
         """Whether any record was added."""
-        return self._first_record_at is not None
+        return self.first_record_at is not None
 
     @property
     def namespaces_in_use(self) -> frozenset[str]:
@@ -199,7 +201,8 @@ class ChainComparison:
         """Take in the next record of the chain."""
         spec = record.spec
         self._first_sequence = self._first_sequence or spec.sequence
-        self._first_record_at = min(self._first_record_at or spec.instant, spec.instant)
+        at = spec.instant
+        self.first_record_at = min(self.first_record_at or at, at)
         if spec.action in (AuditAction.ARCHIVED, AuditAction.IMPORTED):
             self._link = spec
         _note_record(self._recorded, record)
@@ -233,14 +236,14 @@ class ChainComparison:
             return tuple(remaining)
         # Helm's storage was read before this record, so what only this record names cannot be missed there.
         return (
-            *_unrecorded(self._recorded, self._helm, self._first_record_at),
+            *_unrecorded(self._recorded, self._helm, self.first_record_at),
             *(each for each in _missing(self._recorded, self._helm) if each in remaining),
             *(each for each in remaining if each.flaw not in HELM_FLAWS),
         )
 
     def findings(self, observed: ActualState) -> tuple[Finding, ...]:
         """The differences, after the last record was added. Raises ValueError like ``compare``."""
-        recorded, first_record_at = self._recorded, self._first_record_at
+        recorded, first_record_at = self._recorded, self.first_record_at
         self._helm = ActualState(observed.deployed, observed.namespaces)
         if first_record_at is None:
             return tuple(_unrecorded(recorded, observed, None))
@@ -262,9 +265,10 @@ class ChainComparison:
 
 def _lasting_part(spec: AuditRecordSpec) -> str:
     """What an object is compared with, as JSON. It is the same in most records of a build."""
-    stored = Event.of(spec).dump()
-    facts = {name: stored.get(name) for name in _LASTING.get(spec.action) or stored}
-    return sys.intern(json.dumps([spec.by, spec.groups, facts]))
+    facts = Event.of(spec).dump()
+    if names := _LASTING.get(spec.action):
+        facts = {name: facts.get(name) for name in names}
+    return sys.intern(to_json([spec.by, spec.groups, facts]).decode())
 
 
 def _note_record(recorded: _RecordedState, record: AuditRecord) -> None:
@@ -509,21 +513,9 @@ def _sealed(spec: AuditRecordSpec) -> SealedComparison:
 _HELM_ACTIONS: Final = (AuditAction.APPLIED, AuditAction.ROLLED_BACK, AuditAction.DRIFT_CORRECTED, *_ENDED)
 
 
-def helm_actions_after(
-    records: Iterable[AuditRecord], sequence: int, *, except_in: Container[str] = ()
-) -> tuple[AuditRecord, ...]:
-    """The records after number ``sequence`` that say that Helm was used in other namespaces than ``except_in``.
-
-    The end of a promotion is among them, because Helm may have worked since it began.
-    """
-    return tuple(
-        r
-        for r in records
-        if r.spec.sequence > sequence
-        and r.spec.action in _HELM_ACTIONS
-        and r.spec.subject.kind != "ChangeRequest"
-        and Event.of(r.spec).namespace not in except_in
-    )
+def uses_helm(spec: AuditRecordSpec) -> bool:
+    """Whether a record says that Helm was used. The end of a promotion does, as Helm may have worked since it began."""
+    return spec.action in _HELM_ACTIONS and spec.subject.kind != "ChangeRequest"
 
 
 @dataclass(slots=True)

@@ -2,6 +2,7 @@
 
 import csv
 from collections.abc import Sequence
+from dataclasses import replace
 from datetime import UTC, datetime, timedelta
 from typing import Any
 
@@ -234,6 +235,33 @@ def test_the_population_names_the_version_and_the_promotion(api: FakeApi) -> Non
     (row,) = told["changes"]
     assert (row["version"], row["promotion"]) == ("2.4.0", "payments-2.4.0-production")
     assert (row["approvers"], row["outcome"]) == (["alice (cab)"], "Succeeded")
+
+
+def with_start(**facts: Any) -> FakeApi:
+    """A chain without a flaw, whose record Applied has these facts."""
+    is_start = lambda each: each.action is AuditAction.APPLIED  # noqa: E731
+    return FakeApi(*manifests([replace(e, facts={**e.facts, **facts}) if is_start(e) else e for e in ENTRIES]))
+
+
+@pytest.mark.parametrize("facts", [{"tier": "Disaster"}, {"verdicts": "open"}, {"environment": None}], ids=str)
+def test_a_deployment_whose_record_cannot_be_read_does_not_leave_the_population_unnoticed(facts: Any) -> None:
+    result = run(with_start(**facts), "audit", "population", "--from", "2026-11-01", "--to", "2026-11-30", "-o", "json")
+    assert (result.exit_code, data(result)["complete"]) == (1, False)
+    assert f"audit record payments-0000000003 cannot be read ({next(iter(facts))} is " in result.stdout
+
+
+def test_a_report_that_needs_a_damaged_fact_names_its_record() -> None:
+    result = run(with_start(changeName=7), "audit", "show", "chg-1042")
+    assert result.exit_code == 1
+    assert "error: audit record payments-0000000003 cannot be read (changeName is invalid)" in result.stderr
+
+
+def test_a_promotion_is_compared_with_its_records_only_for_a_period_in_which_it_was_open(api: FakeApi) -> None:
+    api.put(promotion("2.4.0", "production", "Failed", finishedAt="2026-11-20T12:00:00Z"))
+    for first, differs in (("2026-11-20", True), ("2026-11-21", False)):
+        result = run(api, "audit", "population", "--from", first, "--to", "2026-11-30", "-o", "json")
+        assert ("differs from its record in phase" in result.stdout) is differs
+    assert "differs from its record in phase" in run(api, "audit", "verify").stdout
 
 
 def test_a_population_that_may_be_incomplete_fails(api: FakeApi) -> None:

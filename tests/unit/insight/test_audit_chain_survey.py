@@ -69,7 +69,7 @@ def test_the_flaws_of_a_chain(records: Any, holds: list[int], complete: bool, ex
 
 
 def compared(up_to: int, **facts: Any) -> Any:
-    return about(f"stack-{up_to}", "Compared", "Namespace", upTo={"sequence": up_to}, **facts)
+    return about(f"stack-{up_to}", "Compared", "Namespace", upTo={"sequence": up_to, "hash": ""}, **facts)
 
 
 def test_a_survey_knows_which_uses_of_helm_the_last_comparison_does_not_cover() -> None:

@@ -158,7 +158,7 @@ def compared(hours: float, up_to: int) -> tuple[float, AuditAction, dict[str, ob
     return (
         hours,
         AuditAction.COMPARED,
-        {"upTo": {"sequence": up_to}, "namespaces": ["cards-production"], "revisions": 0},
+        {"upTo": {"sequence": up_to, "hash": ""}, "namespaces": ["cards-production"], "revisions": 0},
     )
 
 

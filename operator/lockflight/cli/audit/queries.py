@@ -378,7 +378,7 @@ def _show_account(
 def rules(app: App, environment: str, day: str, root: str, archive: Archive | None) -> None:
     """Show which version of each rule applied to an environment at a given time, and who approved it."""
     instant = parse_time(day, last=True)
-    trail = read_trail(app, root, archive, (app.namespace,), about_rules, until=instant)
+    trail = read_trail(app, root, archive, (app.namespace,), about_rules, subjects=(), until=instant)
     chains = _noting_left_out(trail)
     # The last record of a rule may only be in the archive.
     lacking = left({stack: chains.get(stack, []) for stack in dict.fromkeys((app.namespace, root))}, end=instant)

@@ -72,7 +72,7 @@ def rejects_other_build(record: AuditRecordSpec, release: Release) -> bool:
     """Whether a record ReleaseRejected is known to be about another build. Later rejections are adverse events."""
     try:
         rejection = ReleaseRejected.of(record)
-        rejection.check("change_name")
+        rejection.require("change_name")
         return is_other_build(rejection.build, release)
     except UnreadableRecordError:
         return False

@@ -10,6 +10,7 @@ from enum import StrEnum
 from typing import Any, Final
 
 import rfc8785
+from pydantic_core import to_json
 
 from lockflight.api.auditrecord import AuditAction, AuditRecord, AuditRecordSpec, AuditSubject, record_name
 from lockflight.api.freezewindow import FreezeWindow, versions_in_force
@@ -17,7 +18,7 @@ from lockflight.api.in_force import as_approved, as_written, has_edit
 from lockflight.api.models import Living
 from lockflight.policy.audit.events import Baseline, Difference, Event, Linked, RuleInForce, RulesChanged, read
 from lockflight.policy.audit.losses import Gap, Loss, is_accepted, is_lost
-from lockflight.policy.terms.digests import canonical_digest, canonical_json
+from lockflight.policy.terms.digests import canonical_digest
 from lockflight.policy.terms.edits import editor_since
 from lockflight.policy.terms.persons import Persons
 from lockflight.policy.terms.secrecy import keyed_mask, mask_secrets
@@ -136,7 +137,7 @@ def is_among(uid: str, action: AuditAction, key: str, identities: Container[byte
 
 
 def _identity(uid: str, action: str, key: str) -> bytes:
-    return hashlib.sha256(canonical_json([uid, action, key])).digest()[:16]
+    return hashlib.sha256(to_json([uid, action, key])).digest()[:16]
 
 
 def genesis(stack: str) -> Head:
@@ -230,14 +231,14 @@ class ChainVerifier:
             # In another cluster every decision is another one.
             self._identities = set()
         # As written: a version that could not read former spellings recorded such entries again in its own.
-        written = spec.as_written()
-        entry_identity = _identity(spec.subject.uid, written["action"], written["key"])
+        entry_identity = _identity(spec.subject.uid, *spec.written_entry)
         if entry_identity in self._identities:
             message = f"repeats {spec.action} of {spec.subject.kind} {spec.subject.name}"
             self._findings.append(Finding(Flaw.REPEATED, record.metadata.name, message))
         self._identities.add(entry_identity)
         self._head = head_of(spec)
-        self._missing.pop(self._head, None)
+        if self._missing:
+            self._missing.pop(self._head, None)
 
     def findings(self, start: Head, held_from: int = 0, losses: Sequence[Loss] = ()) -> tuple[Finding, ...]:
         """The flaws of a chain that begins after ``start``. Holds before the number ``held_from`` are ignored.
@@ -261,8 +262,7 @@ class ChainVerifier:
         name, spec, stack = record.metadata.name, record.spec, self._stack
         if spec.stack != stack or name != record_name(spec.stack, spec.sequence):
             yield Finding(Flaw.MISNAMED, name, f"contains record number {spec.sequence} of {spec.stack}")
-        actual = hash_of(spec)
-        if actual != spec.hash:
+        if not spec.has_hash_as_it_is() and (actual := hash_of(spec)) != spec.hash:
             yield Finding(
                 Flaw.EDITED, name, f"was modified: its content has the hash {actual}, recorded is {spec.hash}"
             )

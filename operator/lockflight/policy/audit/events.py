@@ -356,7 +356,7 @@ class Described(Event):
         match self._json:
             case {"changeRequest": {"status": dict(status)}}:
                 return ChangeFacts.like(status, self._record, "changeRequest.status.").debts
-        self.check("change_request")
+        self.check()
         return ()
 
 

@@ -17,7 +17,6 @@ from typing import (
     ClassVar,
     Final,
     Self,
-    cast,
     dataclass_transform,
     get_args,
     get_origin,
@@ -52,7 +51,7 @@ class Facts:
     must_fit_whole: ClassVar[bool] = False
     """Whether an unknown field, which might restrict more, makes it unreadable: in its models, or if it is nested."""
     _defaults: ClassVar[dict[str, Any]] = {}
-    _readers: ClassVar[dict[str, tuple[str, Callable[[Any], Any] | None]]]
+    _readers: ClassVar[dict[str, tuple[str, Callable[..., Any] | None]]]
 
     def __init_subclass__(cls) -> None:
         """Take the defaults out of the class, so that ``__getattr__`` is asked for each fact."""
@@ -107,18 +106,23 @@ class Facts:
         given = {name: value for name, value in self._json.items() if value is not None and name not in without}
         return read_part(partial(model.model_validate, extra="ignore"), given, self._record)
 
-    def check(self, *names: str) -> None:
-        """Raise UnreadableRecordError if one of these facts is missing. Without names: if any fact cannot be read."""
-        known = _annotations(cast("Any", type(self)))
-        if self.must_fit_whole and self._path and (unknown := self._json.keys() - map(_stored_name, known)):
+    def require(self, *names: str) -> None:
+        """Raise UnreadableRecordError if one of these facts is missing."""
+        for key in map(_stored_name, names):
+            if self._json.get(key) is None:
+                raise _unreadable(self._record, self._path + key, "missing")
+
+    def check(self) -> None:
+        """Raise UnreadableRecordError if any fact cannot be read."""
+        cls: Any = type(self)
+        if cls.must_fit_whole and self._path and (unknown := self._json.keys() - _names_by_key(cls).keys()):
             raise _unreadable(self._record, self._path + min(unknown), "unknown")
-        for name in names or known:
-            value = getattr(self, name)
-            if names and self.stored(name) is None:
-                raise _unreadable(self._record, self._path + _stored_name(name), "missing")
-            for each in value if type(value) is tuple else (value,):
-                if isinstance(each, Facts):
-                    each.check()
+        for key, name in _names_by_key(cls).items():
+            if key in self._json or name not in cls._defaults:
+                value = self._read(name)
+                for each in value if type(value) is tuple else (value,):
+                    if isinstance(each, Facts):
+                        each.check()
 
     def _read(self, name: str) -> Any:
         cls: Any = type(self)
@@ -131,7 +135,10 @@ class Facts:
         elif validate is None:
             value = self._nested(_annotations(cls)[name], value, self._path + key)
         else:
-            value = read_part(validate, value, self._record, self._path + key)
+            try:
+                value = validate(value, extra=None if cls.must_fit_whole else "ignore")
+            except ValidationError as error:
+                raise _invalid(error, self._record, self._path + key) from error
         self.__dict__[name] = value
         return value
 
@@ -152,6 +159,11 @@ def _annotations(cls: Any) -> dict[str, Any]:
     return {name: each for name, each in get_type_hints(cls, include_extras=True).items() if name not in _NO_FACTS}
 
 
+@cache
+def _names_by_key(cls: Any) -> dict[str, str]:
+    return {_stored_name(name): name for name in _annotations(cls)}
+
+
 _NO_FACTS: Final = ("required", "must_fit_whole", "_defaults", "_readers")
 
 
@@ -162,13 +174,13 @@ def _facts_in(annotation: Any) -> tuple[type[Facts] | None, bool]:
     return inner if isinstance(inner, type) and issubclass(inner, Facts) else None, get_origin(annotation) is tuple
 
 
-def _reader(cls: Any, name: str) -> tuple[str, Callable[[Any], Any] | None]:
+def _reader(cls: Any, name: str) -> tuple[str, Callable[..., Any] | None]:
     """The stored name of a fact, and what validates it; None for nested facts."""
     if name[0] == "_" or (annotation := _annotations(cls).get(name)) is None:
         raise AttributeError(f"{cls.__name__} has no fact {name}")
     if _facts_in(annotation)[0] is not None:
         return _stored_name(name), None
-    return _stored_name(name), partial(_validator(annotation), extra=None if cls.must_fit_whole else "ignore")
+    return _stored_name(name), _validator(annotation)
 
 
 @cache
@@ -193,14 +205,18 @@ def _as_json(value: Any) -> Any:
     return value.value if isinstance(value, Enum) else value
 
 
-def read_part[T](validate: Callable[[Any], T], part: object, record: AuditRecordSpec | None, path: str = "") -> T:
-    """A part of the facts of a record, at this path. Raises UnreadableRecordError."""
+def read_part[T](validate: Callable[[Any], T], part: object, record: AuditRecordSpec | None) -> T:
+    """A part of the facts of a record. Raises UnreadableRecordError."""
     try:
         return validate(part)
     except ValidationError as error:
-        first = error.errors()[0]
-        fault = {"missing": "missing", "extra_forbidden": "unknown"}.get(first["type"], "invalid")
-        raise _unreadable(record, ".".join(filter(None, (path, *map(str, first["loc"])))), fault) from error
+        raise _invalid(error, record, "") from error
+
+
+def _invalid(error: ValidationError, record: AuditRecordSpec | None, path: str) -> UnreadableRecordError:
+    first = error.errors()[0]
+    fault = {"missing": "missing", "extra_forbidden": "unknown"}.get(first["type"], "invalid")
+    return _unreadable(record, ".".join(filter(None, (path, *map(str, first["loc"])))), fault)
 
 
 def _unreadable(record: AuditRecordSpec | None, path: str, fault: str) -> UnreadableRecordError:

@@ -11,6 +11,7 @@ from collections.abc import Iterable, Iterator, Mapping, Sequence
 from dataclasses import dataclass, replace
 from datetime import datetime
 from itertools import product
+from operator import attrgetter
 from typing import Any, Final
 
 from lockflight.api.auditrecord import AuditAction, AuditRecordSpec
@@ -300,7 +301,7 @@ class ReleaseRecords:
 
     def _add_start(self, start: Applied) -> None:
         spec, uid = start.record, start.record.subject.uid
-        start.check("application", "environment", "namespace", "release", "version", "release_digest")
+        start.require("application", "environment", "namespace", "release", "version", "release_digest")
         promotion = RecordedPromotion(
             promotion_uid=uid,
             application=start.application,
@@ -333,7 +334,7 @@ class ReleaseRecords:
             self._add_version(used, spec.sequence)
 
     def _add_removal(self, start: Applied) -> None:
-        start.check("environment", "namespace")
+        start.require("environment", "namespace")
         if start.application and not (start.left_in or start.is_uninstall_rollback):
             kept = tuple(HelmRevision(helm_release=each.helm_release, revision=0) for each in start.components)
             removal = RemovedTarget(
@@ -407,16 +408,22 @@ class ReleaseRecords:
         promotions = self._promotions[target]
         promotions[promotion.promotion_uid] = promotion
         if len(promotions) > MAX_PROMOTIONS:
-            in_order = sorted(promotions.values(), key=lambda each: each.started_at)
-            # No rollback may cross the last irreversible one, however long ago that was.
-            barrier = [each for each in in_order if each.reversible is False and each.left_changes][-1:]
-            barrier += [each for each in in_order if each.unreadable and each.left_changes][-1:]
-            oldest = next(each for each in in_order if each not in barrier)
+            in_order = sorted(promotions.values(), key=attrgetter("started_at"))
+            oldest = next(each for each in in_order if not _is_last_barrier(each, in_order))
             del promotions[oldest.promotion_uid], self._targets[oldest.promotion_uid]
 
     def _update(self, uid: str, **fields: object) -> None:
         promotions = self._promotions[self._targets[uid]]
         promotions[uid] = promotions[uid].with_fields(**fields)
+
+
+def _is_last_barrier(promotion: RecordedPromotion, in_order: Sequence[RecordedPromotion]) -> bool:
+    """No rollback may cross the last irreversible one, or the last unreadable one, however long ago that was."""
+    if promotion.reversible is not False and not promotion.unreadable:
+        return False
+    irreversible = [each for each in in_order if each.reversible is False and each.left_changes]
+    unreadable = [each for each in in_order if each.unreadable and each.left_changes]
+    return promotion in (*irreversible[-1:], *unreadable[-1:])
 
 
 def _importance(event: AdverseEvent) -> tuple[bool, bool, float]:

@@ -162,7 +162,7 @@ def _from_first_record(later: LaterChange) -> ChangeRequest:
         spec = {"reason": UNKNOWN_REASON, **_spec_in(starts[0])}
     else:
         rows = [*map(Unauthorized.of, later.of(AuditAction.UNAUTHORIZED))]
-        rows[0].check("environment", "application")
+        rows[0].require("environment", "application")
         findings = [Finding(each.object, each.what, each.changed_by or "") for each in rows]
         spec = new_record_spec(rows[0].environment, rows[0].application, findings)
     created = min(each.at for each in later.records)
@@ -222,14 +222,14 @@ def _reviews_before(start: AuditRecordSpec, change: ChangeRequest, later: LaterC
 
 def _index(spec: AuditRecordSpec) -> int:
     entry = ListEntry.of(spec)
-    entry.check("index")
+    entry.require("index")
     return entry.index or 0
 
 
 def _as_edited(change: ChangeRequest, start: Start) -> ChangeRequest:
     """The change with the authors and the generation that it had at this start."""
     meta, then, spec = change.metadata, start.under, change.spec
-    then.check("generation")
+    then.require("generation")
     generation = max(meta.generation, then.generation or 0)
     stamps = {
         CREATOR_ANNOTATION: meta.creator or then.creator,

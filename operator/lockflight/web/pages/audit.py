@@ -181,8 +181,10 @@ async def change(visit: Visit) -> web.Response:
     )
 
 
-async def _chains(visit: Visit, stack: str, choice: Choice) -> trail.Chains:
-    return await trail.as_auditor(visit, lambda app: read_trail(app, app.root, None, (stack,), choice).chains)
+async def _chains(visit: Visit, stack: str, choice: Choice, subjects: Sequence[str] | None = None) -> trail.Chains:
+    return await trail.as_auditor(
+        visit, lambda app: read_trail(app, app.root, None, (stack,), choice, subjects=subjects).chains
+    )
 
 
 def _story(visit: Visit, related: Sequence[AuditRecord], stack: str, name: str) -> dict[str, Any]:
@@ -234,7 +236,7 @@ async def rules(visit: Visit) -> web.Response:
     await _enter(visit)
     stack, name = visit.request.match_info["stack"], visit.request.match_info["name"]
     day = trail.read_date(visit.request.query.get("on") or str(visit.now.astimezone(UTC).date()))
-    all_chains = await _chains(visit, stack, about_rules)
+    all_chains = await _chains(visit, stack, about_rules, subjects=())
     chains = {namespace: all_chains.get(namespace, []) for namespace in (stack, visit.site.root)}
     records, end = [r for chain in chains.values() for r in chain], trail.midnight(day + timedelta(days=1))
     rule_records = view.rules_for(rules_on(records, end), visit.site.root, stack, name)
