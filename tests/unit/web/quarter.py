@@ -1,6 +1,8 @@
 """The audit trail of a quarter with everything that auditors ask about, as the operator seals it."""
 
 import asyncio
+import json
+import re
 from concurrent.futures import ThreadPoolExecutor
 from datetime import UTC, datetime, timedelta
 from functools import cache
@@ -97,8 +99,13 @@ def _subject(kind: str, namespace: str, name: str) -> AuditSubject:
 
 
 def _entry(spec: AuditRecordSpec) -> AuditEntry:
-    """The same without its history, whose times would not fit."""
-    facts = {name: value for name, value in spec.facts.items() if name != "history"}
+    """The same, with the times of its stages moved like that of the record."""
+
+    def moved(time: re.Match[str]) -> str:
+        return f"{datetime.fromisoformat(time[0]) - _EARLIER:%FT%TZ}"
+
+    stages = json.dumps({name: value for name, value in spec.facts.items() if name in ("history", "course")})
+    facts = spec.facts | json.loads(re.sub(r"\d{4}-\d\d-\d\dT[\d:]{8}Z", moved, stages))
     return AuditEntry(spec.action, spec.subject, spec.key, spec.by, spec.groups, facts)
 
 
