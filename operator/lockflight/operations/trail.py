@@ -199,11 +199,16 @@ def _stream(  # noqa: PLR0913
     finds_gaps: bool = True,
     withheld: set[str] | None = None,
 ) -> Iterator[AuditRecord]:
-    """The records of each stack in order. Those of another stack can come in between."""
+    """Yield the audit records of each stack in order, from the cluster and the archive.
+
+    Those of another stack can come in between. What cannot be read, is missing, or differs between both sources is
+    added to ``unreadable``.
+    """
     # The operator's chain has the rules of every stack.
     wanted = {*only, root} if only and root not in only else set()
     # Only whole chains can be compared with the archive.
     subjects = None if archive is not None else subjects
+    # No hash covers a label, so whoever verifies must not let the API server select by labels.
     selectors = _selectors(wanted, subjects) if trusts_labels and isinstance(app.api, StreamingApi) else (None,)
     in_cluster = _in_cluster(app, root, selectors, wanted, unreadable, subjects)
     if archive is None:
@@ -216,21 +221,26 @@ def _stream(  # noqa: PLR0913
     chosen, end = app.chosen_namespace, until + _CLOCK_SKEW if until else None
     for stack in sorted(wanted or ({chosen, root, *only} if chosen else {*chains, *archived_stacks(archive)})):
         chain = chains.pop(stack, [])
+        # Somebody may read a stack's archive, but not the operator's. The report then goes on with the cluster's
+        # records, and says so if those do not reach back far enough.
         if withheld is not None and stack == root and root not in only and _is_denied(archive, root):
             if chain and chain[0].spec.sequence > 1 and (since is None or since < chain[0].spec.instant):
                 withheld.add(root)
             yield from map(whole, chain)
             continue
+        # The archive is only read from the last record before the time that is asked about.
         after = from_archive(last_before(archive, stack, since, chain)) if since else 0
         own = _of_stack(stack, archived_records(archive, stack, unreadable, after), unreadable)
         finder, differences = GapFinder(after), list[Finding]()
         for record in map(whole, joined_records(stack, _up_to(end, own), chain, differences)):
             finder.add(record.spec.sequence, record.spec)
             yield record
+        # A gap after the end of that time hides nothing from this reader.
         finder.found = [gap for gap in finder.found if gap.overlaps(None, end)]
         if finds_gaps and finder.found:
             unreadable += _missing_records(stack, finder, losses_in(chain, stack))
         unreadable += (each for each in differences if not _was_sealed_meanwhile(app, root, each))
+    # These stacks were not asked for in the archive, but the cluster has records of them.
     yield from (whole(record) for chain in chains.values() for record in chain)
 
 

@@ -302,14 +302,17 @@ def show(app: App, change: str, root: str, archive: Archive | None) -> None:
         raise NotFoundError(_with_left(msg, chains, app.namespace))
     of_stack = chains.get(app.namespace, [])
     described = described_change(of_stack, app.namespace, change)
+    # A hold is recorded for the release, but it has also stopped this change.
     matching = tuple(with_holds(described.change, matching, of_stack)) if described else matching
     if app.as_data:
         output.show_data(app, [record.spec.dump() for record in matching])
         return
+    # For a change by hand, the roles that nobody has filled are left out, because nobody asked for it.
     by_hand = [r.spec for r in matching if r.spec.action is AuditAction.UNAUTHORIZED]
     if by_hand:
         output.line(f"{'Changed by:':<13}{hands_in(by_hand).describe()}")
     people = dict(zip(HEADERS, people_in(matching, described.change if described else None), strict=True))
+    # If the records name no approver, the change as it was last recorded may still do so.
     if described and people["Approved by"] == "-":
         people["Approved by"] = describe_approvers(described.change, (), matching) or "-"
     for name, person in people.items():

@@ -90,10 +90,10 @@ def deadlines_of(
     calendar: ReleaseCalendar | None,
     now: datetime,
 ) -> Deadlines:
-    """``changes`` are those that will take a release to ``production``.
+    """Return the deadlines of a release's steps, counted back from its train or from the schedules of its changes.
 
-    Each deadline lets the release leave when its train opens. Once that has passed, it is the time with which the
-    release still makes the train.
+    ``changes`` are those that will take it to ``production``. Each deadline lets the release leave when its train
+    opens. Once that has passed, it is the time with which the release still makes the train.
     """
     periods = [(each.spec.schedule.start, each.spec.schedule.end) for each in changes if each.spec.schedule]
     if train is not None:
@@ -104,8 +104,10 @@ def deadlines_of(
         ]
     if not periods:
         return Deadlines()
+    # The release has to start within its train's time and all schedules at once.
     opens, closes = max(start for start, _ in periods), min(end for _, end in periods)
     approval = change = start = _time_to_start(opens, closes, now)
+    # Only an ordinary normal change waits for a meeting of the CAB.
     goes_to_meeting = all(each.spec.type is ChangeType.NORMAL and not has_own_route(each) for each in changes)
     if calendar is not None and goes_to_meeting:
         with suppress(InvalidTime):
@@ -120,6 +122,7 @@ def deadlines_of(
     is_approved = bool(changes) and not any(
         each.status.roles_asked or each.status.missing_statements for each in changes
     )
+    # The sign-off is due with the approval, as long as that is still to come.
     acceptance = start if is_approved else approval
     # The soak time begins when the release enters UAT.
     tests = min(acceptance, start - parse_duration(production.spec.soak or "0s"))
