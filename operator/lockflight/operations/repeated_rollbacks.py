@@ -16,7 +16,6 @@ from lockflight.operations.rollbacks import earlier_releases, history_of, runs_t
 from lockflight.operations.session import Session
 from lockflight.policy.account.statements import moment
 from lockflight.policy.history.helm import HelmHistory
-from lockflight.policy.history.outcomes import Outcomes
 from lockflight.policy.terms.companions import has_ended
 from lockflight.policy.terms.progress import execution_start, is_in_all_clusters
 
@@ -142,16 +141,14 @@ def _leads_to(rollback: Promotion, release: Release) -> bool:
 
 def _order(rollback: Promotion, application: str, history: HelmHistory, further: Release | None) -> EarlierOrder:
     meta = rollback.metadata
-    outcomes = Outcomes((*history.promotions, *history.releases.values()))
     # Until it is applied, what it takes back is what runs. A rollback of values takes back no release.
+    others = (each for each in history.outcomes if each.deployment is None or each.deployment.uid != meta.uid)
     before = [
         each
-        for each in outcomes.of_application(meta.namespace, application, history.environment)
-        if each.promotion is None
-        or rollback.status.execution is None
-        or (each.promotion.metadata.uid != meta.uid and execution_start(each.promotion) <= execution_start(rollback))
+        for each in others
+        if each.promotion is None or execution_start(each.promotion) <= execution_start(rollback)
     ]
-    undone = outcomes.undone_by(rollback) or [each for each in before if each.runs] or before
+    undone = history.undone_by(rollback) or [each for each in before if each.runs] or before
     is_automatic = any(each.status.watch and each.status.watch.rollback == meta.name for each in history.promotions)
     by = "after a failed watch period" if is_automatic else f"by {meta.creator or 'an unknown user'}"
     at = rollback.status.finished_at or meta.creation_timestamp

@@ -32,7 +32,7 @@ from lockflight.policy.history.helm import HelmHistory
 from lockflight.policy.snapshot import ApplicationReleases, TargetPromotions
 from lockflight.policy.terms.commands import emergency_rollback_command, promote_command
 from lockflight.policy.terms.names import numbered, promotion_name
-from lockflight.policy.terms.progress import execution_start, is_in_all_clusters
+from lockflight.policy.terms.progress import is_in_all_clusters
 from lockflight.policy.terms.versions import version_order
 
 
@@ -210,7 +210,8 @@ def copy_in(target: Environment, application: str, namespace: str) -> TargetStat
 def ran_before(app: Session, target: Environment, running: TargetStatus) -> Release:
     """The previous verified release. Raises CliError if there is none."""
     name, deployed = target.metadata.name, earlier_releases(app, target, running)
-    deleted = _deleted_release_before(_history(app, target, running), running, deployed[0] if deployed else None)
+    history = _history(app, target, running)
+    deleted = _deleted_release_before(history, running, deployed[0] if deployed else None)
     if deployed:
         if deleted:
             app.note(
@@ -220,7 +221,7 @@ def ran_before(app: Session, target: Environment, running: TargetStatus) -> Rele
     if deleted:
         msg = f"{deleted} ran in {name} before {running.release}, but its Release was deleted"
         raise CliError(msg, advice=_how_to_restore(app, deleted))
-    which = "verified release" if _has_had_other_release(app, target, running) else "release"
+    which = "verified release" if any(each.release != running.release for each in history.deployments) else "release"
     msg = f"no {which} of {running.application} ran in {name} before {running.release}"
     removal = f"remove {running.application} --env {name}"
     advice = f"deploy a fix, or remove it with {app.command(removal)}"
@@ -246,35 +247,10 @@ def _how_to_restore(app: Session, name: str) -> str:
 def _deleted_release_before(history: HelmHistory, running: TargetStatus, existing: Release | None) -> str | None:
     """The last verified release before the one that runs, if it is gone, and came later than ``existing``."""
     arrivals = [each.deployed_at for each in history.verified_passages(existing)] if existing else []
-    verified = (
-        each for each in history.promotions if each.status.verified_at and each.spec.action is not Action.REMOVE
-    )
-    gone = [
-        (started_at, each.spec.release_ref.name)
-        for each in verified
-        if each.spec.release_ref.name not in history.releases
-        and all(at < execution_start(each) for at in arrivals)
-        and (started_at := execution_start(each)) <= running.deployed_at
-    ]
-    return max(gone)[1] if gone else None
-
-
-def _has_had_other_release(app: Session, target: Environment, running: TargetStatus) -> bool:
-    """Whether the deployment of another release has ever begun there."""
-    # A release remembers where it ran after its promotion is deleted.
-    has_run = any(
-        release.spec.application == running.application
-        and release.metadata.name != running.release
-        and any(each.name == target.metadata.name for each in release.status.environments)
-        for release in list_for_application(app, Release, running.application)
-    )
-    return has_run or any(
-        promotion.spec.environment_ref.name == target.metadata.name
-        and promotion.application == running.application
-        and promotion.spec.release_ref.name != running.release
-        and promotion.status.execution is not None
-        for promotion in list_for_application(app, Promotion, running.application)
-    )
+    verified = (each for each in reversed(history.known) if each.verified_at and each.action is not Action.REMOVE)
+    gone = (each for each in verified if each.release not in history.releases)
+    last = next((each for each in gone if each.started_at <= running.deployed_at), None)
+    return last.release if last is not None and all(at < last.started_at for at in arrivals) else None
 
 
 def earlier_releases(app: Session, target: Environment, running: TargetStatus) -> list[Release]:

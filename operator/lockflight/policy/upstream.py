@@ -530,45 +530,34 @@ def _with_deployment(row: Passage | None, promotion: Promotion, uid: str) -> Pas
         deployed_at=status.deployed_at,
         promotion_uid=promotion.metadata.uid,
     )
-    if status.route is not None:
-        base = base.with_fields(
-            displaced=status.route.displaces or base.displaced, warnings=status.route.warnings or base.warnings
-        )
+    fields: dict[str, object] = {}
+    if (route := status.route) is not None:
+        fields |= {"displaced": route.displaces or base.displaced, "warnings": route.warnings or base.warnings}
     # A deployment that was not verified adds nothing to what has been tested.
     if status.verified_at is None:
-        return base
+        return base.with_fields(**fields)
     # Sign-offs that an emergency has skipped are kept, so that later environments ask for them again.
     if promotion.spec.action is Action.DEPLOY and status.authorization is not None:
-        base = base.with_fields(skipped_sign_offs=status.authorization.skipped_sign_offs)
-    base = base.with_fields(beside=merge_neighbors(base.beside, status.beside), no_tests=status.without_tests or None)
-    components = status.plan.components if status.plan else ()
-    images = {
-        "images": tuple(sorted({i for c in components for i in c.images})),
-        "other_images": tuple(sorted({i for c in components for i in c.other_images or ()})) or None,
-    }
+        fields["skipped_sign_offs"] = status.authorization.skipped_sign_offs
+    fields |= {"beside": merge_neighbors(base.beside, status.beside), "no_tests": status.without_tests or None}
+    fields |= {"deployed_at": status.deployed_at, "verified_at": status.verified_at}
+    if status.phase is Phase.SUCCEEDED and promotion.spec.action is Action.ROLLBACK:
+        # Rollbacks are not signed off, so the sign-off or rejection of the earlier promotion remains.
+        return base.with_fields(**fields)
     commits = sorted({each.commit for each in status.artifacts or () if each.commit and each.problem is None})
-    arrived = {
-        "commits": tuple(commits) or None,
-        "deployed_at": status.deployed_at,
-        "verified_at": status.verified_at,
-        "promotion_uid": promotion.metadata.uid,
-    }
-    match status.phase:
-        case Phase.SUCCEEDED if promotion.spec.action is Action.ROLLBACK:
-            # Rollbacks are not signed off, so the sign-off or rejection of the earlier promotion remains.
-            return base.with_fields(deployed_at=status.deployed_at, verified_at=status.verified_at)
-        # An adoption was not tested here, so its success is no sign-off.
-        case Phase.SUCCEEDED if not status.adoption:
-            base = base.with_fields(**arrived, **images)
-            return base.with_fields(signed_off_at=status.finished_at, withdrawn=None, rejected_in=None)
-        case Phase.REJECTED:
-            base = base.with_fields(rejected_in=promotion.metadata.uid)
-            return base.with_fields(**arrived, **images, signed_off_at=None, withdrawn=None)
-        case _ if base.signed_off_at is not None:
-            # The earlier sign-off does not cover the new deployment's images.
-            return base.with_fields(**arrived)
-        case _:
-            return base.with_fields(**arrived, **images)
+    fields |= {"commits": tuple(commits) or None, "promotion_uid": promotion.metadata.uid}
+    # An adoption was not tested here, so its success is no sign-off.
+    if status.phase is Phase.SUCCEEDED and not status.adoption:
+        fields |= {"signed_off_at": status.finished_at, "withdrawn": None, "rejected_in": None}
+    elif status.phase is Phase.REJECTED:
+        fields |= {"signed_off_at": None, "withdrawn": None, "rejected_in": promotion.metadata.uid}
+    elif base.signed_off_at is not None:
+        # The earlier sign-off does not cover the new deployment's images.
+        return base.with_fields(**fields)
+    components = status.plan.components if status.plan else ()
+    images = sorted({image for each in components for image in each.images})
+    others = sorted({image for each in components for image in each.other_images or ()})
+    return base.with_fields(**fields, images=tuple(images), other_images=tuple(others) or None)
 
 
 def _with_withdrawal(

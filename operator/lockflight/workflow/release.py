@@ -282,7 +282,7 @@ async def reconcile(deps: Deps, release: Release) -> datetime | None:
     status = status.with_fields(
         environments=rows,
         passed=", ".join(row.name for row in rows if row.signed) or None,
-        passed_summary=", ".join(_name_with_fate(row, promotions) for row in rows if row.signed) or None,
+        passed_summary=", ".join(_name_with_outcome(row, promotions) for row in rows if row.signed) or None,
         route=route,
         trains=trains,
         train=", ".join(dict.fromkeys(row.name for row in trains)) or None,
@@ -315,7 +315,7 @@ async def reconcile(deps: Deps, release: Release) -> datetime | None:
     return min((t for t in times if t is not None), default=None)
 
 
-def _name_with_fate(row: Passage, promotions: Iterable[Promotion]) -> str:
+def _name_with_outcome(row: Passage, promotions: Iterable[Promotion]) -> str:
     """The name of a passed environment. Alone, it would suggest that the release has stayed there."""
     if row.rolled_back_at is not None:
         return f"{row.name} (rolled back)"

@@ -409,4 +409,4 @@ async def test_no_promotion_follows_a_change_into_an_environment_that_only_some_
 @pytest.mark.parametrize(("hours_ago", "expected"), [(1, "uat (removed)"), (72, "uat")])
 def test_a_removal_before_its_last_deployment_is_not_shown_as_the_fate_of_a_release(hours_ago, expected):
     removal = promotion(to="uat", action="Remove", phase=Phase.SUCCEEDED, finished=ago(hours_ago))
-    assert module._name_with_fate(passage(deployed_at=ago(48), running_since=None), [removal]) == expected
+    assert module._name_with_outcome(passage(deployed_at=ago(48), running_since=None), [removal]) == expected

@@ -10,6 +10,7 @@ from lockflight.api.neighbors import MAX_NEIGHBORS, Beside
 from lockflight.api.promotion import Promotion
 from lockflight.api.release import Release
 from lockflight.policy.environments.revisions import newest_revision
+from lockflight.policy.history.helm import HelmHistory
 from lockflight.policy.observed import RelatedApplication
 from lockflight.policy.snapshot import ApplicationReleases, TargetPromotions
 from lockflight.policy.terms.helm_history import running_revisions
@@ -58,8 +59,8 @@ def find_neighbor(query: NeighborQuery, revisions: Iterable[Revision]) -> Relate
     found = {each.metadata.name: each for each in filter(None, map(releases.behind, installed))}
     if len(found) > 1:
         return replace(result, problem=f"{len(found)} of its releases are partly deployed: promote one of them again")
-    running = running_revisions(revisions)
-    verified = all(each in running and _verified(each, query.environment, visits, releases) for each in installed)
+    running, history = running_revisions(revisions), HelmHistory(query.environment, visits, releases)
+    verified = all(each in running and history.is_verified(each) for each in installed)
     return replace(result, release=found.popitem()[1], verified=verified)
 
 
@@ -76,15 +77,6 @@ def _installed_revisions(
     )
     newest = (newest_revision(own, name) for name in sorted({each.helm_release for each in own}))
     return [each for each in newest if each is not None and each.status is not HelmStatus.UNINSTALLED]
-
-
-def _verified(revision: Revision, environment: str, visits: TargetPromotions, releases: ApplicationReleases) -> bool:
-    peer = visits.by_uid.get(revision.promotion_uid)
-    if peer is not None:
-        return peer.status.verified_at is not None
-    return releases.verified(
-        environment, releases.build_id(revision.release_digest, revision.version), revision.promotion_uid
-    )
 
 
 def related_applications(release: Release, running: Iterable[Release]) -> tuple[str, ...]:

@@ -17,12 +17,12 @@ from lockflight.api.promotion import Action, Promotion
 from lockflight.api.release import Release, ReleaseType
 from lockflight.api.release_record import UNKNOWN
 from lockflight.policy.history.deployment import Deployment
-from lockflight.policy.history.helm import Arrival, HelmHistory, version_of
+from lockflight.policy.history.helm import HelmHistory, version_of
 from lockflight.policy.history.history import History
 from lockflight.policy.snapshot import BuildId, PartialInput, TargetPromotions
 from lockflight.policy.terms.plan import Revision, short_digest
 from lockflight.policy.terms.progress import execution_start
-from lockflight.policy.terms.versions import is_version, version_order
+from lockflight.policy.terms.versions import version_order
 
 _LONG_AGO: Final = datetime.min.replace(tzinfo=UTC)
 
@@ -96,20 +96,13 @@ def way_back(
         wanted = {history.build_of(each): version_of(each) for each in targets}
     else:
         wanted = {history.releases.build_of(to): to.spec.version}
-    arrivals = {build: Arrival(at, version) for build, version in wanted.items() if (at := history.last_arrival(build))}
-    last = max(
-        wanted, key=lambda build: (arrivals[build].at if build in arrivals else _LONG_AGO, build.digest), default=None
-    )
-    release = to or (last and history.releases.by_build.get(last))
+    release = to or _release_of_last(history, wanted)
 
     # Helm's history and the deployments both tell what the way crosses, and each may have lost a part.
     in_helm = [each for each in history.applied_after(targets) if wanted and history.build_of(each) not in wanted]
-    since = history.applied_since(min(arrivals.values(), key=_arrival_order)) if arrivals else ()
-    crossed = [each for each in since if history.build_of(each) not in wanted]
-    irreversible = (
-        *map(history.irreversible_release, in_helm),
-        *(each.release for each in crossed if each.reversible is False),
-    )
+    crossed = history.obstacles_since(wanted)
+    irreversible = [*map(history.irreversible_release, in_helm)]
+    irreversible += (each.release for each in crossed if each.reversible is False)
     # The records of early versions never say whether a release can be rolled back, so only promotions leave a gap.
     lasting = (each for each in crossed if each.promotion and each.has_left_changes)
     is_direct = to is not None and _ran_before(history, to, undoing)
@@ -126,9 +119,12 @@ def way_back(
     )
 
 
-def _arrival_order(arrival: Arrival) -> tuple[object, ...]:
-    """Within one second, the lowest version is the first."""
-    return (arrival.at, 0, version_order(arrival.version)) if is_version(arrival.version) else (arrival.at, 1)
+def _release_of_last(history: HelmHistory, builds: Collection[BuildId]) -> Release | None:
+    """Components can return to different builds. The one that arrived last stands for all."""
+    in_order = sorted(builds, key=lambda each: each.digest)
+    if len(in_order) > 1:
+        in_order.sort(key=lambda each: history.last_arrival(each) or _LONG_AGO, reverse=True)
+    return history.releases.by_build.get(in_order[0]) if in_order else None
 
 
 def _unreadable(history: HelmHistory, crossed: Iterable[Deployment], *, is_in_helm: bool) -> str | None:
@@ -259,7 +255,8 @@ def deployments_under_change(s: PartialInput) -> frozenset[str]:
 
 def changed_only_values(deployment: Promotion, peers: Iterable[Promotion]) -> bool:
     """Whether it has deployed the release that ran there already, with other values. ``peers`` have its target."""
-    before = History(deployment.spec.environment_ref.name, tuple(peers)).promotion_before(deployment)
+    last = History(deployment.spec.environment_ref.name, tuple(peers)).before(deployment)
+    before = last.promotion if last is not None else None
     if before is None or deployment.spec.action is not Action.DEPLOY:
         return False
     old, new = before.status.plan, deployment.status.plan

@@ -5,7 +5,6 @@ from dataclasses import KW_ONLY, dataclass, field
 from datetime import datetime
 from functools import cached_property
 from itertools import islice
-from typing import NamedTuple
 
 from lockflight.api.environment import Environment, TargetStatus
 from lockflight.api.promotion import Action, Promotion
@@ -21,19 +20,6 @@ from lockflight.policy.terms.plan import Revision, short_digest
 from lockflight.policy.terms.versions import is_version, version_order
 
 _RECENT_RELEASES = 3
-
-
-class Arrival(NamedTuple):
-    """When a version came to the target."""
-
-    at: datetime
-    version: str
-
-    def precedes(self, other: Deployment) -> bool:
-        """Older operators started several promotions in one second (ADR 0389). Only a lower version is earlier then."""
-        if other.arrived_at != self.at or not is_version(self.version):
-            return other.arrived_at > self.at
-        return not is_version(other.version) or version_order(other.version) >= version_order(self.version)
 
 
 @dataclass(frozen=True)
@@ -123,7 +109,8 @@ class HelmHistory(History):
 
     @cached_property
     def _only_on_record(self) -> list[Deployment]:
-        return [each for each in self.known if each.summary] if self.recorded else []
+        has_deleted = any(each.promotion_uid not in self.promotions.by_uid for each in self.recorded)
+        return [each for each in self.known if each.summary] if has_deleted else []
 
     def recent_releases(self, running: TargetStatus) -> list[Release]:
         """The last few verified releases below the one that runs: those that ``status.returningValues`` covers."""
@@ -147,10 +134,22 @@ class HelmHistory(History):
 
     # What cannot be undone.
 
-    def applied_since(self, arrival: Arrival) -> Iterator[Deployment]:
-        """What may have changed the target since then. What was deployed counts even if it was backed out."""
-        applied = (each for each in self.deployments if each.has_left_changes or each.deployed_at)
-        return filter(arrival.precedes, applied)
+    def obstacles_since(self, builds: Mapping[BuildId, str]) -> list[Deployment]:
+        """What may be irreversible among the other builds that came after the first of these, each with its version.
+
+        What was deployed counts even if it was backed out.
+        """
+        is_whole = all(each.spec.release_ref.name in self.releases for each in self.promotions)
+        if is_whole and not (self.releases.irreversible or self.promotions.irreversible or self._only_on_record):
+            # Nearly every pass of a promotion asks, and most applications have nothing of the kind.
+            return []
+        arrivals = [(at, version) for build, version in builds.items() if (at := self.last_arrival(build))]
+        return [
+            each
+            for each in self.deployments
+            if not each.reversible and (each.has_left_changes or each.deployed_at) and self.build_of(each) not in builds
+            if any(_came_after(each, *arrival) for arrival in arrivals)
+        ]
 
     def applied_after(self, revisions: Iterable[Revision]) -> Iterator[Revision]:
         """The revisions that Lockflight has made after these, and all of other Helm releases."""
@@ -215,6 +214,13 @@ def target_history(s: PartialInput) -> HelmHistory:
         s.observed.revisions,
         recorded=[each for each in recorded if each.promotion_uid not in s.request.own_uids],
     )
+
+
+def _came_after(deployment: Deployment, at: datetime, version: str) -> bool:
+    """Older operators started several promotions in one second (ADR 0389). Only a lower version is earlier then."""
+    if deployment.arrived_at != at or not is_version(version):
+        return deployment.arrived_at > at
+    return not is_version(deployment.version) or version_order(deployment.version) >= version_order(version)
 
 
 def version_of(revision: Revision) -> str:

@@ -1,11 +1,11 @@
 """The history of one target, and the questions that need no revisions of Helm."""
 
 from collections import defaultdict
-from collections.abc import Iterator, Mapping, Sequence
+from collections.abc import Iterable, Iterator, Mapping, Sequence
 from dataclasses import KW_ONLY, dataclass, replace
 from datetime import datetime
 from functools import cached_property
-from itertools import chain
+from itertools import chain, takewhile
 from typing import NamedTuple
 
 from lockflight.api.changerequest import ChangeRequest
@@ -87,40 +87,36 @@ class History:
             found[each.release].append(each)
         return dict(found)
 
+    def undone_by(self, promotion: Promotion) -> tuple[Outcome, ...]:
+        """What a rollback or a removal has taken back, each release once. The last one ran until then."""
+        ended = (each for each in self.outcomes if each.cause and each.cause.uid == promotion.metadata.uid)
+        return tuple({each.release: each for each in ended if each.is_taken_back}.values())
+
     # What ran before.
 
     def before(self, promotion: Promotion) -> Deployment | None:
         """The last verified deployment before a promotion that has started; None for the first, or after a removal.
 
-        A deleted removal leaves no trace. So what deleted promotions have brought counts only if this one found
+        A deleted removal leaves no trace. So what a deleted promotion has brought counts only if this one found
         something installed.
         """
-        status = promotion.status
+        status, last = promotion.status, None
         components = (*status.components, *(each for wave in status.waves for each in wave.components))
         has_found_something = any(each.previous_revision for each in components)
-        return self._before(promotion, with_deleted=has_found_something)
-
-    def promotion_before(self, promotion: Promotion) -> Promotion | None:
-        """The same among the promotions that still exist."""
-        last = self._before(promotion, with_deleted=False)
-        return last.promotion if last is not None else None
-
-    def _before(self, promotion: Promotion, *, with_deleted: bool) -> Deployment | None:
-        if promotion.status.execution is None:
-            return None
-        uid, last = promotion.metadata.uid, None
-        whole = self
-        if all(each is not promotion for each in self.promotions):
-            others = (each for each in self.promotions if each.metadata.uid != uid)
-            whole = replace(self, promotions=(*others, promotion))
-        for each in whole.deployments if with_deleted else whole.known:
-            if each.uid == uid:
-                break
-            if each.verified_at is not None and (with_deleted or each.promotion is not None):
+        for each in self._until(promotion):
+            if each.verified_at is not None and (each.promotion or has_found_something):
                 last = each
             elif _has_removed(each):
                 last = None
         return last
+
+    def _until(self, promotion: Promotion) -> Iterable[Deployment]:
+        """What came before it. It need not be among the promotions, or may be there with an older status."""
+        uid, whole = promotion.metadata.uid, self
+        if all(each is not promotion for each in self.promotions):
+            others = (each for each in self.promotions if each.metadata.uid != uid)
+            whole = replace(self, promotions=(*others, promotion))
+        return takewhile(lambda each: each.uid != uid, whole.deployments) if promotion.status.execution else ()
 
     # When releases ran.
 

@@ -110,10 +110,8 @@ class Outcomes:
         return tuple(each for each in brought if not (each.deployment and each.deployment.is_covered))
 
     def undone_by(self, promotion: Promotion) -> tuple[Outcome, ...]:
-        """What a rollback or a removal has taken back, each release once. The last one ran until then."""
-        taken_back = (each for each in self.history(*self._target(promotion)).outcomes if each.is_taken_back)
-        undone = (each for each in taken_back if each.cause and each.cause.uid == promotion.metadata.uid)
-        return tuple({each.release: each for each in undone}.values())
+        """See ``History.undone_by``."""
+        return self.history(*self._target(promotion)).undone_by(promotion)
 
     def setbacks(self, stack: str, release: str, environment: str) -> tuple[Outcome, ...]:
         """Each time that the release was rolled back or removed there, even if it runs again. The earliest first."""

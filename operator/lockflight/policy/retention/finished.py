@@ -11,8 +11,8 @@ from lockflight.api.common import Meta
 from lockflight.api.promotion import Action, Phase, Promotion
 from lockflight.api.release import Release
 from lockflight.policy.changes.automatic import is_active_or_succeeded
+from lockflight.policy.history.history import History
 from lockflight.policy.history.outcome import Outcome
-from lockflight.policy.history.outcomes import Outcomes
 from lockflight.policy.snapshot import DEPLOYED_PHASES
 from lockflight.policy.terms.open_changes import is_open_or_owes
 from lockflight.policy.terms.progress import start_order
@@ -130,10 +130,9 @@ def rolled_back(into_target: Sequence[Promotion], releases: Mapping[str, Release
     rollbacks = [each for each in into_target if each.rolls_back]
     if not rollbacks:
         return []
-    outcomes = Outcomes(
-        (*into_target, *filter(None, (releases.get(each.spec.release_ref.name) for each in into_target)))
-    )
-    return [outcome for each in rollbacks for outcome in outcomes.undone_by(each) if outcome.release in releases]
+    known = {name: releases[name] for each in into_target if (name := each.spec.release_ref.name) in releases}
+    history = History(rollbacks[0].spec.environment_ref.name, into_target, known)
+    return [outcome for each in rollbacks for outcome in history.undone_by(each) if outcome.release in releases]
 
 
 def removal_is_needed(p: Promotion, in_environment: Iterable[Promotion]) -> bool:
