@@ -230,6 +230,8 @@ class _Way:
             yield "it has failed evidence, or keeps crashing"
         if self.goes_back and self.change and Reading(facts, self.now, is_strict=True).why_ended(self.change):
             yield "its change may have expired, and without one, nobody is asked to go back"
+        if self._may_have_lapsed():
+            yield "its approvals may have expired"
         if "Emergency" in self.routes() and self.change is not None:
             return
         for other in (each for each in self._others() if each not in self.production.verified):
@@ -242,6 +244,15 @@ class _Way:
                 yield f"{other.name} may take its place"
             elif other.order > release.order and changes and self._opens_meanwhile(self._train(other)):
                 yield f"the train of {other.name} opens first, after which this one is a downgrade"
+
+    def _may_have_lapsed(self) -> bool:
+        """Without a train, expired approvals end the change, and another one has a lead time of its own."""
+        change, strict = self.change, Reading(self.facts, self.now, is_strict=True)
+        if not self.release.base or change is None or change.type != "Normal":
+            return False
+        approvals = (each for each in change.words if each.decision == "Approved")
+        lapsed = {each.person for each in approvals if strict.end_of(change, each) <= self.now}
+        return len(lapsed) >= self.facts.settings.approvals
 
     def _may_yield_to(self, other: Release) -> bool:
         """An approved release yields only to a higher one that people have approved, or have promoted to UAT."""
