@@ -237,3 +237,17 @@ async def test_a_build_that_is_refused_on_its_way_says_what_the_next_one_needs(t
     source = (await fleet.raw("Release", "web-1.0.0"))["spec"]["source"]
     await fleet.build("web", "1.1.0", source={name: each for name, each in source.items() if name != "tag"})
     assert (await why(fleet, WEB))[0].endswith("to tag the commit, and release a new version of web")
+
+
+async def test_a_build_for_the_next_train_is_no_fix_of_what_fails_afterward(tmp_path):
+    fleet = await ready(tmp_path)
+    await fleet.build("web", "1.2.0")
+    await fleet.attest(WEB, "integration-tests", "Failed")
+    assert "to release a fixed version of web" in (await why(fleet, WEB))[0]
+
+
+async def test_a_freeze_that_costs_the_train_is_named_while_tests_go_on(tmp_path):
+    fleet = await in_uat(tmp_path)
+    times = {"timeZone": "UTC", "start": "2027-02-22T00:00:00", "end": "2027-03-01T00:00:00"}
+    await fleet.create("FreezeWindow", "audit", {"reason": "Audit", "environments": {"tiers": ["Production"]}, **times})
+    assert "it will miss train 2027.02 unless the freeze is lifted" in (await why(fleet, WEB))[-1]

@@ -34,17 +34,21 @@ def bearing_of(cause: GateStatus | NextStep | Verdict | Condition | None) -> Bea
     return _BEARINGS.get(cause.reason or "") if cause is not None else None
 
 
-def at_its_time(gates: Sequence[GateStatus], ask: Callable[[], GateInput | None], now: datetime) -> list[GateStatus]:
+def at_its_time(
+    gates: Sequence[GateStatus], start: datetime | None, ask: Callable[[], GateInput | None], now: datetime
+) -> list[GateStatus]:
     """The gates as they will be when the promotion's time has come, if it waits for one.
 
     Whatever is ahead of it today says nothing about the queue then. And if only time is missing, a gate that is open
-    today may close then, which is too late to help. ``ask`` gives the input for finding that out.
+    today may close then, which is too late to help. So may one if the forecast ``start`` is later than that time.
+    ``ask`` gives the input for finding that out.
     """
     times = [time for each in gates if (time := _opens_at(each)) is not None]
     if not times:
         return list(gates)
     lasting = [each for each in gates if bearing_of(each) is not Bearing.ONLY_TODAY or _opens_at(each)]
-    if len(lasting) > len(times) or (inputs := ask()) is None:
+    is_delayed = start is not None and start > max(times)
+    if (len(lasting) > len(times) and not is_delayed) or (inputs := ask()) is None:
         return lasting
     return [*lasting, *filter(None, (_closed_when_due(gate, inputs, max(times), now) for gate in GATES.values()))]
 

@@ -10,6 +10,7 @@ from lockflight.api.next_steps import DELIVERY_TEAM, NextStep, StepAction
 from lockflight.api.promotion import Promotion
 from lockflight.api.release import Boarded, Release, ReleaseType
 from lockflight.api.routes import Replacement
+from lockflight.policy.approvals.failures import failed_evidence
 from lockflight.policy.changes.following import Follower
 from lockflight.policy.changes.route_advice import change_command, place_to_take
 from lockflight.policy.changes.route_status import is_past_cut_off
@@ -129,7 +130,7 @@ def _may_fix(other: Release, failed: Follower, *, is_final: bool) -> bool:
     """Whether ``other`` counts as the fix of a release that has had a setback.
 
     Nothing says what a build fixes, so this goes by two signs: it is a patch of the failed release, and it was built
-    after the last promotion of that ended. One of them is enough if the setback ``is_final``.
+    after all that has happened to that. One of them is enough if the setback ``is_final``.
     """
     release = failed.release
     if other.status.digest is None or version_order(other.spec.version) <= version_order(release.spec.version):
@@ -138,12 +139,15 @@ def _may_fix(other: Release, failed: Follower, *, is_final: bool) -> bool:
         return True
     own, theirs = parse_version(release.spec.version), parse_version(other.spec.version)
     is_patch = (own.major, own.minor) == (theirs.major, theirs.minor)
-    times = filter(None, (release.metadata.creation_timestamp, *(p.status.finished_at for p in failed.promotions)))
+    times = [release.metadata.creation_timestamp, *(each.status.finished_at for each in failed.promotions)]
+    times += (each.at for each in release.status.rejections or ())
+    times += (each.rolled_back_at for each in release.status.environments)
     built = other.metadata.creation_timestamp
-    is_newer = built is not None and all(built >= each for each in times)
+    is_newer = built is not None and all(built >= each for each in times if each is not None)
     if not is_final:
         return is_patch and is_newer
-    return is_patch or (is_newer and release.spec.based_on is None)
+    # Failed evidence has no time, so a later build may be no answer to it.
+    return is_patch or (is_newer and release.spec.based_on is None and not failed_evidence(release))
 
 
 def _keeping_its_route(setback: NextStep, failed: Follower, train: Boarded | None, now: datetime) -> NextStep:
@@ -163,7 +167,7 @@ def _keeping_its_route(setback: NextStep, failed: Follower, train: Boarded | Non
 def _going_on(setback: NextStep, fix: Release, steps: list[NextStep]) -> list[NextStep]:
     """The ``steps`` of the fix in place of the one that has asked for it. An end stays one, but says how to go on."""
     name, meta = fix.metadata.name, fix.metadata
-    link = f"{name} was built after this setback: {setback.why}"
+    link = f"{name} can take the place of {setback.instead_of} after this setback: {setback.why}"
     linked = [each.with_fields(why=f"{each.why}; {link}" if each.why else link) for each in steps]
     # The first one keeps the rank of the setback.
     linked[:1] = [each.with_fields(instead_of=each.instead_of or setback.instead_of) for each in linked[:1]]
