@@ -81,7 +81,7 @@ class People:
     async def correct_rollback_plan(self, change):
         """Do what the change says about a plan that is not possible."""
         status = await self.service.status("ChangeRequest", change)
-        for _, line in recommended_in("\n".join(each["message"] for each in status["conditions"])):
+        for _, line in recommended_in("\n".join(each.get("command", "") for each in status.get("nextSteps", ()))):
             if "--strategy" in line:
                 await self.run(line)
                 return
