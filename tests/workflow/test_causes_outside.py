@@ -45,4 +45,5 @@ async def test_a_release_that_pins_another_digest_ends_with_its_change(fake: Fak
     await fake.change("chg-1", release)
     await fake.advance(minutes=1)
     first = (await fake.status("Release", release))["nextSteps"][0]
-    assert (first["action"], first["object"]["name"]) == ("End", "chg-1")
+    assert (first["action"], first["object"]["name"]) == ("End", release)
+    assert "change cancel chg-1" in first["why"]

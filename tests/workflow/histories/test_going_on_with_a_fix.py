@@ -251,3 +251,33 @@ async def test_a_freeze_that_costs_the_train_is_named_while_tests_go_on(tmp_path
     times = {"timeZone": "UTC", "start": "2027-02-22T00:00:00", "end": "2027-03-01T00:00:00"}
     await fleet.create("FreezeWindow", "audit", {"reason": "Audit", "environments": {"tiers": ["Production"]}, **times})
     assert "it will miss train 2027.02 unless the freeze is lifted" in (await why(fleet, WEB))[-1]
+
+
+async def test_a_dependent_is_told_of_the_chart_that_was_not_pushed(tmp_path):
+    fleet = await small_fleet(tmp_path)
+    chart = {"oci": "oci://registry.example/app", "version": "1.1.0"}
+    await fleet.build("ledger", "1.1.0", components=[{"name": "app", "chart": chart}])
+    await fleet.build("api", "1.1.0", requires=[{"application": "ledger", "version": ">=1.1"}])
+    assert (await why(fleet, API))[0].partition(" waits for ")[2].startswith("the delivery team to push")
+
+
+async def test_releases_that_require_each_other_say_that_neither_can_go_first(tmp_path):
+    fleet = await small_fleet(tmp_path)
+    await fleet.build("ledger", "2.0.0", requires=[{"application": "api", "version": ">=2"}])
+    await fleet.build("api", "2.0.0", requires=[{"application": "ledger", "version": ">=2"}])
+    step, _, reason, *_ = await why(fleet, "api-2.0.0")
+    assert "a version of ledger that works with both versions" in step
+    assert reason.endswith("neither can go first")
+
+
+async def test_a_candidate_is_not_told_to_displace_a_hotfix_that_is_being_tested(tmp_path):
+    fleet = await in_uat(tmp_path)
+    fix = await fleet.build("web", "1.0.1", type="Hotfix", basedOn={"name": "web-1.0.0"})
+    await fleet.run("jo", f"{NEW} {fix} --hotfix PAY-1")
+    fleet.approve_changes()
+    await fleet.run("jo", f"promote {fix} --env system-test")
+    await fleet.run("quinn", f"sign-off {fix}-system-test --role qa")
+    await fleet.run("jo", f"promote {fix} --env uat")
+    assert f"business to sign off {fix} in uat" in (await why(fleet, WEB))[0]
+    await fleet.run("bea", f"sign-off {fix}-uat --role business")
+    assert f"waits for the soak time of {fix} in uat" in (await why(fleet, WEB))[0]

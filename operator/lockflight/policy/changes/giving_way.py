@@ -16,6 +16,7 @@ from lockflight.api.release import Release, ReleaseType
 from lockflight.policy.approvals.external import external_verifications, running_verifications
 from lockflight.policy.changes.back_out import undoes_installation
 from lockflight.policy.changes.route import route_of
+from lockflight.policy.changes.route_status import takes_train
 from lockflight.policy.changes.two_lines import displaced_release, is_on_its_way, tests_under_way
 from lockflight.policy.environments.handovers import is_automatic
 from lockflight.policy.environments.precedence import Rank, is_approved, open_incidents, rank_of
@@ -162,6 +163,19 @@ def tests_for_changes(s: PartialInput, now: datetime) -> Iterator[tuple[str, dat
             yield name, None
         elif (end := _end_of_soak(s, other, environment)) is not None and now < end:
             yield name, end
+
+
+def urgent_test(s: PartialInput, now: datetime) -> tuple[str, datetime | None] | None:
+    """The first of the ``tests_for_changes`` that is more urgent: by its rank, or because only it needs no train."""
+
+    def urgency(rank: Rank, release: Release) -> tuple[Rank, bool]:
+        return rank, takes_train(release)
+
+    if s.release is None:
+        return None
+    own, releases = urgency(rank_of(s, s.request, now), s.release), s.objects.releases_by_name
+    tests = tests_for_changes(s, now)
+    return next(((name, end) for name, end in tests if urgency(rank_of(s, name, now), releases[name]) < own), None)
 
 
 def _end_of_soak(s: PartialInput, release: Release, environment: str) -> datetime | None:

@@ -1,6 +1,6 @@
 """Gate Requires: the other applications that the release needs run here, and it does not break any of them."""
 
-from collections.abc import Iterator
+from collections.abc import Iterator, Sequence
 from dataclasses import replace
 from datetime import datetime
 from typing import Final, NamedTuple
@@ -101,6 +101,9 @@ def _closed(inputs: GateInput, problem: _Problem, now: datetime) -> Verdict:
     (n, reason, message), request, own = problem, inputs.request, inputs.release
 
     def fits(other: Release) -> bool:
+        return is_compatible(other) and _can_go_first(other, inputs)
+
+    def is_compatible(other: Release) -> bool:
         return accepts(own, other.spec.application, other) and accepts(other, own.spec.application, own)
 
     coming = [name for name, other in n.pending_releases if fits(other)]
@@ -113,17 +116,9 @@ def _closed(inputs: GateInput, problem: _Problem, now: datetime) -> Verdict:
     if reason == reasons.CANNOT_EVALUATE:
         what = f"settle which version of {n.application} runs in {request.environment}"
         return waiting(reason, message, team_repairs(request, what, f"lockflight -n {request.stack} board"))
-    fitting = [each for each in n.releases.values() if fits(each) and not _is_lower(each, n.release)]
-    if not fitting:
-        what = (
-            f"release a version of {n.application} that fits {request.release}, and promote it to {request.environment}"
-        )
-        build = team_repairs(request, what, create_release_command(request.stack, n.application))
-        # Only its name still tells the application of a deleted release.
-        orphans = (each.spec.release_ref.name for each in inputs.objects.orphaned_promotions if not has_ended(each))
-        if deleted := next((name for name in orphans if name.startswith(f"{n.application}-")), None):
-            message += f"; {deleted} was deleted, and with it its place on any train"
-        return replace(waiting(reason, message, build.with_fields(instead_of=deleted)), opens_at=FOREVER)
+    compatible = [each for each in n.releases.values() if is_compatible(each) and not _is_lower(each, n.release)]
+    if not (fitting := list(filter(fits, compatible))):
+        return replace(_without_fitting_release(inputs, problem, compatible), opens_at=FOREVER)
     needed = max(fitting, key=progress_order)
     if (fate := _setback(needed, n)) is not None:
         message += f"; {needed.metadata.name} would fit, but {fate}"
@@ -136,6 +131,28 @@ def _closed(inputs: GateInput, problem: _Problem, now: datetime) -> Verdict:
             return replace(waiting(reason, message, fixing), opens_at=FOREVER).because_of(needed)
         needed = fix or needed
     return _waiting_for_release(inputs, needed, reason, f"{message}; it needs {needed.metadata.name}", now)
+
+
+def _without_fitting_release(inputs: GateInput, problem: _Problem, compatible: Sequence[Release]) -> Verdict:
+    """The other team has to build one. The ``compatible`` releases would fit, but wait for this one."""
+    (n, reason, message), request = problem, inputs.request
+    what = f"release a version of {n.application} that fits {request.release}, and promote it to {request.environment}"
+    # Only its name still tells the application of a deleted release.
+    orphans = (each.spec.release_ref.name for each in inputs.objects.orphaned_promotions if not has_ended(each))
+    if deleted := next((name for name in orphans if name.startswith(f"{n.application}-")), None):
+        message += f"; {deleted} was deleted, and with it its place on any train"
+    elif compatible:
+        message += f"; {compatible[0].metadata.name} would fit, but needs this version in turn, so neither can go first"
+        what = f"release a version of {n.application} that works with both versions, or make them one release"
+    build = team_repairs(request, what, create_release_command(request.stack, n.application))
+    return waiting(reason, message, build.with_fields(instead_of=deleted))
+
+
+def _can_go_first(other: Release, inputs: GateInput) -> bool:
+    """Whether a release of another application accepts the version of this one that runs now."""
+    application = inputs.release.spec.application
+    allowed, running = required_version(other, application), inputs.environment.targets_of(application)
+    return allowed is None or any(in_version_range(each.version, allowed) for each in running)
 
 
 def _is_lower(release: Release, other: Release | None) -> bool:

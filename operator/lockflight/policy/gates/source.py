@@ -69,7 +69,7 @@ def _unconfirmed_fix(inputs: GateInput, entry: Entry, now: datetime) -> Verdict 
     )
     what = f"give {release.metadata.name} the route of a fix, or merge it and release a new version"
     way_on = team_repairs(inputs.request, what, create_release_command(inputs.stack, release.spec.application))
-    return waiting(BRANCH_ONLY_FOR_FIXES, message, way_on)
+    return waiting(BRANCH_ONLY_FOR_FIXES, message, way_on.with_fields(instead_of=release.metadata.name))
 
 
 def _confirmed_by_server(inputs: GateInput, entry: Entry) -> Verdict:

@@ -22,7 +22,6 @@ from lockflight.policy.plans.difference import PlanDifference, VersionChange, Ve
 from lockflight.policy.plans.hooks import hook_events, is_hook, name_of
 from lockflight.policy.plans.images import images_of
 from lockflight.policy.plans.stand_ins import scalars
-from lockflight.policy.terms.commands import create_release_command
 from lockflight.policy.terms.plan import PlanProblem
 from lockflight.policy.terms.secrecy import has_stored_mask
 from lockflight.policy.terms.status_text import join_names
@@ -64,10 +63,9 @@ def adopted_elsewhere(release: Release, environment: str) -> PlanProblem | None:
     """Why a release cannot enter an environment, if it describes what runs in another one."""
     if release.spec.adopts in (None, environment):
         return None
-    command = create_release_command(release.metadata.namespace, release.spec.application)
     message = (
         f"{release.metadata.name} only describes what runs in {release.spec.adopts}, and was not tested: for "
-        f"{environment}, create a release with {command}"
+        f"{environment}, create an ordinary release"
     )
     return PlanProblem(reasons.ADOPTED_ELSEWHERE, message, final=True)
 

@@ -34,7 +34,13 @@ from lockflight.policy.terms.commands import create_release_command
 from lockflight.policy.terms.edits import rejection_of
 from lockflight.policy.terms.versions import build_order, parse_version, version_order
 
-_IN_VAIN = (StepAction.APPROVE, StepAction.CONFIRM, StepAction.SIGN_OFF, StepAction.RAISE_CHANGE)
+_IN_VAIN = (
+    StepAction.APPROVE,
+    StepAction.CONFIRM,
+    StepAction.SIGN_OFF,
+    StepAction.RAISE_CHANGE,
+    StepAction.EDIT_CHANGE,
+)
 _OUTLAST_A_FIX = (StepAction.UNHOLD, StepAction.RATIFY, StepAction.REVIEW)
 
 
