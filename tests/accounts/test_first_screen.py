@@ -114,7 +114,7 @@ async def test_the_first_page_of_a_record_has_everybody_in_order_and_no_digest(t
 
     steps = re.findall(r"^\| 2027-(\d\d-\d\d) [^|]+ \| ([^|]+) \| ([^|]+) \|", first_page(record), re.MULTILINE)
     expected = [
-        ("02-01", "Tested in system-test", "Lockflight, ci"),
+        ("02-01", "Tested in system-test", "Lockflight"),
         ("02-01", "Signed off in system-test", "quinn (qa)"),
         ("02-16", "Signed off in uat", "bea (business)"),
         ("02-16", "Approved", "carl (cab)"),

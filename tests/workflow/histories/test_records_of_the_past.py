@@ -148,11 +148,13 @@ async def test_the_overview_says_what_an_edit_of_a_rule_changed_and_who_rejected
     company = await live(tmp_path)
     await company.edit_rule("Environment", "production", soak="1h")
     await company.run("carl", "-n lockflight-system rule reject environment/production --role cab --reason 'Too short'")
+    await company.edit_rule("Environment", "production", soak="12h")
     await company.edit_rule("ReleaseCalendar", "releases", criticalDates=[])
 
     overview = await company.run("carl", "audit overview 2027-Q1")
 
     assert re.search(r"petra.*Rejected by carl \(cab\) on 2027-02-01 .*: Too short.*/soak: \w+ → 1h", overview)
+    assert "/soak: 24h → 12h" in overview
     assert re.search(r"/criticalDates/0 is removed.*year-end", overview)
 
 

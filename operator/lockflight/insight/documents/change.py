@@ -5,7 +5,7 @@ from dataclasses import replace
 from datetime import tzinfo
 
 from lockflight.api.auditrecord import AuditAction, AuditRecord
-from lockflight.api.changerequest import ChangeRequest
+from lockflight.api.changerequest import ChangePhase, ChangeRequest
 from lockflight.api.promotion import Promotion
 from lockflight.api.reasons import STANDARD_PATTERN
 from lockflight.api.standardchange import StandardChange
@@ -47,17 +47,21 @@ from lockflight.policy.account.outcome import describe_use
 from lockflight.policy.account.statements import Account, Part, Statement, Weight, by_label, moment
 from lockflight.policy.audit.events import Applied, RecordedDecision
 from lockflight.policy.changes.counted import counted_approvals, describe_count
+from lockflight.policy.history.outcome import Outcome
 
 
-def change_record(change: ChangeRequest, m: Material, pattern: StandardChange | None = None) -> Document:
+def change_record(
+    change: ChangeRequest, m: Material, pattern: StandardChange | None = None, outcomes: Sequence[Outcome] = ()
+) -> Document:
     """The change record of ``change``. ``pattern`` is the StandardChange that it follows.
 
-    Its first page is enough to check the change. The rest has the details, and the digests come last.
+    Its first page is enough to check the change. The rest has the details, and the digests come last. ``outcomes``
+    say what became of its deployments, if the material has no promotions.
     """
     change = with_recorded_covers(change, (each.spec for each in m.records or ()))
     meta, spec = change.metadata, change.spec
     release = next((each for each in m.releases if each.metadata.name == spec.release), None)
-    outcomes = m.outcomes.of_change(change)
+    outcomes = outcomes or m.outcomes.of_change(change)
     # A described release has no evidence, so the checklist has to stay as the change has it.
     promotions = None if m.described_release and not release else m.promotions
     release = release or m.described_release
@@ -136,6 +140,8 @@ def describe_approvers(
     if change.spec.unauthorized is not None:
         return None
     if change.spec.standard_change_ref is not None:
+        if change.status.phase in (None, ChangePhase.NEW, ChangePhase.ASSESS):
+            return "nobody, and it is not shown to fit its pattern"
         uses = {use.promotion_uid for use in change.status.used_by}
         starts = (each for each in Applied.among(records) if each.record.subject.uid in uses)
         verdicts = [each.verdict_of(STANDARD_PATTERN).message for each in starts]
@@ -153,7 +159,8 @@ def describe_approvers(
         return f"{last}; an earlier start had other approvals"
     _, approvers, *_ = people(change, promotions, records)
     if approvers == NOTHING:
-        approvers = "nobody whose approval still stands" if status.approvals else "nobody"
+        has_any = any(each.decision == "Approved" for each in status.approvals)
+        approvers = "nobody whose approval still stands" if has_any else "nobody"
     return "; ".join(filter(None, (approvers, describe_count(change))))
 
 

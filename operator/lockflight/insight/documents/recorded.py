@@ -12,6 +12,7 @@ from lockflight.insight.population import recorded_changes
 from lockflight.policy.account.course import HOLDS
 from lockflight.policy.audit.events import Applied, Described
 from lockflight.policy.audit.facts import UnreadableRecordError
+from lockflight.policy.history.outcome import Outcome
 from lockflight.policy.retention.descriptions import read_description
 
 ALWAYS = datetime.min.replace(tzinfo=UTC), datetime.max.replace(tzinfo=UTC)
@@ -57,21 +58,20 @@ class RecordedChanges:
 
     def documents(self, records: Sequence[AuditRecord]) -> Iterator[tuple[str, Document]]:
         """Each with namespace/name. ``records`` tell what became of their deployments."""
-        afterward, names = defaultdict(list), Counter[str]()
+        afterward, names = defaultdict[str | None, list[Outcome]](list), Counter[str]()
         for each in recorded_changes(records, *ALWAYS):
-            if (outcome := each.afterward) and outcome.is_taken_back:
-                afterward[each.change_uid].append(f"{outcome.version} in {outcome.environment}: {outcome.explain(UTC)}")
+            afterward[each.change_uid] += filter(None, [each.afterward])
         for uid, record in self._last.items():
             name = f"{record.spec.subject.namespace}/{record.spec.subject.name}"
             names[name] += 1
             # A name can be used again, and none has an underscore.
             file = name if names[name] == 1 else f"{name}_{names[name]}"
             try:
-                yield file, self._document(record, dict.fromkeys(afterward[uid]))
+                yield file, self._document(record, afterward[uid])
             except UnreadableRecordError as error:
                 yield file, document(f"Change {name}", "", section("Not included", text(error)))
 
-    def _document(self, record: AuditRecord, taken_back: Iterable[str]) -> Document:
+    def _document(self, record: AuditRecord, outcomes: Sequence[Outcome]) -> Document:
         described, stack = read_description(record), record.spec.subject.namespace
         change = described.change
         stages = (change.status.history.stages if change.status.history else None) or ()
@@ -81,7 +81,6 @@ class RecordedChanges:
         remarks = [
             f"This is made from the audit records in the pack. It shows the change as {record.metadata.name} has it.",
             *([f"That record had no room for {', '.join(described.omitted)}."] if described.omitted else []),
-            *(f"According to the audit trail, {each}." for each in taken_back),
         ]
         material = Material(
             stack=stack,
@@ -95,4 +94,4 @@ class RecordedChanges:
             remarks=remarks,
             described_release=described.release,
         )
-        return change_record(change, material)
+        return change_record(change, material, outcomes=outcomes)

@@ -2,10 +2,10 @@
 
 import json
 from collections import defaultdict
-from collections.abc import Iterable, Iterator, Sequence
+from collections.abc import Iterable, Iterator, Mapping, Sequence
 from datetime import UTC
 from math import inf
-from typing import Final
+from typing import Any, Final
 
 from lockflight.api.auditrecord import AuditRecord, AuditRecordSpec
 from lockflight.api.common import shortened
@@ -13,6 +13,7 @@ from lockflight.api.environment import Environment
 from lockflight.insight.documents.model import Block, clean, table
 from lockflight.insight.population import approvers, describe_approval
 from lockflight.policy.account.course import seen_in
+from lockflight.policy.audit.chain import json_differences
 from lockflight.policy.audit.events import Decided, Event, RulesChanged, TookEffect
 from lockflight.policy.gates.rules import field_changes
 from lockflight.policy.terms.digests import canonical_json
@@ -46,6 +47,7 @@ def changed_rules(in_period: Iterable[AuditRecord], all_records: Sequence[AuditR
     decisions = defaultdict[str, list[Decided]](list)
     for decision in Decided.among(r for r in all_records if r.spec.subject.kind not in ("ChangeRequest", "Promotion")):
         decisions[decision.record.subject.uid].append(decision)
+    versions = {(each.record.subject.uid, each.generation or 0): each for each in RulesChanged.among(all_records)}
     effects = list(TookEffect.among(all_records))
     rows = []
     for edit in RulesChanged.among(sorted(in_period, key=lambda r: (r.spec.at, r.spec.stack, r.spec.sequence))):
@@ -66,7 +68,7 @@ def changed_rules(in_period: Iterable[AuditRecord], all_records: Sequence[AuditR
         )
         counted = approvers(each for each in given if each.record.sequence < (took_effect or inf))
         objections = [_objection(each) for each in given if each.decision != "Approved"]
-        details = "; ".join(_details(edit))
+        details = "; ".join(_details(edit, versions.get((spec.subject.uid, edit.stays_in_force or -1))))
         rows.append(
             (
                 seen_in(spec),
@@ -89,14 +91,21 @@ def _objection(decision: Decided) -> str:
     return f"{text}: {decision.comment}" if decision.comment else text
 
 
-def _details(edit: RulesChanged) -> Iterator[str]:
-    """What a new freeze or delegation says, and the old and new values of an edit. Helm's values are left out."""
+def _details(edit: RulesChanged, in_force: RulesChanged | None) -> Iterator[str]:
+    """What a new freeze or delegation says, and the old and new values of an edit. Helm's values are left out.
+
+    The record has the difference from the edit before it, which may never have been ``in_force``.
+    """
     kind = edit.record.subject.kind
     if kind not in _WITH_DETAILS or edit.deleted:
         return
     if edit.diff is None:
         yield from (f"{name}: {clean(edit.spec[name])}" for name in _OF_A_NEW_RULE if name in edit.spec)
-    for row in (each for each in edit.diff or () if "/values" not in each["path"]):
+    is_after_another = in_force is not None and (in_force.generation or 0) + 1 != edit.generation
+    differences: Iterable[Mapping[str, Any]] = (
+        json_differences(in_force.spec, edit.spec) if in_force and is_after_another else edit.diff or ()
+    )
+    for row in (each for each in differences if "/values" not in each["path"]):
         # In the order of a pack's files, so that its tables can be computed again.
         old, new = mask_secrets(json.loads(canonical_json([row.get("from"), row.get("to")])), numbered_mask())
         yield from (shortened(str(each), _MAX_DETAIL) for each in field_changes(row["path"], old, new))

@@ -26,7 +26,11 @@ from lockflight.policy.terms.digests import pointer_segments
 from lockflight.policy.terms.edits import editor_since
 
 _OUTSTANDING: Final = (PENDING, MISSING, SIGN_OFF_MISSING)
-_ACCESS: Final = {AuditAction.ACCESS_GRANTED: "Access granted", AuditAction.ACCESS_ENDED: "Access ended"}
+_OF_OPERATOR: Final = {
+    AuditAction.ACCESS_GRANTED: "Access granted",
+    AuditAction.ACCESS_ENDED: "Access ended",
+    AuditAction.STARTED: "Allowed to begin",
+}
 HOLDS: Final = {AuditAction.PUT_ON_HOLD: "Release put on hold", AuditAction.RESUMED: "Hold of the release ended"}
 _SIGN_OFFS: Final = {
     AuditAction.SIGNED_OFF: "Approved",
@@ -63,6 +67,7 @@ def course_of(account: Account, promotions: Sequence[Promotion], records: Iterab
     passed = (freeze for permit in permits if permit for freeze in permit.freezes)
     submitted = {Said.of(each).index or 0: seen_in(each) for each in own if each.action is AuditAction.SUBMITTED}
     acts += decision_acts(change, submitted, {index: each.freeze for each in passed for index in each.overridden_by})
+    acts += edits_of(change, records)
     for use in change.status.used_by:
         stage = stages.get(use.promotion_uid)
         who = _asked_by(stage) if stage is not None and stage.promotion else _asked_for_rollback(account, use.at)
@@ -71,8 +76,7 @@ def course_of(account: Account, promotions: Sequence[Promotion], records: Iterab
         acts += _checks_of(change, stage, sign_offs) if stage is not None else ()
     acts += review_acts(change)
     acts += (act for stage in account.stages for act in _objections(stage, sign_offs))
-    acts += (Act(_ACCESS[each.action], LOCKFLIGHT, seen_in(each)) for each in own if each.action in _ACCESS)
-    acts += edits_of(change, records)
+    acts += (Act(_OF_OPERATOR[each.action], LOCKFLIGHT, seen_in(each)) for each in own if each.action in _OF_OPERATOR)
     for end in filter(None, map(ChangeEnded.at, own)):
         # No person has decided on these ends, so no other act tells of them.
         if end.phase == ChangePhase.EXPIRED or (end.phase == ChangePhase.CANCELED and change.spec.cancel is None):
@@ -145,7 +149,8 @@ def _edit_acts(versions: Iterable[tuple[ChangeRequest, Seen]]) -> Iterator[Act]:
         generation, editors = (before.metadata.generation, before.metadata.editors) if before else (1, frozenset())
         who = editor_since(meta, generation, editors) or _one_of(sorted(meta.editors))
         # A version that waits for its submission is not recorded, so the edit can be older than this record.
-        is_prompt = meta.generation <= generation + 1 and not change.status.submissions
+        has_waited = any(each.generation == meta.generation and not each.answers for each in change.status.submissions)
+        is_prompt = meta.generation <= generation + 1 and not has_waited
         seen = recorded if is_prompt else Seen(recorded.at, since or meta.creation_timestamp)
         paths = (pointer_segments(each["path"]) for each in json_differences(old.dump(), spec.dump()))
         if fields := [".".join(each) for each in paths if each[0] not in ("hold", "cancel")]:

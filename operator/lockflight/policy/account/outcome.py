@@ -63,7 +63,9 @@ def outcome_statements(
 def untold_setbacks(outcomes: Iterable[Outcome], story: Story) -> list[Outcome]:
     """The rollbacks of what it deployed that its history lacks: that is no longer written once the change has ended."""
     told = {concern.event.promotion for concern in story.concerns}
-    taken_back = (outcome for outcome in outcomes if outcome.is_taken_back)
+    # Audit records give an outcome no promotion.
+    moments = {(each.event.type.value, each.event.environment, each.event.at) for each in story.concerns}
+    taken_back = (e for e in outcomes if e.is_taken_back and (e.state.value, e.environment, e.at) not in moments)
     return [outcome for outcome in taken_back if outcome.ended_by is None or outcome.ended_by.metadata.name not in told]
 
 
