@@ -29,7 +29,7 @@ from lockflight.policy.audit.events import (
 )
 from lockflight.policy.audit.losses import Loss, losses_after
 from lockflight.policy.records import audit_subject, change_entries, promotion_entries
-from lockflight.policy.retention.finished import ended_at
+from lockflight.policy.terms.companions import ended_at
 from lockflight.policy.terms.plan import HelmStatus, Revision, short_digest
 
 _HelmReleaseKey = tuple[str, str]

@@ -16,10 +16,11 @@ from lockflight.policy.retention.archived import (
     digest_of_path,
     read_archived_file,
 )
-from lockflight.policy.retention.finished import KEPT_PROMOTIONS, FinishedObjects, ended_at
+from lockflight.policy.retention.finished import KEPT_PROMOTIONS, FinishedObjects
 from lockflight.policy.retention.marks import pruned_until
 from lockflight.policy.retention.needs import Need
 from lockflight.policy.retention.plan import Leaving, Periods, RetentionPlan, plan_retention
+from lockflight.policy.terms.companions import ended_at
 from tests.unit.policy.builders import NOW, digest, use
 from tests.unit.policy.retained import ago, build, case, change_for, named, place, ran, refused, stack_of, was_in
 

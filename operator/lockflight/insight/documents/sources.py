@@ -12,7 +12,7 @@ from lockflight.api.freezewindow import FreezeWindow
 from lockflight.api.promotion import Promotion
 from lockflight.api.release import Release
 from lockflight.insight.documents.model import Material
-from lockflight.policy.retention.finished import ended_at
+from lockflight.policy.terms.companions import ended_at
 
 type Source = Environment | Release | Promotion | ChangeRequest | FreezeWindow
 

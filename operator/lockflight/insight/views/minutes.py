@@ -27,7 +27,7 @@ from lockflight.policy.changes.answers import open_deferrals
 from lockflight.policy.changes.counted import describe_count, describe_count_at, had_approvals_at
 from lockflight.policy.changes.ratifications import VOID_WITHDRAWAL, decision_words, describe_decision
 from lockflight.policy.changes.revisions import covers_at
-from lockflight.policy.retention.finished import ended_at
+from lockflight.policy.terms.companions import ended_at
 from lockflight.policy.terms.edits import rejection_of
 
 _STATES: Final = {

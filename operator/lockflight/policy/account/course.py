@@ -21,7 +21,7 @@ from lockflight.policy.audit.events import LOCKFLIGHT, Applied, ChangeEnded, Des
 from lockflight.policy.audit.facts import UnreadableRecordError
 from lockflight.policy.changes.revisions import covers_on_record
 from lockflight.policy.changes.stages import MISSING, PENDING, SIGN_OFF_MISSING, SIGN_OFF_VOID, SIGNED_OFF
-from lockflight.policy.retention.finished import ended_at
+from lockflight.policy.terms.companions import ended_at
 from lockflight.policy.terms.digests import pointer_segments
 from lockflight.policy.terms.edits import editor_since
 

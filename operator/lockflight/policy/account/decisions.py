@@ -21,7 +21,7 @@ from lockflight.policy.changes.counted import person_id
 from lockflight.policy.changes.ratifications import RATIFIED, VOID_WITHDRAWAL, decision_words
 from lockflight.policy.changes.revisions import revisions_of
 from lockflight.policy.changes.tickets import relayed_from
-from lockflight.policy.retention.finished import ended_at
+from lockflight.policy.terms.companions import ended_at
 from lockflight.policy.terms.rejections import describe_accepted
 
 REPLACED: Final = "replaced by their later decision"

@@ -14,6 +14,7 @@ from lockflight.policy.changes.automatic import is_active_or_succeeded
 from lockflight.policy.history.history import History
 from lockflight.policy.history.outcome import Outcome
 from lockflight.policy.snapshot import DEPLOYED_PHASES
+from lockflight.policy.terms.companions import ended_at
 from lockflight.policy.terms.open_changes import is_open_or_owes
 from lockflight.policy.terms.progress import start_order
 from lockflight.policy.terms.versions import version_order
@@ -169,15 +170,3 @@ def changes_used(promotion: Promotion) -> tuple[str | None, ...]:
     """The change under which it ran, and the one that it asks for."""
     change_ref = promotion.spec.change_request_ref
     return promotion.status.change, change_ref.name if change_ref else None
-
-
-def ended_at(obj: Promotion | ChangeRequest) -> datetime | None:
-    """When the object ended; for a change, the latest known time. None if it has not ended."""
-    if isinstance(obj, Promotion):
-        return obj.status.finished_at
-    if obj.status.phase is None or not obj.status.phase.ended:
-        return None
-    transitions = [condition.last_transition_time for condition in obj.status.conditions]
-    transitions += [row.at for row in obj.status.observed]
-    transitions += [use.at for use in obj.status.used_by]
-    return max([*transitions, *filter(None, [obj.metadata.creation_timestamp])], default=None)

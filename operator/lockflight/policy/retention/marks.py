@@ -10,7 +10,7 @@ from lockflight.api.changerequest import ChangeRequest
 from lockflight.api.environment import Environment, PrunedUntil
 from lockflight.api.promotion import Promotion
 from lockflight.policy.retention.archived import ArchivedObjects
-from lockflight.policy.retention.finished import ended_at
+from lockflight.policy.terms.companions import ended_at
 
 
 def pruned_until(environment: Environment, leaving: Iterable[ArchivedObjects]) -> PrunedUntil | None:

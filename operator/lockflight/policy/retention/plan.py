@@ -11,9 +11,10 @@ from lockflight.api.promotion import Promotion
 from lockflight.api.release import Release
 from lockflight.api.release_record import PrunedEntry, PrunedVersion
 from lockflight.policy.retention.archived import ArchivedObjects
-from lockflight.policy.retention.finished import FinishedObjects, ended_at
+from lockflight.policy.retention.finished import FinishedObjects
 from lockflight.policy.retention.needs import Need
 from lockflight.policy.retention.reasons import Stack, reasons_to_stay
+from lockflight.policy.terms.companions import ended_at
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)

@@ -140,6 +140,18 @@ def find_companion(
     return Companion(release=release, promotion=ended, progress=Progress.NOT_PROMOTED)
 
 
+def ended_at(obj: Promotion | ChangeRequest) -> datetime | None:
+    """When the object ended; for a change, the latest known time. None if it has not ended."""
+    if isinstance(obj, Promotion):
+        return obj.status.finished_at
+    if obj.status.phase is None or not obj.status.phase.ended:
+        return None
+    transitions = [condition.last_transition_time for condition in obj.status.conditions]
+    transitions += [row.at for row in obj.status.observed]
+    transitions += [use.at for use in obj.status.used_by]
+    return max([*transitions, *filter(None, [obj.metadata.creation_timestamp])], default=None)
+
+
 def has_ended(promotion: Promotion) -> bool:
     """Whether it is in a final phase."""
     return promotion.status.phase is not None and promotion.status.phase.final

@@ -47,7 +47,7 @@ from lockflight.policy.audit.chain import AuditEntry, Head, checkpoint_content, 
 from lockflight.policy.audit.losses import Gap, Loss, unaccepted, with_loss
 from lockflight.policy.audit.release_records import ReleaseRecords
 from lockflight.policy.backup.proof import revived
-from lockflight.policy.retention.finished import ended_at
+from lockflight.policy.terms.companions import ended_at
 from lockflight.ports.audit import Archive, ChainStore, Checkpoints, Span, archived_numbers
 from lockflight.ports.errors import PortError, TamperedError
 from lockflight.workflow.audit.continuity import ContinuityCheck

@@ -13,7 +13,7 @@ from lockflight.api.promotion import Promotion
 from lockflight.policy.audit.chain import identity
 from lockflight.policy.records import expected_change_entries, expected_promotion_entries, late_decisions
 from lockflight.policy.retention.descriptions import state_of
-from lockflight.policy.retention.finished import ended_at
+from lockflight.policy.terms.companions import ended_at
 from lockflight.workflow.runtime.deps import Deps
 
 EntryKey = tuple[AuditAction, str]

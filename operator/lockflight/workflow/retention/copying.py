@@ -25,7 +25,7 @@ from lockflight.policy.retention.copies import (
     passages_of,
     state_of_copy,
 )
-from lockflight.policy.retention.finished import ended_at
+from lockflight.policy.terms.companions import ended_at
 from lockflight.ports.audit import DocumentArchive
 from lockflight.workflow.runtime.deps import Deps
 from lockflight.workflow.runtime.keys import Index, key_of, target_value
