@@ -11,6 +11,7 @@ from dataclasses import asdict, is_dataclass
 from datetime import UTC, datetime
 from enum import Enum
 from functools import cache, partial
+from types import NoneType
 from typing import (
     TYPE_CHECKING,
     Any,
@@ -35,6 +36,8 @@ USE_NEWER: Final = "if a newer version of Lockflight wrote it, use that version"
 LOST_KEY: Final = "lost"
 """The key of what stands in for a record that the archive lacks."""
 
+_SCALARS: Final = frozenset({str, int, bool, NoneType})
+_EMPTY: Final[tuple[object, ...]] = (None, [], {}, "")
 _stored_name = cache(to_camel)
 
 
@@ -64,7 +67,7 @@ class Facts:
         cls._readers = {}
 
     def __init__(self, **facts: Any) -> None:
-        self._json: Manifest = {_stored_name(name): _as_json(value) for name, value in facts.items()}
+        self._json: Manifest = {_stored_name(n): v if type(v) in _SCALARS else _as_json(v) for n, v in facts.items()}
         self._record: AuditRecordSpec | None = None
         self._path = ""
 
@@ -91,7 +94,7 @@ class Facts:
 
     def without_empty(self) -> Self:
         """A copy without the facts that say nothing."""
-        return self.like({name: value for name, value in self._json.items() if value not in (None, [], {}, "")})
+        return self.like({name: value for name, value in self._json.items() if value or value not in _EMPTY})
 
     def only(self, *names: str) -> dict[str, Any]:
         """Those of these facts that say something, as they are stored."""
@@ -191,7 +194,7 @@ def _validator(annotation: Any) -> Callable[..., Any]:
 
 
 def _as_json(value: Any) -> Any:
-    if value is None or type(value) in (str, int, bool):
+    if type(value) in _SCALARS:
         return value
     if isinstance(value, tuple | list):
         return [_as_json(each) for each in value]
