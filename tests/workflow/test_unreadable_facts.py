@@ -1,6 +1,7 @@
 """A record whose facts cannot be read counts as the worst that it may have said, only for what it may be about."""
 
 from contextlib import suppress
+from dataclasses import replace
 
 import pytest
 from pydantic import ValidationError
@@ -8,7 +9,9 @@ from pydantic import ValidationError
 from lockflight.api.auditrecord import AuditAction
 from lockflight.api.release_record import UNKNOWN
 from lockflight.policy.audit.release_records import ReleaseRecords
+from lockflight.workflow.audit import trail
 from tests.workflow import test_scans as scans
+from tests.workflow.hubs import Hub
 from tests.workflow.test_standard import stack
 from tests.workflow.world import INTEGRATION, ROOT, FakeWorld
 
@@ -138,3 +141,16 @@ async def test_not_even_an_emergency_skips_findings_that_cannot_be_read(fake):
     await fake.approve("incident", "erin", role="ecab")
     await fake.settle()
     assert (await fake.phase(promotion), await fake.gate(promotion, "Evidence")) == ("Waiting", "RecordUnreadable")
+
+
+async def test_an_end_from_after_the_backup_with_an_unknown_phase_does_not_prevent_the_restore(monkeypatch):
+    hub, next_record = await Hub().set_up(), trail.next_record
+
+    def by_a_newer_version(stack, head, entry, now):
+        phase = {"phase": "Newer"} if entry.action is AuditAction.FINISHED else {}
+        return next_record(stack, head, replace(entry, facts={**entry.facts, **phase}), now)
+
+    monkeypatch.setattr(trail, "next_record", by_a_newer_version)
+    await hub.release("1.2.0")
+    await hub.settle()
+    assert (await (await hub.lose()).restore()).state == "Done"

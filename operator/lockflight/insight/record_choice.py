@@ -8,7 +8,16 @@ from collections.abc import Callable, Iterable
 
 from lockflight.api.auditrecord import AuditAction, AuditRecord, AuditRecordSpec
 from lockflight.policy.audit.chain import Finding, Flaw
-from lockflight.policy.audit.events import Applied, Compared, Decided, Event, Unreadable, ratification_debt, read
+from lockflight.policy.audit.events import (
+    Applied,
+    Compared,
+    Decided,
+    Event,
+    Unreadable,
+    ratification_debt,
+    read,
+    type_of,
+)
 from lockflight.policy.audit.facts import USE_NEWER, UnreadableRecordError
 
 Choice = Callable[[AuditRecordSpec], bool]
@@ -26,8 +35,8 @@ class ChosenRecords:
     ) -> None:
         """``hold`` gives what is kept instead of a record.
 
-        A list that says whether it is complete passes ``unreadable``, which gets a finding in place of each needed
-        record that cannot be read. Any other report fails if it uses a damaged fact.
+        A list that says whether it is complete passes ``unreadable``, which gets a finding for each needed record
+        that cannot be read whole. Any other report fails if it uses a damaged fact.
         """
         self._choice, self._hold, self._unreadable = choice, hold, unreadable
         self._count = 0
@@ -66,8 +75,11 @@ class ChosenRecords:
     def _keep(self, position: int, record: AuditRecord) -> None:
         if self._unreadable is not None and isinstance(event := read(record.spec), Unreadable):
             self._unreadable.append(Finding(Flaw.UNREADABLE, record.metadata.name, f"{event.problem}: {USE_NEWER}"))
-            if position:
+            # Its row stays, unless it no longer tells what it is about.
+            rest = record.spec.with_fields(facts=type_of(record.spec).of(record.spec).salvaged().dump())
+            if position and isinstance(read(rest), Unreadable):
                 return
+            record = record.with_fields(spec=rest)
         self._chosen[position] = self._hold(record)
 
 

@@ -1,5 +1,6 @@
 """Holds many audit records in little memory. A parsed one takes about 25 KB, and one on a shelf half a kilobyte."""
 
+import json
 import sys
 from collections.abc import Iterator
 from contextlib import contextmanager
@@ -41,7 +42,11 @@ class Shelf:
 
         Raises CliError.
         """
-        content = record.model_dump_json(by_alias=True, exclude_none=True).encode()
+        try:
+            content = record.model_dump_json(by_alias=True, exclude_none=True).encode()
+        except ValueError:
+            # Only the slower way writes half of a surrogate pair.
+            content = json.dumps(record.dump()).encode()
         self._size += len(content)
         if self._size <= _PARSED_BYTES:
             return record
@@ -101,3 +106,6 @@ class _ShelvedRecord:
 
     def dump(self) -> dict[str, Any]:
         return self.spec.load().dump()
+
+    def with_fields(self, **fields: Any) -> AuditRecord:
+        return self.spec.load().with_fields(**fields)

@@ -13,6 +13,7 @@ from collections.abc import Callable, Collection, Coroutine, Iterable, Iterator,
 from contextlib import suppress
 from dataclasses import dataclass, field
 from datetime import UTC, datetime, timedelta
+from functools import partial
 from itertools import groupby, islice
 from typing import Any, Final
 
@@ -447,16 +448,21 @@ def observe_lazily(app: Session, stack: str, problems: list[Finding], since: dat
             raise
         except CliError as error:
             unread[namespace] = error.format_message()
-    # The operator writes times in this form, which sorts as text.
-    begin = f"{since.astimezone(UTC):%FT%TZ}" if since else ""
-    promotions = _Objects(
-        app, Promotion, stack, problems, lambda each: str(at(each, "status", "finishedAt") or "z") >= begin
-    )
+    promotions = _Objects(app, Promotion, stack, problems, partial(_may_concern, since) if since else bool)
     changes = _Objects(app, ChangeRequest, stack, problems)
     environments: Sequence[Environment] = ()
     with suppress(ForbiddenError):
         environments = list_all(app, Environment, stack)
     return Observed(ActualState(deployed, frozenset(read), promotions, changes, unread, environments), problems)
+
+
+def _may_concern(since: datetime, promotion: Manifest) -> bool:
+    """Whether something may have happened to it since then. A sign-off can be rejected or withdrawn after its end."""
+    if any(at(each, "decision") != "Approved" for each in at(promotion, "status", "signOffs") or ()):
+        return True
+    # The operator writes times in this form, which sorts as text.
+    ended = at(promotion, "status", "finishedAt")
+    return not isinstance(ended, str) or ended >= f"{since.astimezone(UTC):%FT%TZ}"
 
 
 def _deployed(app: Session, namespace: str) -> list[Deployed]:

@@ -4,6 +4,7 @@ import json
 import sys
 from collections import Counter
 from collections.abc import Iterable, Iterator, Mapping, Sequence
+from contextlib import suppress
 from dataclasses import dataclass, field, replace
 from datetime import datetime, timedelta
 from typing import Any, Final, NamedTuple
@@ -26,7 +27,9 @@ from lockflight.policy.audit.events import (
     NotCompared,
     PromotionEvent,
     Restored,
+    type_of,
 )
+from lockflight.policy.audit.facts import UnreadableRecordError
 from lockflight.policy.audit.losses import Loss, losses_after
 from lockflight.policy.records import audit_subject, change_entries, promotion_entries
 from lockflight.policy.terms.companions import ended_at
@@ -139,6 +142,7 @@ class _RecordedState:
     """From when each Helm release was handed over, and until when, if Lockflight has deployed it again."""
 
     losses: tuple[Loss, ...] = ()
+    unreadable: list[Finding] = field(default_factory=list)
 
     def may_be_lost(self, begin: datetime | None, end: datetime | None) -> bool:
         """Whether an accepted loss can include the records of something that lasted so long, and has ended."""
@@ -231,6 +235,7 @@ class ChainComparison:
             settled = _without(entry.subject, entry.action, entry.key)
             differences += _differences(entry, record.metadata.name, _lasting_part(spec))
         _note_record(self._recorded, record)
+        differences += (each for each in self._recorded.unreadable if each.record == record.metadata.name)
         remaining = [*(each for each in findings if each != settled), *differences]
         if not any(each.flaw in HELM_FLAWS for each in remaining):
             return tuple(remaining)
@@ -257,6 +262,7 @@ class ChainComparison:
                     periods = recorded.away.setdefault((handover.namespace, kept.helm_release), [])
                     periods.append((handover.removed_at, None))
         return (
+            *recorded.unreadable,
             *_unrecorded(recorded, observed, first_record_at),
             *_missing(recorded, observed),
             *_objects(recorded, observed, first_record_at, first),
@@ -272,8 +278,21 @@ def _lasting_part(spec: AuditRecordSpec) -> str:
 
 
 def _note_record(recorded: _RecordedState, record: AuditRecord) -> None:
+    """A damaged record is a finding, and counts with the rest of its facts, so that it hides no other finding."""
+    recorded.losses = losses_after(record.spec, recorded.losses)
+    try:
+        _note_facts(recorded, record)
+    except UnreadableRecordError as error:
+        recorded.unreadable.append(Finding(Flaw.UNREADABLE, record.metadata.name, str(error)))
+        rest = type_of(record.spec).of(record.spec).salvaged().dump()
+        # An end whose phase is not known still names the revisions.
+        stand_in = {"phase": Phase.FAILED} if record.spec.action is AuditAction.FINISHED else {}
+        with suppress(UnreadableRecordError):
+            _note_facts(recorded, record.with_fields(spec=record.spec.with_fields(facts=stand_in | rest)))
+
+
+def _note_facts(recorded: _RecordedState, record: AuditRecord) -> None:
     spec = record.spec
-    recorded.losses = losses_after(spec, recorded.losses)
     if spec.action is AuditAction.DRIFT_CORRECTED:
         _note_correction(recorded, DriftCorrected.of(spec))
     elif spec.action is AuditAction.RESTORED:

@@ -243,11 +243,21 @@ def with_start(**facts: Any) -> FakeApi:
     return FakeApi(*manifests([replace(e, facts={**e.facts, **facts}) if is_start(e) else e for e in ENTRIES]))
 
 
-@pytest.mark.parametrize("facts", [{"tier": "Disaster"}, {"verdicts": "open"}, {"environment": None}], ids=str)
+@pytest.mark.parametrize(
+    "facts", [{"tier": "Disaster"}, {"fencing": "x"}, {"removes": 1}, {"environment": None}], ids=str
+)
 def test_a_deployment_whose_record_cannot_be_read_does_not_leave_the_population_unnoticed(facts: Any) -> None:
     result = run(with_start(**facts), "audit", "population", "--from", "2026-11-01", "--to", "2026-11-30", "-o", "json")
     assert (result.exit_code, data(result)["complete"]) == (1, False)
     assert f"audit record payments-0000000003 cannot be read ({next(iter(facts))} is " in result.stdout
+    assert [row["version"] for row in data(result)["changes"]] == ([] if "environment" in facts else ["2.4.0"])
+
+
+def test_a_damaged_record_hides_no_deployment_without_a_record() -> None:
+    api = with_start(removes=1)
+    api.secrets[TARGET] = [secret(status="superseded"), secret(2)]
+    findings = data(run(api, "audit", "verify", "-o", "json"))["findings"]
+    assert [each["flaw"] for each in findings] == ["Unreadable", "DeploymentWithoutRecord"]
 
 
 def test_a_report_that_needs_a_damaged_fact_names_its_record() -> None:
@@ -262,6 +272,10 @@ def test_a_promotion_is_compared_with_its_records_only_for_a_period_in_which_it_
         result = run(api, "audit", "population", "--from", first, "--to", "2026-11-30", "-o", "json")
         assert ("differs from its record in phase" in result.stdout) is differs
     assert "differs from its record in phase" in run(api, "audit", "verify").stdout
+    late = [{"role": "qa", "decision": "Rejected", "by": "quinn"}]
+    api.put(promotion("2.4.0", "production", "Succeeded", finishedAt="2026-11-20T12:00:00Z", signOffs=late))
+    result = run(api, "audit", "population", "--from", "2026-11-21", "--to", "2026-11-30", "-o", "json")
+    assert "signOffs/0 has no audit record" in result.stdout
 
 
 def test_a_population_that_may_be_incomplete_fails(api: FakeApi) -> None:

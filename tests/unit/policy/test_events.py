@@ -52,6 +52,17 @@ def test_a_damaged_fact_is_named_and_counts_for_gates_only_if_they_use_it(damage
     assert promotion.unreadable == (problem if gates_rely_on_it else None)
 
 
+def test_salvaging_leaves_out_only_what_is_damaged() -> None:
+    damage = {"fencing": "x", "removes": ["a", 1], "change": {"uid": "chg", "type": "Newer"}}
+    rest = Applied.of(record(AuditAction.APPLIED, **START | damage)).salvaged()
+    assert rest.dump() == START | {"removes": ["a"], "change": {"uid": "chg"}}
+
+
+def test_a_removal_counts_whatever_else_its_authorization_says() -> None:
+    start = record(AuditAction.APPLIED, **START | {"action": "Remove", "authorization": {"changeType": "Newer"}})
+    assert len(ReleaseRecords([start, record(AuditAction.FINISHED, phase="Succeeded")]).removals("uat")) == 1
+
+
 def test_news_that_cannot_be_read_is_still_reported() -> None:
     item = news_item(record(AuditAction.FINISHED, phase="Exploded"))
     assert item is not None

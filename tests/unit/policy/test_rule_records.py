@@ -93,6 +93,13 @@ def test_a_deleted_rule_is_recorded_with_its_content() -> None:
     }
 
 
+def test_an_edit_has_its_own_difference_although_the_record_before_it_is_damaged() -> None:
+    before = sealed(freeze())
+    before = before.with_fields(spec=before.spec.with_fields(facts=before.spec.facts | {"creator": {"name": "x"}}))
+    edit = rule_changed(freeze("Audit", 2), before, b"k" * 32)
+    assert [row["path"] for row in edit.facts["diff"]] == ["/reason"]
+
+
 def test_rules_in_force_are_recorded_by_digest() -> None:
     (row,) = rules_in_force([freeze()])
     assert row.dump() == {

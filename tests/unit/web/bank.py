@@ -182,7 +182,7 @@ def records(stack: str = "payments") -> list[Manifest]:
     approvals = [{"role": "cab", "decision": "Approved", "by": "alice", "planDigest": plan}]
     common = {"environment": "production", "namespace": place, "planDigest": plan, "changeName": "chg-1031"}
     applied = {"tier": "Production", "application": "payments", "version": "2.3.1", "action": "Deploy",
-               "releaseDigest": digest("payments-2.3.1"),
+               "release": "payments-2.3.1", "releaseDigest": digest("payments-2.3.1"),
                "components": [], "change": {"name": "chg-1031", "planDigest": plan, "approvals": approvals},
                "authorization": {"approvals": [{"index": 0, **approvals[0]}]},
                "evidence": [{"type": "unit-tests", "result": "Passed"}], "verdicts": []}  # fmt: skip

@@ -16,7 +16,7 @@ from lockflight.api.auditrecord import AuditAction, AuditRecord, AuditRecordSpec
 from lockflight.api.freezewindow import FreezeWindow, versions_in_force
 from lockflight.api.in_force import as_approved, as_written, has_edit
 from lockflight.api.models import Living
-from lockflight.policy.audit.events import Baseline, Difference, Event, Linked, RuleInForce, RulesChanged, read
+from lockflight.policy.audit.events import Baseline, Difference, Event, Linked, RuleInForce, RulesChanged
 from lockflight.policy.audit.losses import Gap, Loss, is_accepted, is_lost
 from lockflight.policy.terms.digests import canonical_digest
 from lockflight.policy.terms.edits import editor_since
@@ -433,7 +433,7 @@ def rule_changed(rule: Living, before: AuditRecord | None, key: bytes) -> AuditE
     edit = RulesChanged(
         generation=meta.generation,
         digest=rule_digest(rule),
-        diff=tuple(json_differences(old_spec, spec)) if before is not None else None,
+        diff=tuple(json_differences(old_spec, spec)) if old.spec else None,
         creator=meta.creator,
         editors=tuple(sorted(meta.editors)),
         stays_in_force=as_approved(rule).metadata.generation if has_edit(rule) else None,
@@ -449,9 +449,8 @@ def rule_changed(rule: Living, before: AuditRecord | None, key: bytes) -> AuditE
 
 
 def _version_in(record: AuditRecord | None) -> RulesChanged:
-    """An empty one if it cannot be read. That must not keep the next version off the record."""
-    version = read(record.spec) if record is not None else None
-    return version if isinstance(version, RulesChanged) else RulesChanged()
+    """What can be read of it. Damage must not keep the next version off the record."""
+    return RulesChanged.of(record.spec).salvaged() if record is not None else RulesChanged()
 
 
 def rule_deleted(before: AuditRecord, key: bytes) -> AuditEntry:
@@ -481,7 +480,7 @@ def chart_values_changed(
 
     ``baselines`` come with the digest that their approvals must have from now on.
     """
-    old = RulesChanged.of(before.spec) if before is not None else RulesChanged()
+    old = _version_in(before)
     if spec == old.spec:
         return None
     entry = chart_values_entry(subject, spec, (old.generation or 0) + 1, baselines)

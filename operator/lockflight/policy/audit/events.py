@@ -15,6 +15,7 @@ from lockflight.api.common import ChangeType, Digest, Manifest, ObjectName, Role
 from lockflight.api.environment_rules import RATIFICATION
 from lockflight.api.history import EventType
 from lockflight.api.promotion import Action, Phase, verification_outcome
+from lockflight.api.schema import at
 from lockflight.policy.audit.facts import Facts, UnreadableRecordError
 lazy from lockflight.api.address import cluster_of
 lazy from lockflight.api.analysis import Analysis
@@ -528,7 +529,8 @@ class Applied(PromotionEvent, Start):
     @property
     def is_uninstall_rollback(self) -> bool:
         """Whether it is a removal that rolls back a first deployment."""
-        return self.authorization is not None and bool(self.authorization.undoes_installation)
+        # Gates rely on it, and on nothing else in the authorization.
+        return bool(at(self._json, "authorization", "undoesInstallation"))
 
     @property
     def images(self) -> tuple[str, ...]:

@@ -122,10 +122,37 @@ class Facts:
             raise _unreadable(self._record, self._path + min(unknown), "unknown")
         for key, name in _names_by_key(cls).items():
             if key in self._json or name not in cls._defaults:
-                value = self._read(name)
-                for each in value if type(value) is tuple else (value,):
-                    if isinstance(each, Facts):
-                        each.check()
+                self._check(name)
+
+    def salvaged(self) -> Self:
+        """A copy without the facts, and the entries of lists, that cannot be read.
+
+        It is for what only tells the past, or reports the damage itself. Never let it decide what restricts.
+        """
+        cls: Any = type(self)
+        names, kept = _names_by_key(cls), dict(self._json)
+        for key, value in self._json.items():
+            if key in names and not self._can_read(names[key], value):
+                nested, _ = _facts_in(_annotations(cls)[names[key]])
+                if isinstance(value, list):
+                    value = [each for each in value if self._can_read(names[key], [each])]
+                elif nested is not None and isinstance(value, dict):
+                    value = nested.like(value).salvaged().dump()
+                kept[key] = value if self._can_read(names[key], value) else None
+        return self.like({key: value for key, value in kept.items() if value is not None}, self._record, self._path)
+
+    def _can_read(self, name: str, value: object) -> bool:
+        try:
+            self.like({_stored_name(name): value})._check(name)  # noqa: SLF001
+        except UnreadableRecordError:
+            return False
+        return True
+
+    def _check(self, name: str) -> None:
+        value = self._read(name)
+        for each in value if type(value) is tuple else (value,):
+            if isinstance(each, Facts):
+                each.check()
 
     def _read(self, name: str) -> Any:
         cls: Any = type(self)

@@ -458,7 +458,7 @@ class _Planner:
         """Without a row, the board would say that nothing runs."""
         _, stack, name = key
         versions = {
-            start.application: None if start.action is Action.REMOVE else start.version or None
+            start.application: None if start.stored("action") == Action.REMOVE else start.version or None
             for start in map(Applied.at, self._trail.later)
             if start and (start.record.stack, start.environment) == (stack, name)
         }
@@ -574,7 +574,7 @@ def _refused_later(trail: Trail) -> dict[str, AuditRecordSpec]:
     return {
         spec.subject.uid: spec
         for spec in ends
-        if Finished.of(spec).phase is Phase.REJECTED and spec.subject.uid not in started
+        if Finished.of(spec).stored("phase") == Phase.REJECTED and spec.subject.uid not in started
     }
 
 
@@ -584,7 +584,8 @@ def _last_ends(trail: Trail, ignored: Container[str]) -> dict[tuple[str, str, st
     for event in of_promotions(trail.later):
         spec, end = event.record, Finished.at(event.record)
         if (end or spec.action is AuditAction.APPLIED) and spec.subject.uid not in ignored:
-            phase = end.phase if end and end.phase is not Phase.SUCCEEDED else None
+            # A phase that this version does not know is no success, and must not prevent the restore.
+            phase = str(end.stored("phase")) if end and end.stored("phase") != Phase.SUCCEEDED else None
             ends[spec.stack, event.release, event.environment] = phase
     return ends
 

@@ -274,8 +274,8 @@ def _concerned(spec: AuditRecordSpec) -> Iterator[str]:
         yield adverse.held_change
     if (start := Applied.at(spec)) and start.change:
         yield start.change.uid
-        if start.change.type is ChangeType.STANDARD:
-            # Its uses are limited.
+        if start.change.stored("type") not in (ChangeType.NORMAL, ChangeType.EMERGENCY):
+            # The uses of a standard change are limited.
             yield from (rule.uid for rule in start.rules if rule.kind == "StandardChange")
 
 

@@ -348,7 +348,7 @@ def recorded_rejections(
     ``marker`` is its record ReleaseRejected, which names the first change. ``refusals`` are the records Refused of the
     changes that could have brought it, oldest first. Later rejections are found by their plan.
     """
-    stack, name = release.metadata.namespace, Event.of(marker).change_name
+    stack, name = release.metadata.namespace, Event.of(marker).salvaged().change_name
     following = (
         each for each in refusals if (each.sequence > marker.sequence if each.stack == stack else each.at >= marker.at)
     )
@@ -356,9 +356,9 @@ def recorded_rejections(
     unnamed = HistoryEvent(type=EventType.REJECTED, stack=stack, release=release.metadata.name, change=name)
     if first is None:
         yield unnamed.with_fields(at=marker.instant)
-    plans = {plan_digest, Event.of(first).plan_digest if first else None} - {None}
+    plans = {plan_digest, Event.of(first).salvaged().plan_digest if first else None} - {None}
     for refusal in refusals:
-        said = Decided.of(refusal)
+        said = Decided.of(refusal).salvaged()
         if refusal is first or said.plan_digest in plans:
             event = unnamed.with_fields(
                 change=refusal.subject.name,

@@ -47,10 +47,11 @@ async def note_missing_documents(archive: Archive, record: AuditRecordSpec, unti
 
 def _documents_of(start: AuditRecordSpec) -> set[_Note]:
     try:
-        signatures = [(artifact, each) for artifact in Applied.of(start).artifacts for each in artifact.signatures]
+        artifacts = Applied.of(start).artifacts
     except UnreadableRecordError:
         log.error("an audit record has unreadable signatures", stack=start.stack, sequence=start.sequence)
-        return set()
+        artifacts = Applied.of(start).salvaged().artifacts
+    signatures = ((artifact, each) for artifact in artifacts for each in artifact.signatures)
     return {_Note(document=each.document, reference=reference_of(of, each.platform)) for of, each in signatures}
 
 
