@@ -167,6 +167,7 @@ async def test_an_emergency_that_qa_has_rejected_takes_another_hotfix(tmp_path, 
     _, command, reason = await why(fleet, "inc")
     assert command.endswith("--hotfix-of web-1.0.0")
     assert 'rejected by quinn ("Broken")' in reason
+    assert is_approved or "Not ready" in await fleet.run("alice", "cab agenda")
 
 
 async def test_whoever_may_not_accept_a_rejection_is_not_asked_to(tmp_path):

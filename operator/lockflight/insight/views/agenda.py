@@ -90,7 +90,8 @@ def _is_asked_by_steps(change: ChangeRequest) -> bool:
 def why_board_waits(change: ChangeRequest, steps: Sequence[NextStep], now: datetime, zone: tzinfo) -> str:
     """Why a change is not ready for a decision, and who is next; empty if it is ready. ``steps`` are its next steps."""
     own = [step for step in steps if step.action.is_decision and step.is_on(change.kind, change.metadata)]
-    if can_be_decided(change) and (current(own, now) if own else not why_not_ready(change)):
+    is_in_vain = any(each.action is StepAction.END or each.instead_of == change.spec.release for each in steps[:1])
+    if can_be_decided(change) and (current(own, now) if own else not (is_in_vain or why_not_ready(change))):
         return ""
     reason = why_not_ready(change) if can_be_decided(change) else change.status.waits_for
     # A hold comes first, but must not hide what else the change lacks.
