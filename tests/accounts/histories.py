@@ -531,9 +531,7 @@ async def much_later(people: People) -> None:
         if each.kind == "ChangeRequest" and each.status.phase in ("Assess", "Authorize", "Scheduled", "OnHold"):
             await people.run("jo", f"-n {each.metadata.namespace} change cancel {each.metadata.name} --reason Old")
     await _require_approvals(company, 1)
-    release = await people.build(
-        "2.0.0", application=(await company.status("Environment", "production"))["targets"][0]["application"]
-    )
+    release = await people.build("2.0.0", application="web" if company.stack == "shop" else company.stack)
     await company.run(
         "jo", f"emergency deploy {release} --env production --incident INC-9 --reason Down --name last", exit_code=None
     )

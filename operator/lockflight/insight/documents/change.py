@@ -98,7 +98,7 @@ def change_record(
         trail(records and _steps(with_holds(change, records, m.records or ())), m.records),
         section("Digests", _digests(account, m.zone)),
         zone=m.zone,
-        present=("Open", "Running", "Refers to"),
+        present=("Open", "Running", "Refers to", "Verification"),
     )
     return replace(record, opens_with_summary=True)
 
