@@ -86,11 +86,13 @@ class Archivist:
     _said: dict[str, tuple[set[Statement], bool]] = field(default_factory=dict)
     _days: set[date] = field(default_factory=set)
     _state: object = None
+    _stack: str = ""
 
     def read(self, company: Company, step: str) -> None:
         """Print all documents, unless nothing was recorded and no day has ended since the last time."""
         today, records = company.clock.now().date(), company.records()
-        if self._state == (today, len(records)):
+        self._stack = self._stack or company.stack
+        if self._state == (today, len(records)) or company.stack != self._stack:
             return
         self._state = today, len(records)
         decided = (each.spec for each in records if each.spec.by and each.spec.subject.kind != "Promotion")
