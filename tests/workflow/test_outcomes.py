@@ -15,10 +15,12 @@ from lockflight.insight.views.timeline import progress
 from lockflight.policy.changes.story import story_of
 from lockflight.policy.history.outcome import State
 from lockflight.policy.history.outcomes import Outcomes
+from lockflight.policy.history.trail import SealedOutcomes
 from lockflight.web.objects import Objects
+from tests.workflow.test_leaving import promoted
 from tests.workflow.test_metrics import EMERGENCIES, WATCH, MeasuredWorld
-from tests.workflow.test_waves import approved, failed_in_us
-from tests.workflow.world import PRODUCTION, FakeWorld
+from tests.workflow.test_waves import approved, failed_in_us, regions
+from tests.workflow.world import INTEGRATION, PRODUCTION, FakeWorld
 
 
 def outcome(world, version):
@@ -128,6 +130,36 @@ async def test_a_release_does_not_run_again_when_the_promotion_that_removed_it_i
     await act(world, "Remove", "1.0.0", "off", role="cab")
     await world.delete("Promotion", "under-off-remove")
     assert words(world, "1.0.0") == "Not known to run"
+
+
+def without_promotions(world, is_deleted):
+    objects = world.cluster.everything()
+    return Outcomes(each for each in objects if not (each.kind == "Promotion" and is_deleted(each)))
+
+
+async def test_a_rollback_undoes_a_release_between_whose_promotion_is_deleted():
+    world = await deployed("1.0.0", "1.1.0", "1.2.0")
+    await world.emergency("inc", "payments-1.0.0", "Manual", reason="x")
+    await act(world, "Rollback", "1.0.0", "inc", role="cab")
+    outcomes = without_promotions(world, lambda each: each.spec.release_ref.name == "payments-1.1.0")
+    assert outcomes.of_release("payments", "payments-1.1.0", "production").state is State.ROLLED_BACK
+
+
+async def test_without_promotions_a_release_runs_only_in_the_clusters_that_show_it():
+    await failed_in_us(world := FakeWorld())
+    found = without_promotions(world, lambda _: True).of_release("payments", "payments-1.0.0", "production")
+    assert (found.state, found.clusters) == (State.RUNS, ("us",))
+
+
+async def test_the_records_say_that_the_copy_in_a_former_cluster_was_removed():
+    await regions(world := FakeWorld(), INTEGRATION, target={"clusters": ["eu"]})
+    await promoted(world, release := await world.release("1.0.0"), "first", "production")
+    await world.edit("Environment", "production", target={"clusters": ["us"]})
+    await promoted(world, await world.release("1.1.0"), "move", "production")
+    await promoted(world, release, "copy", "production", action="Remove", removal={"leftIn": "eu/payments-production"})
+    records = sorted(world.records(), key=lambda each: each.spec.sequence)
+    first, moved, _ = (each for each in records if each.spec.action == "Applied")
+    assert [SealedOutcomes(records).of(each).state for each in (first, moved)] == [State.REMOVED, State.RUNS]
 
 
 async def test_a_release_keeps_running_while_the_environment_still_shows_one_that_was_backed_out():

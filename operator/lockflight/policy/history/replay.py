@@ -131,9 +131,9 @@ class Replay:
             replaced = [own for own in stay.clusters_in(State.REPLACED) if _overlap(own, cluster)]
             if stay.release == to.release and replaced:
                 return
-            # Without its promotion, nothing tells whether it was replaced or removed.
-            if _is_higher(stay.version, to.version) and not _is_deleted(stay):
-                stay.clusters |= dict.fromkeys(replaced, end)
+            if _is_higher(stay.version, to.version):
+                # Without its own promotion and the next one, nothing tells whether it was replaced or removed.
+                stay.clusters |= {own: end for own in replaced if stay.clusters[own].cause or not _is_deleted(stay)}
 
     def _after_failure(self, step: _Step, at: datetime) -> None:
         """What runs is what the deployment has found when it had failed, and had backed out if it could."""
@@ -193,6 +193,8 @@ class Replay:
             if any(stay.release in _versions_in(row) for row in shown):
                 is_mixed = _is_deleted(stay) and any(len(_versions_in(row)) > 1 for row in shown)
                 stay.is_partial |= is_mixed or any(row.state == PARTLY_REMOVED for row in shown)
+                if _is_deleted(stay) and environment is not None and environment.clusters:
+                    self._limit_to_shown(stay, shown)
             # Something has arrived after it, whose promotion is gone.
             elif later := next((row for row in shown if came_after(row, since)), None):
                 successor = _Stay(later.release, later.version)
@@ -206,6 +208,14 @@ class Replay:
             # A row that a removal has made out of date must not bring its release back.
             if not any(_has_removed(end, row) and not came_after(row, end.at) for end in ends):
                 self._add_shown(row, cluster_of(row.namespace) if environment and environment.clusters else _EVERYWHERE)
+
+    def _limit_to_shown(self, stay: _Stay, rows: Sequence[TargetStatus]) -> None:
+        """A deleted promotion does not tell its clusters, so its release runs only where the environment shows it."""
+        clusters = [cluster_of(row.namespace) for row in rows if stay.release in _versions_in(row)]
+        if len(clusters) < len(rows) and (stay, _EVERYWHERE) in self._running:
+            self._running.remove((stay, _EVERYWHERE))
+            self._running += ((stay, each) for each in clusters)
+            stay.clusters |= dict.fromkeys(clusters, stay.clusters.pop(_EVERYWHERE))
 
     def _add_shown(self, row: TargetStatus, cluster: str) -> None:
         """Add what the environment shows where no promotion has left anything."""

@@ -1,7 +1,7 @@
 """Reads deployments from the audit trail, which still tells of them when all objects are deleted."""
 
 from collections import defaultdict
-from collections.abc import Iterable, Sequence
+from collections.abc import Iterable, Iterator, Sequence
 from typing import Final
 
 from lockflight.api.auditrecord import AuditAction, AuditRecord, AuditRecordSpec
@@ -166,8 +166,19 @@ class SealedOutcomes:
         place = _place(start.spec)
         if place not in self._histories:
             starts = {each.spec.subject.uid: each for each in self._starts[place]}
-            self._histories[place] = History(place[2], sealed=[*map(self._in_its_cluster, starts.values())])
+            self._histories[place] = History(place[2], sealed=[*self._deployments(starts.values())])
         return self._histories[place]
+
+    def _deployments(self, starts: Iterable[AuditRecord]) -> Iterator[Deployment]:
+        """After a move to another cluster, the copy that was left behind is still what runs in this one."""
+        runs_in = None
+        for record in starts:
+            deployment, namespace = self._in_its_cluster(record), Applied.of(record.spec).namespace
+            if deployment.removes_old_copy and namespace == runs_in:
+                deployment = deployment._replace(removes_old_copy=False)
+            elif _may_have_changed(deployment):
+                runs_in = namespace
+            yield deployment
 
     def _in_its_cluster(self, record: AuditRecord) -> Deployment:
         start = Applied.of(record.spec)
