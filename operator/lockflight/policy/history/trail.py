@@ -175,7 +175,7 @@ class SealedOutcomes:
         for record in starts:
             deployment, namespace = self._in_its_cluster(record), Applied.of(record.spec).namespace
             if deployment.removes_old_copy and namespace == runs_in:
-                deployment = deployment._replace(removes_old_copy=False)
+                deployment = deployment._replace(removes_old_copy=False, has_left_changes=True)
             elif _may_have_changed(deployment):
                 runs_in = namespace
             yield deployment
