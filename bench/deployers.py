@@ -22,11 +22,11 @@ from lockflight.api.deployer import DEFAULT_NAMESPACES, IN_CLUSTER, DeployerType
 from lockflight.api.schema import at
 from lockflight.devcluster.deployers import DEPLOYER_TOOLS
 from lockflight.devcluster.state import default_tools
-from lockflight.insight.deployers.objects import Placement, tool_objects
-from lockflight.policy.tools.argocd import APPLICATION
-from lockflight.policy.tools.artifact import MANIFEST_TYPE, blob_digest, build_artifact
-from lockflight.policy.tools.flux import KUSTOMIZATION, SOURCE
-from lockflight.policy.tools.objects import Site, ToolKind
+from lockflight.insight.targets.deployers.objects import Placement, tool_objects
+from lockflight.policy.targets.deployers.argocd import APPLICATION
+from lockflight.policy.targets.deployers.artifact import MANIFEST_TYPE, blob_digest, build_artifact
+from lockflight.policy.targets.deployers.flux import KUSTOMIZATION, SOURCE
+from lockflight.policy.targets.deployers.objects import Site, ToolKind
 
 _APPLICATION = "app-0000"
 _ALONE = "alone"

@@ -11,10 +11,10 @@ from tests.unit.policy.builders import BEFORE, FIVE, NOW, change, freeze, passag
 from tests.unit.workflow.deps import make_deps
 
 from lockflight.api.promotion import Phase
+from lockflight.policy.common.request import Request
 from lockflight.policy.gates import evaluate_all
-from lockflight.policy.snapshot import PartialInput
-from lockflight.policy.terms.request import Request
-from lockflight.workflow.gather import gatherer
+from lockflight.policy.promotions.gate_input import PartialInput
+from lockflight.workflow.gates import gatherer
 from lockflight.workflow.runtime.deps import Deps
 
 WINDOWS = 1_000

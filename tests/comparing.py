@@ -2,7 +2,7 @@
 
 import asyncio
 
-from lockflight.workflow.live import compare
+from lockflight.workflow.targets.drift import compare
 
 
 async def compare_targets(deps):

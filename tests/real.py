@@ -18,7 +18,7 @@ from lockflight.adapters.helm_program import HelmEnvironment
 from lockflight.api.release import Chart
 from lockflight.assets import asset
 from lockflight.devcluster.external import ClusterLike
-from lockflight.policy.terms.plan import deployer_user
+from lockflight.policy.plans.model import deployer_user
 from lockflight.ports.charts import PulledChart
 from tests.apiserver import connected
 from tests.documents import parsed

@@ -3,7 +3,7 @@
 from typing import Any
 
 from lockflight.api.scans import MAX_LISTED_FINDINGS, Severity
-from lockflight.policy.scans.findings import Tally
+from lockflight.policy.supply_chain.scans.findings import Tally
 
 DIGEST = "sha256:" + "a" * 64
 SCAN: dict[str, Any] = {

@@ -4,12 +4,12 @@ import io
 from types import SimpleNamespace
 
 from lockflight.cli.audit.pack import _write
-from lockflight.insight import audit
-from lockflight.insight.chain_survey import ChainSurvey
-from lockflight.insight.views.audit import check_survey
-from lockflight.operations.packs import Pack, _completed
+from lockflight.insight.audit import packs
+from lockflight.insight.audit.chain_survey import ChainSurvey
+from lockflight.insight.audit.queries import check_survey
+from lockflight.operations.audit.packs import Pack, _completed
+from lockflight.policy.audit.backup.proof import TrailDivider
 from lockflight.policy.audit.chain import ChainVerifier, genesis
-from lockflight.policy.backup.proof import TrailDivider
 
 
 def verify_records(stack, records, *, after=None, holds=(), partial=False):
@@ -43,8 +43,8 @@ def pack_of(files):
 
 def pack(chains, objects, report, made_at, scope=None, other_files=None):
     """The files of a pack with any records, also forged ones, which the product would not export."""
-    files = {**(other_files or {}), audit.REPORT: report.encode()}
-    files |= {audit.objects_file(stack): b"".join(audit.json_lines(each)) for stack, each in objects.items()}
+    files = {**(other_files or {}), packs.REPORT: report.encode()}
+    files |= {packs.objects_file(stack): b"".join(packs.json_lines(each)) for stack, each in objects.items()}
     return files_of(_completed(Pack(chains), files, made_at, scope and SimpleNamespace(data=lambda: scope)))
 
 

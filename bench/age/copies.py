@@ -16,7 +16,7 @@ from bench.age.originals import CANDIDATE, MERGED, RUNNING, SHIPPED, TESTED, VER
 from lockflight.api.release import Release
 from lockflight.api.releasecalendar import ReleaseCalendar
 from lockflight.policy.calendar.trains import trains
-from lockflight.policy.terms.digests import canonical_digest, release_content
+from lockflight.policy.common.digests import canonical_digest, release_content
 
 _WORKING_DAY = timedelta(days=365 / 250)
 _WEEK = timedelta(weeks=1)

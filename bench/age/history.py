@@ -19,8 +19,8 @@ from lockflight.api.kinds import BY_NAME
 from lockflight.devcluster.operator import NAMESPACE
 from lockflight.policy.audit.archive import ChainSummary, archived_entry, record_line, record_path, records_to_archive
 from lockflight.policy.audit.chain import AuditEntry, genesis, hash_of, head_of, next_record
-from lockflight.policy.terms.digests import canonical_digest
-from lockflight.policy.terms.past_labels import PAST_LABEL, PAST_OF_LABEL, Past
+from lockflight.policy.common.digests import canonical_digest
+from lockflight.policy.releases.past_labels import PAST_LABEL, PAST_OF_LABEL, Past
 from lockflight.workflow.audit.trail import record_manifest
 
 _DAY = timedelta(days=1)

@@ -18,15 +18,15 @@ from lockflight.api.release import Release
 from lockflight.api.release_record import PrunedEntry
 from lockflight.policy.approvals.coverage import contributions_to_keep, deciding_environments
 from lockflight.policy.audit.chain import AuditEntry
-from lockflight.policy.changes.past_builds import StackPast
-from lockflight.policy.environments.effective import merge_baseline
-from lockflight.policy.retention.archived import archived_file, archived_path, pruned_record
-from lockflight.policy.retention.finished import FinishedObjects
-from lockflight.policy.retention.plan import Periods, plan_retention
-from lockflight.policy.retention.reasons import Stack
-from lockflight.policy.signatures.trust import content_digest
-from lockflight.policy.terms.baselines import baseline_for_tier
-from lockflight.policy.terms.past_labels import Past
+from lockflight.policy.audit.retention.archived import archived_file, archived_path, pruned_record
+from lockflight.policy.audit.retention.finished import FinishedObjects
+from lockflight.policy.audit.retention.plan import Periods, plan_retention
+from lockflight.policy.audit.retention.reasons import Stack
+from lockflight.policy.releases.past_builds import StackPast
+from lockflight.policy.releases.past_labels import Past
+from lockflight.policy.rules.baselines import baseline_for_tier
+from lockflight.policy.rules.effective import merge_baseline
+from lockflight.policy.supply_chain.trusted_signers import content_digest
 from lockflight.workflow.audit.archive import Retention
 
 _OBJECT_DAYS = 90

@@ -39,7 +39,7 @@ from lockflight.adapters.tunnel import (
 from lockflight.handlers.watch import explain
 from lockflight.logs import configure_logging
 from lockflight.memory import files
-from lockflight.policy.access.tokens import AGENT_KEY, origin_of, token_in_force
+from lockflight.policy.targets.clusters.tokens import AGENT_KEY, origin_of, token_in_force
 from lockflight.ports.errors import PortError
 
 log = structlog.get_logger()

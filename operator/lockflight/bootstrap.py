@@ -52,36 +52,36 @@ from lockflight.handlers.kopf_runtime import Watches
 from lockflight.handlers.priority import RESTING, rank
 from lockflight.handlers.watch import Intake, Resync
 from lockflight.memory import files
-from lockflight.policy.analysis.servers import DEFAULT_DELAY, describe_servers
-from lockflight.policy.backup.format import DIGEST_KEY
-from lockflight.policy.backup.schedule import Schedule
-from lockflight.policy.limits.usage import Capacity
-from lockflight.policy.retention.plan import Periods
-from lockflight.policy.terms.digests import canonical_digest
-from lockflight.policy.terms.persons import Persons
+from lockflight.policy.approvals.persons import Persons
+from lockflight.policy.audit.backup.format import DIGEST_KEY
+from lockflight.policy.audit.backup.schedule import Schedule
+from lockflight.policy.audit.limits.usage import Capacity
+from lockflight.policy.audit.retention.plan import Periods
+from lockflight.policy.common.digests import canonical_digest
+from lockflight.policy.promotions.analysis.servers import DEFAULT_DELAY, describe_servers
 from lockflight.ports.audit import Archive, DocumentArchive
 from lockflight.ports.operator import Clock, Metrics, Severity
 from lockflight.settings import Settings
 from lockflight.work_queue import WorkQueue
 from lockflight.workflow.audit.archive import Archiver, CheckpointPoster, Retention, keep_archiving, keep_posting
+from lockflight.workflow.audit.backup.old_backups import OldBackups
+from lockflight.workflow.audit.backup.orders import BackupOrders
+from lockflight.workflow.audit.figures import Figures, keep_computing
 from lockflight.workflow.audit.helm_comparison import RecordComparer, keep_comparing_records
-from lockflight.workflow.audit.signatures import DocumentFetcher
+from lockflight.workflow.audit.limits import Lookout
+from lockflight.workflow.audit.retention.copying import ChangeCopier
+from lockflight.workflow.audit.retention.pruning import ReleasePruner
 from lockflight.workflow.audit.trail import AuditTrail, queue_unsealed
-from lockflight.workflow.backup.old_backups import OldBackups
-from lockflight.workflow.backup.orders import BackupOrders
-from lockflight.workflow.figures import Figures, keep_computing
-from lockflight.workflow.gather.selftest import check_forever
-from lockflight.workflow.limits import Lookout
-from lockflight.workflow.live.compare import keep_comparing
 from lockflight.workflow.notifications.delivery import Delivery, keep_delivering
-from lockflight.workflow.past_builds import keep_labeling
-from lockflight.workflow.retention.copying import ChangeCopier
-from lockflight.workflow.retention.pruning import ReleasePruner
+from lockflight.workflow.releases.past_builds import keep_labeling
 from lockflight.workflow.runtime.context import Options
 from lockflight.workflow.runtime.deps import Deps
 from lockflight.workflow.runtime.keys import Key
 from lockflight.workflow.runtime.slots import DeploymentSlots
 from lockflight.workflow.runtime.store import LiveStore
+from lockflight.workflow.supply_chain.archiving_signatures import DocumentFetcher
+from lockflight.workflow.targets.access.selftest import check_forever
+from lockflight.workflow.targets.drift.compare import keep_comparing
 
 log = structlog.get_logger()
 

@@ -16,8 +16,8 @@ from lockflight.memory.allocator import MemoryReturner, configure_allocator
 from lockflight.ports.errors import PortError
 from lockflight.ports.operator import Clock
 from lockflight.settings import Settings
-from lockflight.workflow.backup.orders import keep_answering, wait_for_restore
-from lockflight.workflow.limits import keep_looking_ahead
+from lockflight.workflow.audit.backup.orders import keep_answering, wait_for_restore
+from lockflight.workflow.audit.limits import keep_looking_ahead
 
 log = structlog.get_logger()
 

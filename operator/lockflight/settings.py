@@ -12,10 +12,10 @@ from pydantic_settings import BaseSettings, NoDecode, SettingsConfigDict
 from lockflight.admission.writers import Guard
 from lockflight.api.git_servers import GitServerEntry
 from lockflight.api.identities import NO_IDENTITIES, Identities
-from lockflight.policy.analysis.servers import MetricsServer
-from lockflight.policy.live.facts import normalize_quantity
 from lockflight.policy.plans.images import parse_image
 from lockflight.policy.plans.registries import RegistryIdentity
+from lockflight.policy.promotions.analysis.servers import MetricsServer
+from lockflight.policy.targets.drift.facts import normalize_quantity
 
 _KEY_BYTES = 32
 _REGISTRY = r"^[A-Za-z0-9.-]+(:[0-9]{1,5})?$"

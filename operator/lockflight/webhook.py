@@ -26,7 +26,7 @@ from lockflight.adapters.serving_certificate import MountedCertificate, OwnCerti
 from lockflight.admission.stamps import MARK, STAMPS, Installation, Request
 from lockflight.api.identities import NO_IDENTITIES, Identities
 from lockflight.logs import configure_logging
-from lockflight.policy.terms.persons import Persons
+from lockflight.policy.approvals.persons import Persons
 from lockflight.ports.errors import PortError
 
 log = structlog.get_logger()

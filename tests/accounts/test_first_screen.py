@@ -6,9 +6,9 @@ import pytest
 
 from lockflight.api.changerequest import ChangePlan, ChangeRequest, FreezeInSchedule
 from lockflight.api.history import MAX_CHECKS, MAX_STAGES, CheckResult, StageResult
-from lockflight.insight.views.change import field_rows
-from lockflight.policy.account import account_of
-from lockflight.policy.changes.stages import for_status
+from lockflight.insight.changes.view import field_rows
+from lockflight.policy.changes.account import account_of
+from lockflight.policy.changes.background.stages import for_status
 from tests.unit.policy.builders import NOW, change
 from tests.unit.policy.tables.cases import with_status
 from tests.unit.policy.test_fieldchanges import field_changes

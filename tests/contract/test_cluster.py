@@ -11,8 +11,8 @@ from lockflight.adapters.clock import SystemClock
 from lockflight.adapters.kube import KubeCluster
 from lockflight.api.freezewindow import FreezePhase, FreezeWindow
 from lockflight.devcluster.external import ClusterLike
-from lockflight.policy.live.facts import ref_of
-from lockflight.policy.terms.plan import Ref, access_user
+from lockflight.policy.plans.model import Ref, access_user
+from lockflight.policy.targets.drift.facts import ref_of
 from lockflight.ports.errors import ConflictError, GoneError
 from lockflight.ports.kubernetes import JobResult
 from tests.fakes import FakeCluster

@@ -16,9 +16,9 @@ import pytest
 
 from lockflight.adapters.helm import HelmCli
 from lockflight.devcluster.external import ClusterLike
+from lockflight.policy.history.running_revisions import is_complete, running_revisions
 from lockflight.policy.plans.images import images_of
-from lockflight.policy.terms.helm_history import is_complete, running_revisions
-from lockflight.policy.terms.plan import HelmStatus, Revision, deployer_user, helm_labels
+from lockflight.policy.plans.model import HelmStatus, Revision, deployer_user, helm_labels
 from lockflight.ports.charts import PulledChart
 from lockflight.ports.errors import GoneError
 from lockflight.ports.helm import Helm, HelmJob, HelmOutcome, HelmResult, RenderError

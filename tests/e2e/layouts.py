@@ -6,7 +6,7 @@ from collections.abc import Mapping, Sequence
 from pathlib import Path
 from typing import Any
 
-from lockflight.policy.live.ownership import SPARED
+from lockflight.policy.targets.drift.ownership import SPARED
 from tests.e2e.stack import EVIDENCE, IMAGE, Stack, eventually
 
 Manifest = dict[str, Any]

@@ -11,7 +11,7 @@ from click.testing import CliRunner
 from lockflight.cli.main import cli
 from lockflight.devcluster.external import ClusterLike
 from lockflight.devcluster.operator import install
-from lockflight.policy.limits.outlook import ANNOTATION, Limit, parse_outlook
+from lockflight.policy.audit.limits.report import ANNOTATION, Limit, parse_outlook
 from tests.apiserver import RequestRefusedError
 from tests.e2e.conftest import Operator
 from tests.e2e.operators import CHART_VALUES

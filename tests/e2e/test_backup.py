@@ -22,7 +22,7 @@ from lockflight.devcluster.cluster import Cluster
 from lockflight.devcluster.operator import NAMESPACE, finish_installation
 from lockflight.devcluster.state import Layout
 from lockflight.devcluster.targets import ACCOUNT, install_target, register
-from lockflight.policy.backup.format import backup_name, latest_backup
+from lockflight.policy.audit.backup.format import backup_name, latest_backup
 from tests.commands import run_lockflight
 from tests.documents import ROOT, commands_in
 from tests.e2e.operators import PEOPLE, Operator

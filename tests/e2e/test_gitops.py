@@ -3,7 +3,7 @@
 import json
 from typing import Any
 
-from lockflight.policy.retention.prune_guard import PRUNE_GUARD_ANNOTATION
+from lockflight.policy.audit.retention.prune_guard import PRUNE_GUARD_ANNOTATION
 from tests.e2e.stack import API, Stack, eventually
 from tests.gitops import argo, flux, kstatus
 

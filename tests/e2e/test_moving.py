@@ -2,7 +2,7 @@
 
 import pytest
 
-from lockflight.policy.live.ownership import SPARED
+from lockflight.policy.targets.drift.ownership import SPARED
 from tests.e2e.layouts import CLAIM, REFUSED, Application, Manifest, explore, manifest
 from tests.e2e.stack import Stack, eventually
 

@@ -7,8 +7,8 @@ import pytest
 
 from lockflight.devcluster.operator import install
 from lockflight.devcluster.state import CommandFailedError
-from lockflight.policy.retention.finished import KEPT_PROMOTIONS
-from lockflight.policy.retention.needs import Need
+from lockflight.policy.audit.retention.finished import KEPT_PROMOTIONS
+from lockflight.policy.audit.retention.needs import Need
 from tests.e2e.clocked import MovableClock
 from tests.e2e.conftest import Operator
 from tests.e2e.operators import CHART_VALUES

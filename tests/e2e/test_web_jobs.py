@@ -18,7 +18,7 @@ from pypdf import PdfReader
 
 from lockflight.cli.audit.pack import read
 from lockflight.devcluster.access import Person
-from lockflight.insight import audit
+from lockflight.insight.audit import packs as audit
 from lockflight.web.local import Access, run
 from tests.background import Background
 from tests.browser import browser

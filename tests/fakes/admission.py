@@ -4,7 +4,7 @@ from collections.abc import Mapping
 from copy import deepcopy
 from typing import Any
 
-from lockflight.policy.access.selftest import NO_FILES, StaticPolicies
+from lockflight.policy.targets.access.selftest import NO_FILES, StaticPolicies
 from lockflight.ports.errors import PortError
 from lockflight.ports.kubernetes import Forgery, Registered
 

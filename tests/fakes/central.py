@@ -4,11 +4,11 @@ from collections.abc import Awaitable, Callable, Mapping
 from typing import Any
 
 from lockflight.api.address import address_of
-from lockflight.insight.deployers.objects import Placement, tool_objects
-from lockflight.policy.live.facts import ref_of
-from lockflight.policy.terms.plan import PlanProblem, Ref
-from lockflight.policy.tools import argocd
-from lockflight.policy.tools.objects import Patch, Site, ToolObjects
+from lockflight.insight.targets.deployers.objects import Placement, tool_objects
+from lockflight.policy.plans.model import PlanProblem, Ref
+from lockflight.policy.targets.deployers import argocd
+from lockflight.policy.targets.deployers.objects import Patch, Site, ToolObjects
+from lockflight.policy.targets.drift.facts import ref_of
 from tests.fakes.helm import FakeHelm
 from tests.fakes.tools import FakeTools, merged, unpacked
 

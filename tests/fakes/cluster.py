@@ -17,10 +17,10 @@ from lockflight.api.common import API_VERSION, CANARY, CREATOR_ANNOTATION
 from lockflight.api.deployer import TOOL_NAMESPACE_ANNOTATION
 from lockflight.api.kinds import BY_NAME
 from lockflight.api.models import AnyObject
-from lockflight.policy.access.guard import TargetNamespace, guard_settings
 from lockflight.policy.audit.archive import TrailOrders, read_orders
-from lockflight.policy.live.facts import ref_of
-from lockflight.policy.terms.plan import Ref
+from lockflight.policy.plans.model import Ref
+from lockflight.policy.targets.access.guard import TargetNamespace, guard_settings
+from lockflight.policy.targets.drift.facts import ref_of
 from lockflight.ports.errors import ConflictError, GoneError, PortError
 from lockflight.ports.kubernetes import JobResult, Live, RefusedUpdate
 from lockflight.ports.operator import Clock

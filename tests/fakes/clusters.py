@@ -4,7 +4,7 @@ from dataclasses import dataclass, field
 from datetime import timedelta
 
 from lockflight.api.address import cluster_of
-from lockflight.policy.access.kubeconfig import ClusterAccess
+from lockflight.policy.targets.clusters.kubeconfig import ClusterAccess
 from lockflight.ports.clusters import Contact
 from lockflight.ports.errors import UnreachableError
 from tests.fakes.admission import FakeAdmission

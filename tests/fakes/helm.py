@@ -8,14 +8,14 @@ from datetime import datetime, timedelta
 from typing import Any, Literal
 
 from lockflight.memory.places import mostly_waiting
-from lockflight.policy.environments.revisions import changed_revision_message, helm_lock_message
-from lockflight.policy.live.facts import ref_of
+from lockflight.policy.common.digests import canonical_digest
+from lockflight.policy.history.revisions import changed_revision_message, helm_lock_message
+from lockflight.policy.plans import model as plan
 from lockflight.policy.plans.cluster_scoped import ClusterKinds
 from lockflight.policy.plans.gone_kinds import without_kinds
 from lockflight.policy.plans.images import with_images
-from lockflight.policy.terms import plan
-from lockflight.policy.terms.digests import canonical_digest
-from lockflight.policy.terms.plan import HelmStatus, Ref, Revision
+from lockflight.policy.plans.model import HelmStatus, Ref, Revision
+from lockflight.policy.targets.drift.facts import ref_of
 from lockflight.ports.charts import CacheError, PulledChart
 from lockflight.ports.errors import ConflictError, GoneError
 from lockflight.ports.helm import (

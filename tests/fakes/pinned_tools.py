@@ -8,9 +8,9 @@ from typing import Any
 
 from lockflight.api.address import namespace_in
 from lockflight.api.deployer import CONSENT_ANNOTATION, DeployerType
-from lockflight.policy.terms.plan import PlanProblem
-from lockflight.policy.tools import argocd, flux
-from lockflight.policy.tools.objects import Patch, Site, ToolObjects
+from lockflight.policy.plans.model import PlanProblem
+from lockflight.policy.targets.deployers import argocd, flux
+from lockflight.policy.targets.deployers.objects import Patch, Site, ToolObjects
 from lockflight.ports.charts import PulledChart
 from lockflight.ports.helm import HelmJob, HelmResult
 from tests.fakes.helm import FakeHelm

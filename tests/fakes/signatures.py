@@ -5,7 +5,7 @@ from collections import defaultdict
 
 from lockflight.api.signatures import SIGNATURE, VerifiedSignature
 from lockflight.policy.plans.images import repository_of
-from lockflight.policy.signatures.trust import Anchors, content_digest, fingerprint
+from lockflight.policy.supply_chain.trusted_signers import Anchors, content_digest, fingerprint
 from lockflight.ports.errors import UnreachableError
 from lockflight.ports.signatures import SignedDocuments, Verification, VerifierError
 

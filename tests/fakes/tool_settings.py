@@ -5,9 +5,9 @@ from typing import Any
 
 from lockflight.api.address import namespace_in
 from lockflight.api.deployer import tool_account
-from lockflight.policy.tools.objects import Site
-from lockflight.policy.tools.settings.installation import ArgoSettings
-from lockflight.policy.tools.settings.judgment import IMPERSONATION
+from lockflight.policy.targets.deployers.objects import Site
+from lockflight.policy.targets.deployers.settings.installation import ArgoSettings
+from lockflight.policy.targets.deployers.settings.judgment import IMPERSONATION
 from lockflight.ports.errors import PortError
 
 

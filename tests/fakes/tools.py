@@ -13,16 +13,15 @@ import yaml
 from lockflight.api.address import namespace_in
 from lockflight.api.common import Manifest
 from lockflight.api.deployer import CONSENT_ANNOTATION
-from lockflight.policy.live.facts import ref_of
-from lockflight.policy.live.manifest_comparison import as_helm_applies
-from lockflight.policy.plans.argo_hooks import with_helm_hooks
-from lockflight.policy.plans.hooks import hook_events, name_of
-from lockflight.policy.terms import plan
-from lockflight.policy.terms.digests import canonical_digest
-from lockflight.policy.terms.plan import HelmStatus, PlanProblem, Ref, Revision
-from lockflight.policy.tools import argocd
-from lockflight.policy.tools.artifact import FILE, Artifact
-from lockflight.policy.tools.objects import Patch, Site, ToolObjects
+from lockflight.policy.common.digests import canonical_digest
+from lockflight.policy.plans import model
+from lockflight.policy.plans.hooks import hook_events, name_of, with_helm_hooks
+from lockflight.policy.plans.model import HelmStatus, PlanProblem, Ref, Revision
+from lockflight.policy.targets.deployers import argocd
+from lockflight.policy.targets.deployers.artifact import FILE, Artifact
+from lockflight.policy.targets.deployers.objects import Patch, Site, ToolObjects
+from lockflight.policy.targets.drift.facts import ref_of
+from lockflight.policy.targets.drift.manifest_comparison import as_helm_applies
 from lockflight.ports.charts import PulledChart
 from lockflight.ports.errors import PortError
 from lockflight.ports.helm import HelmJob, HelmOutcome, HelmResult, Recorded
@@ -133,7 +132,7 @@ class FakeTools:
 
     async def begin_revision(self, namespace: str, revision: NewRevision) -> None:
         async def call() -> None:
-            if plan.ARTIFACT_LABEL not in revision.labels:
+            if model.ARTIFACT_LABEL not in revision.labels:
                 await self._helm.begin_revision(namespace, revision)
                 return
             if revision.is_resumed:
@@ -143,10 +142,10 @@ class FakeTools:
                 each for each in self._finished_events if each[:2] == (namespace, revision.helm_release)
             }
             labels, key = revision.labels, (namespace, revision.helm_release, revision.revision)
-            names = (plan.RELEASE_DIGEST_LABEL, plan.PLAN_LABEL, plan.PROMOTION_LABEL, plan.VERSION_LABEL)
+            names = (model.RELEASE_DIGEST_LABEL, model.PLAN_LABEL, model.PROMOTION_LABEL, model.VERSION_LABEL)
             digest, plan_digest, uid, version = (labels[name] for name in names)
             made = Revision(*key[1:], revision.status, digest, plan_digest, uid, version)
-            self._helm.put(namespace, replace(made, tool=plan.tool_of(labels), artifact=labels[plan.ARTIFACT_LABEL]))
+            self._helm.put(namespace, replace(made, tool=model.tool_of(labels), artifact=labels[model.ARTIFACT_LABEL]))
             self._records[key] = Recorded(
                 "app", "1.0.0", revision.values, tuple(revision.objects), canonical_digest(key)
             )

@@ -21,8 +21,8 @@ from lockflight.api.kinds import BY_NAME
 from lockflight.api.models import AnyObject
 from lockflight.api.promotion import Phase
 from lockflight.devcluster.operator import NAMESPACE
-from lockflight.policy.terms import plan as ours
-from lockflight.policy.terms.plan import HelmStatus, Revision
+from lockflight.policy.plans import model as ours
+from lockflight.policy.plans.model import HelmStatus, Revision
 from tests.apiserver import connected
 from tests.e2e.stack import Stack, stack_values
 from tests.faults.operator import Operator

@@ -13,7 +13,7 @@ from lockflight.api.deployer import HUB, Deployer, tool_in
 from lockflight.devcluster import Cluster
 from lockflight.devcluster.deployers import ArgoCD
 from lockflight.devcluster.operator import install
-from lockflight.insight.deployers.objects import Placement, tool_objects
+from lockflight.insight.targets.deployers.objects import Placement, tool_objects
 from tests.e2e.link import Link
 from tests.e2e.operators import PEOPLE, Operator
 from tests.e2e.stack import Stack

@@ -6,7 +6,7 @@ from pathlib import Path
 from typing import Any
 
 from lockflight.api.deployer import DEFAULT_NAMESPACES, DeployerType, Tool
-from lockflight.insight.deployers.objects import Placement, tool_objects
+from lockflight.insight.targets.deployers.objects import Placement, tool_objects
 from tests.apiserver import connected
 from tests.e2e.stack import Stack
 from tests.gitops_tools.shop import TYPES, audit_records, events

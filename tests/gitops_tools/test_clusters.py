@@ -8,7 +8,7 @@ from lockflight.api.deployer import Deployer, tool_in
 from lockflight.devcluster import Cluster
 from lockflight.devcluster.deployers import ArgoCD, Flux
 from lockflight.devcluster.operator import install
-from lockflight.insight.deployers.objects import Placement, tool_objects
+from lockflight.insight.targets.deployers.objects import Placement, tool_objects
 from tests.e2e.operators import PEOPLE, Operator
 from tests.e2e.stack import Stack
 from tests.e2e.targets import pulled, pushed

@@ -35,12 +35,10 @@ from lockflight.api.environment import EnvironmentSpec
 from lockflight.api.release import Chart
 from lockflight.devcluster import Cluster
 from lockflight.devcluster.deployers import ArgoCD, Flux
-from lockflight.policy.live.manifest_comparison import possible_drift
+from lockflight.policy.common.digests import IgnoredFields
 from lockflight.policy.plans.approved_objects import ApprovedObjects
-from lockflight.policy.plans.argo_hooks import with_helm_hooks
-from lockflight.policy.snapshot import EffectiveEnvironment
-from lockflight.policy.terms.digests import IgnoredFields
-from lockflight.policy.terms.plan import (
+from lockflight.policy.plans.hooks import with_helm_hooks
+from lockflight.policy.plans.model import (
     HelmStatus,
     PlanProblem,
     Ref,
@@ -50,15 +48,17 @@ from lockflight.policy.terms.plan import (
     pin_user,
     short_digest,
 )
-from lockflight.policy.tools.objects import ToolObjects
+from lockflight.policy.promotions.gate_input import EffectiveEnvironment
+from lockflight.policy.targets.deployers.objects import ToolObjects
+from lockflight.policy.targets.drift.manifest_comparison import possible_drift
 from lockflight.ports.charts import PulledChart
 from lockflight.ports.deployer import Rollback
 from lockflight.ports.helm import DEFAULT_OPTIONS, ApplyOptions, HelmJob, HelmOutcome, HelmResult
-from lockflight.workflow.helm.deployers import deploy, uninstall
-from lockflight.workflow.helm.pin import Component
-from lockflight.workflow.helm.prepare import reclaim_fields
 from lockflight.workflow.runtime.deps import Deps
 from lockflight.workflow.runtime.store import Store
+from lockflight.workflow.targets.deployers.deployers import deploy, uninstall
+from lockflight.workflow.targets.deployers.pin import Component
+from lockflight.workflow.targets.deployers.prepare import reclaim_fields
 from tests.approving import approved
 from tests.fakes import FakeLeadership
 from tests.real import client, helm_engine, make_charts, make_helm, new_namespace, push, sample

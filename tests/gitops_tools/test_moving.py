@@ -1,7 +1,7 @@
 """The tools prune by themselves, but not what moves to another component, holds data, or is still needed."""
 
 from lockflight.api.deployer import DEFAULT_NAMESPACES, Tool
-from lockflight.insight.deployers.objects import Placement, tool_objects
+from lockflight.insight.targets.deployers.objects import Placement, tool_objects
 from tests.e2e.layouts import CLAIM, COMPONENTS, Application, explore
 from tests.e2e.stack import Stack
 from tests.gitops_tools.service import Service

@@ -16,10 +16,10 @@ from lockflight.api.deployer import CONSENT_ANNOTATION, TARGET_LABEL, DeployerTy
 from lockflight.devcluster import Cluster
 from lockflight.devcluster.deployers import DeployerTool
 from lockflight.devcluster.state import CommandFailedError
-from lockflight.policy.terms.plan import PlanProblem, pin_user
-from lockflight.policy.tools import argocd, flux
-from lockflight.policy.tools.artifact import build_artifact
-from lockflight.policy.tools.objects import Failed, Patch, Request, Site
+from lockflight.policy.plans.model import PlanProblem, pin_user
+from lockflight.policy.targets.deployers import argocd, flux
+from lockflight.policy.targets.deployers.artifact import build_artifact
+from lockflight.policy.targets.deployers.objects import Failed, Patch, Request, Site
 from tests.integration.admission.attacks_pins import OTHER, SERVER
 from tests.unit.charts.helm import template
 from tests.waiting import eventually

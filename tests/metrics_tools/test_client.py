@@ -13,8 +13,8 @@ from lockflight.adapters.pki import Authority
 from lockflight.adapters.prometheus import PrometheusServers
 from lockflight.devcluster.metrics import find_prometheus
 from lockflight.devcluster.state import free_port
-from lockflight.policy.analysis.queries import Placeholders, expand
-from lockflight.policy.analysis.servers import MetricsServer
+from lockflight.policy.promotions.analysis.queries import Placeholders, expand
+from lockflight.policy.promotions.analysis.servers import MetricsServer
 from lockflight.ports.errors import PortError
 from lockflight.ports.metrics_servers import InvalidQueryError
 from tests.documents import ROOT

@@ -8,8 +8,8 @@ from urllib.parse import urlencode
 import pytest
 
 from lockflight.adapters.prometheus import PrometheusServers
-from lockflight.policy.analysis.reach import reach_of
-from lockflight.policy.analysis.servers import MetricsServer
+from lockflight.policy.promotions.analysis.reach import reach_of
+from lockflight.policy.promotions.analysis.servers import MetricsServer
 from lockflight.ports.errors import PortError
 from lockflight.ports.metrics_servers import InvalidQueryError
 from tests.metrics_tools.conftest import victoria_metrics

@@ -10,58 +10,58 @@ MODULES = (
     # The gates, the counting of approvals, and the modules that these decide by.
     "policy/gates/*.py",
     "policy/approvals/*.py",
-    "policy/upstream.py",
+    "policy/history/passed_environments.py",
     "policy/calendar/boarding.py",
-    "policy/changes/adverse.py",
+    "policy/changes/adverse_events.py",
     "policy/changes/authorization.py",
-    "policy/changes/counted.py",
+    "policy/approvals/counted.py",
     "policy/changes/emergency.py",
-    "policy/changes/hotfix.py",
-    "policy/changes/override.py",
-    "policy/changes/replacement.py",
-    "policy/changes/route.py",
+    "policy/releases/routes/hotfix.py",
+    "policy/calendar/freeze_overrides.py",
+    "policy/releases/routes/replacement.py",
+    "policy/releases/routes/route.py",
     "policy/changes/standard.py",
-    "policy/promotion/decision.py",
-    "policy/terms/baselines.py",
-    "policy/terms/debts.py",
+    "policy/gates/start_decision.py",
+    "policy/rules/baselines.py",
+    "policy/changes/debts.py",
     # What acts on their verdicts, takes decisions in, deletes, or writes records.
     "workflow/**/*.py",
     "operations/**/*.py",
     "admission/*.py",
-    "policy/retention/*.py",
+    "policy/audit/retention/*.py",
     # What tells an auditor that the records are complete.
-    "insight/audit.py",
-    "insight/chain_survey.py",
-    "insight/custody/offline.py",
+    "insight/audit/packs.py",
+    "insight/audit/chain_survey.py",
+    "insight/supply_chain/offline.py",
     "policy/audit/archive.py",
     "policy/audit/losses.py",
     # What tells people what has happened to a change, and what to do next.
-    "policy/account/*.py",
+    "policy/changes/account/*.py",
     "policy/steps/*.py",
 )
 """Patterns below ``SOURCE``."""
 
 ONLY_ADVICE = (
     "policy/gates/step_upstream.py",
-    "policy/way_ahead.py",
-    "workflow/analysis/validate.py",
-    "workflow/change/data_obstacles.py",
-    "workflow/change/losses.py",
-    "workflow/change/obstacles.py",
-    "workflow/figures.py",
-    "workflow/helm/failure_log.py",
-    "workflow/helm/start_problems.py",
-    "workflow/limits.py",
+    "policy/releases/way_ahead.py",
+    "workflow/promotions/analysis/validate.py",
+    "workflow/releases/losses.py",
+    "workflow/releases/losses.py",
+    "workflow/changes/obstacles.py",
+    "workflow/audit/figures.py",
+    "workflow/targets/deployers/failure_log.py",
+    "workflow/targets/deployers/start_problems.py",
+    "workflow/audit/limits.py",
     "workflow/notifications/channel.py",
     "workflow/notifications/requests.py",
-    "workflow/promotion/failure_log.py",
+    "workflow/promotions/failure_log.py",
     "workflow/runtime/internal_errors.py",
-    "operations/agenda.py",
-    "operations/foresight.py",
-    "operations/discovery.py",
-    "operations/errors.py",
-    "operations/permissions.py",
-    "operations/reading.py",
+    "operations/approvals/agenda.py",
+    "operations/promotions/dry_run.py",
+    "operations/common/discovery.py",
+    "operations/common/errors.py",
+    "operations/common/permissions.py",
+    "operations/common/reading.py",
     "admission/__main__.py",
 )
 """Modules among these that only explain, warn, or show. They let nothing through, and delete and record nothing."""
@@ -115,7 +115,7 @@ SECONDS_PER_MODULE = 20
 """The slow tests of a module that would begin after so much processor time are left out."""
 
 STORIES = "tests/transcripts"
-TOLD_IN_STORIES = ("lockflight.policy.steps", "lockflight.policy.account")
+TOLD_IN_STORIES = ("lockflight.policy.steps", "lockflight.policy.changes.account")
 """Nearly every test runs these packages, but only the stories compare all that they say."""
 
 

@@ -26,7 +26,7 @@ from lockflight.adapters.helm_engine import HelmCommands
 from lockflight.adapters.helm_program import Capabilities, HelmEnvironment
 from lockflight.adapters.helm_render import HelmRenderer
 from lockflight.devcluster.state import default_tools
-from lockflight.policy.plans.values_file import merge_values
+from lockflight.policy.plans.values.file import merge_values
 from lockflight.ports.charts import PulledChart
 from lockflight.ports.helm import HelmJob, Rendered
 from tests.fakes import FakeImages

@@ -7,7 +7,7 @@ from itertools import count
 from pathlib import Path
 from typing import Any
 
-from lockflight.policy.live.facts import ref_of
+from lockflight.policy.targets.drift.facts import ref_of
 from lockflight.ports.helm import HelmJob, Rendered, RenderError
 from tests.fakes.charts import FakeCharts
 from tests.fakes.pinned_tools import PinnedTools

@@ -13,7 +13,7 @@ from lockflight.devcluster import programs
 from lockflight.devcluster.operator import NAMESPACE, install, start
 from lockflight.devcluster.state import CommandFailedError, Layout
 from lockflight.devcluster.targets import ACCOUNT, install_target
-from lockflight.policy.access.tokens import RENEWED_TOKENS, read_token
+from lockflight.policy.targets.clusters.tokens import RENEWED_TOKENS, read_token
 from tests.commands import run_lockflight
 from tests.e2e.operators import start_cluster
 from tests.e2e.stack import eventually

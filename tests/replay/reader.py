@@ -13,7 +13,7 @@ from typing import Any
 from unittest.mock import patch
 
 from lockflight.cli.audit import pack
-from lockflight.policy.terms import plan
+from lockflight.policy.plans import model as plan
 from tests.fakes.kube_api import KubeApi
 from tests.replay.recorder import Recorder
 from tests.simulation.browser import browser_for

@@ -3,8 +3,8 @@
 from datetime import timedelta
 
 from lockflight.connector.importer import IMPORT_INTERVAL
-from lockflight.policy.backup.orders import State
-from lockflight.workflow.gather.selftest import check_everything
+from lockflight.policy.audit.backup.orders import State
+from lockflight.workflow.targets.access.selftest import check_everything
 from tests.fakes import FakeHelm
 from tests.simulation.judge.model import FINAL, PRODUCTION, UAT, Place, Release
 from tests.simulation.memory import MemoryStage

@@ -9,7 +9,7 @@ from typing import Any
 
 from lockflight.api.kinds import BY_NAME
 from lockflight.api.models import AnyObject
-from lockflight.policy.terms.plan import Ref
+from lockflight.policy.plans.model import Ref
 from lockflight.ports.kubernetes import Live
 from lockflight.workflow.audit.trail import queue_unsealed
 from lockflight.workflow.runtime.keys import Key

@@ -6,16 +6,16 @@ from dataclasses import replace
 from datetime import datetime, timedelta
 from typing import Any
 
-from lockflight.policy.analysis.servers import MetricsServer
-from lockflight.policy.backup import orders
-from lockflight.policy.live.facts import ref_of
-from lockflight.policy.terms.persons import BUILT_IN
-from lockflight.policy.terms.plan import Ref
+from lockflight.policy.approvals.persons import BUILT_IN
+from lockflight.policy.audit.backup import orders
+from lockflight.policy.plans.model import Ref
+from lockflight.policy.promotions.analysis.servers import MetricsServer
+from lockflight.policy.targets.drift.facts import ref_of
 from lockflight.ports.errors import UnreachableError
 from lockflight.ports.helm import HelmJob, Rendered
 from lockflight.workflow.audit.archive import Archiver
+from lockflight.workflow.audit.backup.orders import BackupOrders
 from lockflight.workflow.audit.trail import AuditTrail
-from lockflight.workflow.backup.orders import BackupOrders
 from tests.fakes import FakeArchive, OtherCluster
 from tests.fakes.helm import rendering
 from tests.fakes.manifests import FakeKey, FakeManifests

@@ -8,7 +8,7 @@ from datetime import timedelta
 from typing import Any
 from unittest.mock import patch
 
-from lockflight.policy.terms.plan import HelmStatus, Ref, Revision
+from lockflight.policy.plans.model import HelmStatus, Ref, Revision
 from lockflight.ports.charts import CacheError
 from tests.fakes.helm import StoredRevision
 from tests.fakes.tools import merged

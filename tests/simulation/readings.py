@@ -8,17 +8,17 @@ from lockflight.api.changerequest import ChangeRequest
 from lockflight.api.environment import Environment
 from lockflight.api.promotion import Promotion
 from lockflight.api.release import Release
-from lockflight.insight.custody.deployments import Deployment
-from lockflight.insight.custody.report import custody_of
-from lockflight.insight.documents.model import Table
-from lockflight.insight.documents.overview import Completeness, audit_overview
-from lockflight.insight.population import RecordedChange, recorded_changes
-from lockflight.insight.views import board
-from lockflight.insight.views.audit import Scope
+from lockflight.insight.audit.overview import Completeness, audit_overview
+from lockflight.insight.audit.population import RecordedChange, recorded_changes
+from lockflight.insight.audit.queries import Scope
+from lockflight.insight.common.document import Table
+from lockflight.insight.promotions import board
+from lockflight.insight.supply_chain.deployments import Deployment
+from lockflight.insight.supply_chain.report import custody_of
 from lockflight.policy.audit.events import Unreadable, read
-from lockflight.policy.delivery import recent_figures
+from lockflight.policy.audit.record_comparison import ActualState, Deployed, compare
 from lockflight.policy.history.deliveries import DeliveryRecords
-from lockflight.policy.record_comparison import ActualState, Deployed, compare
+from lockflight.policy.history.delivery_figures import recent_figures
 from tests.simulation.judge import starts, statements
 from tests.simulation.judge.model import PRODUCTION, UAT
 from tests.simulation.reasons import Reason, closed_in, only_obstacle

@@ -10,8 +10,8 @@ from typing import NamedTuple
 from unittest.mock import patch
 
 from lockflight.api.promotion import Outcome
+from lockflight.policy.common.verdicts import Verdict
 from lockflight.policy.gates import GATES
-from lockflight.policy.terms.verdicts import Verdict
 from tests.simulation.history import play
 from tests.simulation.judge.model import Finding
 from tests.simulation.search import Played
@@ -42,19 +42,19 @@ class Fault(NamedTuple):
 FAULTS = (
     Fault(
         "approvals survive an edit of the rollback plan",
-        "policy/approvals/ballot.py",
+        "policy/approvals/counting.py",
         "return planned and entry.generation == self.generation",
         "return planned",
     ),
     Fault(
         "production without a sign-off in UAT",
-        "policy/upstream.py",
+        "policy/history/passed_environments.py",
         "if row.signed_off_at is None and upstream not in",
         "if row.verified_at is None and upstream not in",
     ),
     Fault(
         "a standard change passes the year-end freeze",
-        "policy/changes/override.py",
+        "policy/calendar/freeze_overrides.py",
         "s.change.spec.type in freeze.spec.exempt.change_types",
         "s.change.spec.type in (*freeze.spec.exempt.change_types, ChangeType.STANDARD)",
     ),
@@ -66,7 +66,7 @@ FAULTS = (
     ),
     Fault(
         "what was rolled back returns on approvals from before",
-        "policy/changes/fixes/acceptance.py",
+        "policy/releases/fixes/acceptance.py",
         "waits = not (is_urgent or person) and _may_go_unseen(change, loss.taken_back)",
         "waits = False",
     ),

@@ -347,7 +347,7 @@ def test_a_release_that_undoes_the_image_of_an_emergency_goes_once_the_loss_is_a
 def test_the_successor_of_what_was_rolled_back_goes_only_after_a_new_approval():
     outcome = play(History(Settings(), (*ROLLED_BACK_UNDER_ITS_SUCCESSOR, step("obey", release="third"))))
     assert (outcome.findings, outcome.story[-1]) == ([], "    production gets payments-1.2.0"), "\n".join(outcome.story)
-    with patch("lockflight.policy.changes.fixes.acceptance._may_go_unseen", return_value=False):
+    with patch("lockflight.policy.releases.fixes.acceptance._may_go_unseen", return_value=False):
         unguarded = play(History(Settings(), ROLLED_BACK_UNDER_ITS_SUCCESSOR))
     assert [(each.invariant, each.kind) for each in unguarded.findings] == [(27, "an unseen return")]
 

@@ -7,8 +7,8 @@ from unittest.mock import patch
 import pytest
 
 from lockflight.api.next_steps import StepAction
-from lockflight.insight.views import agenda
-from lockflight.policy.changes.rule_steps import rule_steps
+from lockflight.insight.approvals import agenda
+from lockflight.policy.rules.approval_steps import rule_steps
 from lockflight.policy.steps import due_dates, walk
 from lockflight.policy.steps.deadlines import deadlines_of
 from lockflight.workflow.notifications import requests as notified

@@ -2,7 +2,7 @@
 
 from collections.abc import Awaitable, Callable
 
-from lockflight.policy.tools.artifact import Artifact
+from lockflight.policy.targets.deployers.artifact import Artifact
 from lockflight.ports.helm import HelmResult
 from lockflight.ports.tools import NewRevision, RevisionStep
 from tests.fakes.helm import FakeHelm

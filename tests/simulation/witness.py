@@ -9,7 +9,7 @@ from typing import TYPE_CHECKING, Any
 from lockflight.api.auditrecord import AuditRecord
 from lockflight.api.changerequest import ChangeRequest
 from lockflight.api.promotion import Promotion
-from lockflight.policy.terms.persons import BUILT_IN
+from lockflight.policy.approvals.persons import BUILT_IN
 from lockflight.ports.helm import HelmJob, HelmOutcome, HelmResult
 from lockflight.workflow.audit.trail import AuditTrail
 from lockflight.workflow.runtime.keys import Key

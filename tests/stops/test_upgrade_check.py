@@ -28,7 +28,7 @@ async def test_a_new_wait_is_listed_until_the_operator_knows_it(name, reason, tm
 async def test_a_rejection_that_another_signer_has_outvoted_is_listed(tmp_path, monkeypatch):
     company = await before_the_stop(tmp_path)
     with monkeypatch.context() as earlier_version:
-        earlier_version.setattr("lockflight.workflow.audit.rejections.for_status", lambda _: None)
+        earlier_version.setattr("lockflight.workflow.approvals.recorded_rejections.for_status", lambda _: None)
         await STOPS["rejected_sign_off"].forms["yaml"](company, "bea", Names())
         await WAYS_AROUND["another_signer"][0](company)
     said = await company.run("petra", "upgrade check", exit_code=1)

@@ -11,9 +11,9 @@ from pathlib import Path
 from typing import Any
 
 from lockflight.api.deployer import DeployerType, Tool
-from lockflight.policy.access.guard import BreakGlassSession, TargetNamespace
-from lockflight.policy.live.facts import ref_of
-from lockflight.policy.terms.plan import HelmStatus, Revision
+from lockflight.policy.plans.model import HelmStatus, Revision
+from lockflight.policy.targets.access.guard import BreakGlassSession, TargetNamespace
+from lockflight.policy.targets.drift.facts import ref_of
 from lockflight.ports.charts import PulledChart
 from lockflight.ports.helm import HelmJob, Recorded, Rendered
 from tests.fakes.central import FakeCentralTools

@@ -5,7 +5,7 @@ Each gets an empty folder, and returns its world.
 
 from unittest.mock import patch
 
-from lockflight.policy.retention import finished
+from lockflight.policy.audit.retention import finished
 from tests.workflow import test_release_retention as retention
 from tests.workflow.company import live
 from tests.workflow.histories import test_debts as debts

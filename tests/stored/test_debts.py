@@ -6,9 +6,9 @@ import pytest
 
 from lockflight.api.auditrecord import AuditRecord
 from lockflight.api.changerequest import ChangePhase, ChangeRequest
-from lockflight.policy.backup.debts import later_changes, owed_by, rebuild
-from lockflight.policy.backup.format import Backup
-from lockflight.policy.record_comparison import ActualState, compare
+from lockflight.policy.audit.backup.debts import later_changes, owed_by, rebuild
+from lockflight.policy.audit.backup.format import Backup
+from lockflight.policy.audit.record_comparison import ActualState, compare
 from tests.stored.fixtures import EVERYTHING, FORMATS
 from tests.trails import divide
 

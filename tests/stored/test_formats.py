@@ -13,12 +13,12 @@ from lockflight.api.auditrecord import AuditAction, AuditRecord
 from lockflight.api.kinds import BY_NAME
 from lockflight.cli.audit import pack
 from lockflight.formats import spellings
+from lockflight.policy.approvals.persons import BUILT_IN
 from lockflight.policy.audit.archive import read_record, record_line
 from lockflight.policy.audit.chain import hash_of
 from lockflight.policy.audit.events import Unreadable, read
 from lockflight.policy.audit.release_records import ReleaseRecords
-from lockflight.policy.terms import plan
-from lockflight.policy.terms.persons import BUILT_IN
+from lockflight.policy.plans import model as plan
 from lockflight.workflow.audit.archive import Archiver, Retention
 from lockflight.workflow.audit.trail import AuditTrail
 from tests.canaries import at_step

@@ -7,7 +7,7 @@ import pytest
 from lockflight.api.auditrecord import AuditRecord, AuditRecordSpec
 from lockflight.api.changerequest import ChangeRequest
 from lockflight.api.kinds import BY_NAME
-from lockflight.insight.population import (
+from lockflight.insight.audit.population import (
     RecordedKind,
     approvals_of_override,
     approvals_of_start,
@@ -17,8 +17,8 @@ from lockflight.insight.population import (
     recorded_changes,
 )
 from lockflight.policy.audit.events import Applied, Overridden
-from lockflight.policy.delivery import recent_figures
 from lockflight.policy.history.deliveries import DeliveryRecords
+from lockflight.policy.history.delivery_figures import recent_figures
 from tests.stored.fixtures import EVERYTHING, FORMATS, Stored
 
 ALWAYS = datetime(2000, 1, 1, tzinfo=UTC), datetime(2999, 1, 1, tzinfo=UTC)

@@ -11,7 +11,7 @@ from lockflight.adapters.metrics import PrometheusMetrics
 from lockflight.cli import commands
 from lockflight.cli.main import cli
 from lockflight.connector.main import git_metric_families, metric_families
-from lockflight.operations.errors import CliError, NotFoundError, TimedOutError, UnreachableError
+from lockflight.operations.common.errors import CliError, NotFoundError, TimedOutError, UnreachableError
 from lockflight.web.pages import PAGES
 from tests.documents import ROOT
 from tests.surface import declared, outputs

@@ -4,7 +4,7 @@ from datetime import datetime, timedelta
 
 import pytest
 
-from lockflight.insight import upgrade
+from lockflight.insight.upgrade import findings as upgrade
 from lockflight.ports.errors import RefusedError, UnreachableError
 from tests.fakes.clock import START
 from tests.ticket_systems.rig import approved

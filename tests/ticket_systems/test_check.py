@@ -10,7 +10,7 @@ from click.testing import CliRunner
 
 from lockflight.api.changesystem import ChangeSystem
 from lockflight.api.common import ChangeType, RiskLevel
-from lockflight.cli import tickets
+from lockflight.cli.changes import tickets
 from lockflight.cli.main import cli
 from lockflight.connector import rehearsal
 from lockflight.devcluster.ticket_systems.jira_workflows import OLDER

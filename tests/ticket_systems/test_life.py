@@ -7,7 +7,7 @@ import pytest
 from lockflight.api.environment import Environment
 from lockflight.policy.changes.unauthorized import Finding
 from lockflight.ports.errors import ConflictError, RefusedError
-from lockflight.workflow.live.unauthorized import record_findings
+from lockflight.workflow.targets.access.unauthorized import record_findings
 from tests.ticket_stand_ins import for_standard_changes, is_jira
 from tests.ticket_systems.rig import CONTROL, PRODUCTION
 from tests.workflow import test_standard

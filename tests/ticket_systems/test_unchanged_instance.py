@@ -6,7 +6,7 @@ import pytest
 
 from lockflight.api.environment import Environment
 from lockflight.policy.changes.unauthorized import Finding
-from lockflight.workflow.live.unauthorized import record_findings
+from lockflight.workflow.targets.access.unauthorized import record_findings
 from tests.ticket_systems.rig import CONTROL, approved
 from tests.ticket_systems.test_life import finished
 from tests.workflow import test_standard

@@ -14,8 +14,8 @@ from lockflight.api.changerequest import ChangeRequest
 from lockflight.api.next_steps import NextStep
 from lockflight.api.promotion import Promotion
 from lockflight.api.release import Release
-from lockflight.policy.account import account_of
-from lockflight.policy.account.course import course_of
+from lockflight.policy.changes.account import account_of
+from lockflight.policy.changes.account.course import course_of
 from tests.documents import ROOT
 from tests.workflow.company import Company
 from tests.workflow.fixes import NEW

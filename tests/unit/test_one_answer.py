@@ -25,8 +25,8 @@ def _readers_of(attribute: str) -> set[str]:
 
 
 def test_only_service_of_interprets_renames_and_departures():
-    keep_them = {"policy/environments/service_pasts.py", "workflow/runtime/keys.py"}
-    assert _readers_of("renames") | _readers_of("departures") == {"policy/terms/services.py", *keep_them}
+    keep_them = {"policy/targets/renames.py", "workflow/runtime/keys.py"}
+    assert _readers_of("renames") | _readers_of("departures") == {"policy/releases/services.py", *keep_them}
 
 
 def test_the_target_of_a_freeze_gets_all_names_of_its_service():
@@ -48,9 +48,14 @@ def test_whoever_looks_up_the_settings_of_an_application_is_known():
     def looks_up(node: ast.AST) -> bool:
         return isinstance(node, ast.Attribute) and node.attr == "get" and ".applications or {}" in ast.unparse(node)
 
-    read_values = {"api/environment.py", "policy/plans/values.py", "insight/values.py", "cli/stack_values.py"}
-    read_values.add("policy/changes/lost_values.py")
-    edit_one_entry = {"cli/freeze.py", "policy/gates/unplaced.py", "policy/gates/hold.py"}
+    read_values = {
+        "api/environment.py",
+        "policy/plans/values/merging.py",
+        "insight/plans/values.py",
+        "builders/stack_values.py",
+    }
+    read_values.add("policy/plans/values/lost.py")
+    edit_one_entry = {"cli/calendar/freeze.py", "policy/gates/unplaced.py", "policy/gates/hold.py"}
     assert _files_with(".applications or {}", looks_up) <= read_values | edit_one_entry
 
 
@@ -65,26 +70,36 @@ def test_only_the_types_of_events_look_into_the_facts_of_a_record():
 
 
 def test_what_people_write_has_one_reader():
-    """That is policy/plans/typed_file.py. The others read what programs have written, or only look for positions."""
+    """That is policy/common/typed_file.py. The others read what programs have written, or only look for positions."""
 
     def parses(node: ast.AST) -> bool:
         if isinstance(node, ast.ImportFrom):
-            is_ours = node.module == "lockflight.policy.plans.yaml"
+            is_ours = node.module == "lockflight.policy.common.yaml"
             return node.module == "yaml" or (is_ours and any(each.name.startswith("read_") for each in node.names))
         is_of_library = isinstance(node, ast.Attribute) and ast.unparse(node.value) == "yaml"
         return is_of_library and any(word in node.attr for word in ("load", "compose", "parse", "scan"))
 
     parsing = {name for name in _files_with("yaml", parses) if not name.startswith(("demo/", "devcluster/"))}
     assert parsing <= {
-        *("policy/plans/yaml.py", "policy/plans/typed_file.py"),
+        *("policy/common/yaml.py", "policy/common/typed_file.py"),
         # The output of Helm and Kustomize, and published charts.
-        *("policy/plans/manifests.py", "policy/plans/stand_ins.py", "adapters/post_renderer.py"),
-        *("adapters/chart_archive.py", "adapters/chart_index.py", "cli/adoption/build.py", "cli/manifests/sources.py"),
+        *("policy/plans/manifests.py", "policy/plans/values/stand_ins.py", "adapters/post_renderer.py"),
+        *(
+            "adapters/chart_archive.py",
+            "adapters/chart_index.py",
+            "builders/adoption/build.py",
+            "builders/manifests/sources.py",
+        ),
         # Lockflight's own charts and templates.
-        *("admission/shipped.py", "cli/stack_values.py", "cli/process_sources.py", "cli/process_template.py"),
+        *(
+            "admission/shipped.py",
+            "builders/stack_values.py",
+            "cli/rules/process_sources.py",
+            "builders/process_template.py",
+        ),
         # The settings of Argo CD, and the Secret of a cluster, which no message may quote.
-        *("policy/tools/settings/installation.py", "policy/access/kubeconfig.py"),
-        "cli/adoption/yaml_edit.py",
+        *("policy/targets/deployers/settings/installation.py", "policy/targets/clusters/kubeconfig.py"),
+        "builders/adoption/yaml_edit.py",
     }
 
 
@@ -99,7 +114,7 @@ def test_bytes_become_text_in_one_function():
     assert {name for name, text in _texts().items() if re.search(r"detect_encoding|codecs", text)} == {"api/text.py"}
     read_no_files_of_people = ("admission/", "crdgen.py", "demo/", "devcluster/", "memory/", "web/pages/manual.py")
     read_no_files_of_people += ("adapters/charts.py", "adapters/post_renderer.py", "cli/reference.py")
-    read_no_files_of_people += ("cli/process_sources.py", "cli/stack_values.py")
+    read_no_files_of_people += ("cli/rules/process_sources.py", "builders/stack_values.py")
     assert not {name for name in _readers_of("read_text") if not name.startswith(read_no_files_of_people)}
 
 
@@ -108,10 +123,10 @@ def test_only_the_account_describes_a_change():
     channels = ("cli/", "connector/", "insight/", "policy/notifications/", "web/")
     fields = ("expected_outcome", "implementer", "external_refs", "customers", "downtime", "justification")
     readers = {name for each in fields for name in _readers_of(each) if name.startswith(channels)}
-    keep_released_keys = {"insight/documents/change.py", "insight/views/agenda.py", "insight/views/change.py"}
+    keep_released_keys = {"insight/changes/record.py", "insight/approvals/agenda.py", "insight/changes/view.py"}
     fills_a_form = {"web/pages/promote.py"}
     searches = {"web/pages/board.py"}
-    reads_a_record = {"insight/views/exceptions.py"}
+    reads_a_record = {"insight/audit/exceptions.py"}
     assert readers <= keep_released_keys | fills_a_form | searches | reads_a_record
 
     lists = ("route_rows", "undone_rows", "data_losses", "scan_rows", "custody_rows", "describe_replacements")
@@ -122,6 +137,6 @@ def test_only_the_account_describes_a_change():
         if name.startswith(channels)
     }
     # The record keeps a released key, the ticket notices news, and a row of the agenda has a few words of each.
-    others = {"insight/documents/change.py", "connector/content.py", "insight/views/brief.py"}
-    only_about_losses = {"cli/emergency.py", "policy/notifications/requests.py"}
+    others = {"insight/changes/record.py", "connector/content.py", "insight/approvals/brief.py"}
+    only_about_losses = {"cli/changes/emergency.py", "policy/notifications/requests.py"}
     assert callers <= others | only_about_losses

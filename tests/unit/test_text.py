@@ -12,10 +12,10 @@ from lockflight.adapters.archive_s3 import S3Archive
 from lockflight.adapters.signatures import CheckpointKey
 from lockflight.api.text import NotTextError, text_of
 from lockflight.cli.audit import pack
-from lockflight.cli.readers.files import read_source
-from lockflight.cli.readers.text import ReportError
 from lockflight.memory import files
 from lockflight.ports.errors import RefusedError
+from lockflight.readers.reports.files import read_source
+from lockflight.readers.reports.text import ReportError
 from tests.s3 import Bucket, served
 
 ENCODINGS = ["utf-8", "utf-8-sig", "utf-16", "utf-16-be", "utf-32"]

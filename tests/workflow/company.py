@@ -15,9 +15,9 @@ from typing import Any, Self
 from pydantic import BaseModel
 
 from lockflight.api.promotion import Phase, Promotion
-from lockflight.cli.stack import render_stack
-from lockflight.policy.approvals.external import running_verifications
-from lockflight.policy.terms.names import numbered
+from lockflight.cli.rules.stack import render_stack
+from lockflight.policy.common.object_names import numbered
+from lockflight.policy.promotions.external_steps import running_verifications
 from tests.documents import parsed
 from tests.unit.charts import helm
 from tests.unit.cli.fakes import Clock, FakeApi, data, run

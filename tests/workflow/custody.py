@@ -10,7 +10,7 @@ from typing import Any
 from click.testing import Result
 
 from lockflight.api.auditrecord import AuditRecord
-from lockflight.insight import audit
+from lockflight.insight.audit import packs as audit
 from lockflight.policy.audit.chain import hash_of
 from lockflight.workflow.audit.helm_comparison import RecordComparer
 from tests import trails

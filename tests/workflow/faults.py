@@ -8,7 +8,7 @@ from datetime import timedelta
 from typing import Any, Literal
 
 from lockflight.api.models import AnyObject
-from lockflight.policy.terms.plan import HelmStatus
+from lockflight.policy.plans.model import HelmStatus
 from lockflight.ports.errors import UnreachableError
 from lockflight.ports.helm import DEFAULT_OPTIONS, ApplyOptions, HelmJob, HelmOutcome, HelmResult
 from lockflight.ports.tools import NewRevision

@@ -6,7 +6,7 @@ from datetime import timedelta
 from typing import Any
 
 from lockflight.api.common import API_VERSION, CREATOR_ANNOTATION, EDITORS_ANNOTATION
-from lockflight.policy.access.guard import BreakGlassSession, TargetNamespace
+from lockflight.policy.targets.access.guard import BreakGlassSession, TargetNamespace
 from tests.workflow.test_activity import raised
 from tests.workflow.test_clusters import SECRET, connect
 from tests.workflow.test_drift import look, running, scaled

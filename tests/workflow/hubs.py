@@ -4,7 +4,8 @@ import itertools
 from copy import deepcopy
 from datetime import timedelta
 
-from lockflight.policy.backup.orders import (
+from lockflight.policy.approvals.persons import BUILT_IN
+from lockflight.policy.audit.backup.orders import (
     BACKUP_ANSWER,
     BACKUP_ORDER,
     LATEST,
@@ -14,11 +15,10 @@ from lockflight.policy.backup.orders import (
     Order,
     parse_answer,
 )
-from lockflight.policy.record_comparison import ActualState, Deployed, compare
-from lockflight.policy.terms.persons import BUILT_IN
+from lockflight.policy.audit.record_comparison import ActualState, Deployed, compare
 from lockflight.workflow.audit.archive import Archiver
+from lockflight.workflow.audit.backup.orders import BackupOrders
 from lockflight.workflow.audit.trail import AuditTrail
-from lockflight.workflow.backup.orders import BackupOrders
 from tests.comparing import compare_targets
 from tests.fakes.archive import FakeArchive
 from tests.fakes.manifests import FakeKey, FakeManifests

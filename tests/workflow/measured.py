@@ -3,8 +3,8 @@
 from dataclasses import replace
 
 from lockflight.api.auditrecord import AuditAction
-from lockflight.policy.analysis.servers import MetricsServer
 from lockflight.policy.notifications.news import news_item
+from lockflight.policy.promotions.analysis.servers import MetricsServer
 from tests.fakes.metrics_servers import FakeMetricsServers
 from tests.workflow.played_once import played_once
 from tests.workflow.world import INTEGRATION, PRODUCTION, SMOKE, FakeWorld

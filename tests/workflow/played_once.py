@@ -16,7 +16,7 @@ from typing import Any, cast
 from weakref import WeakValueDictionary
 
 from lockflight.adapters.metrics import PrometheusMetrics
-from lockflight.policy.terms.persons import Persons
+from lockflight.policy.approvals.persons import Persons
 from tests.workflow.world import FakeWorld, World
 
 _SHARED: dict[int, object] = {}

@@ -7,7 +7,7 @@ from typing import Any, Protocol, cast
 from lockflight.api.kinds import LIVING
 from lockflight.api.models import AnyObject
 from lockflight.handlers.controller import Enqueuer, reconcile
-from lockflight.policy.terms.persons import BUILT_IN
+from lockflight.policy.approvals.persons import BUILT_IN
 from lockflight.ports.charts import Charts, Images, NoImages
 from lockflight.ports.clusters import Clusters, NoClusters
 from lockflight.ports.helm import Helm

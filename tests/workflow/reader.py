@@ -7,8 +7,8 @@ from collections.abc import AsyncIterator, Mapping
 from contextlib import aclosing
 from datetime import datetime
 
-from lockflight.insight.views.change import fact_of
-from lockflight.policy.account.statements import by_label
+from lockflight.insight.changes.view import fact_of
+from lockflight.policy.changes.account.statements import by_label
 from tests.printed import PLACEHOLDER, commands_in, problem_of
 from tests.unit.cli.fakes import data
 from tests.workflow.company import Company

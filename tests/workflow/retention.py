@@ -3,11 +3,11 @@
 from datetime import timedelta
 from pathlib import Path
 
-from lockflight.policy.retention.plan import Periods
+from lockflight.policy.audit.retention.plan import Periods
 from lockflight.ports.audit import DocumentArchive
 from lockflight.workflow.audit.archive import Archiver, Retention
-from lockflight.workflow.retention.copying import ChangeCopier
-from lockflight.workflow.retention.pruning import ReleasePruner
+from lockflight.workflow.audit.retention.copying import ChangeCopier
+from lockflight.workflow.audit.retention.pruning import ReleasePruner
 from tests.fakes import FakeArchive
 from tests.workflow.world import FakeWorld
 

@@ -5,7 +5,7 @@ from itertools import pairwise
 from typing import Any
 
 from lockflight.api.auditrecord import AuditRecord
-from lockflight.policy.terms.plan import Revision
+from lockflight.policy.plans.model import Revision
 from tests.workflow.world import IMAGE, INTEGRATION, PRODUCTION, SMOKE, World
 
 Scenario = Callable[[World], Awaitable[None]]

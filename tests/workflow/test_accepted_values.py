@@ -9,8 +9,8 @@ from hypothesis import example, given
 from hypothesis import strategies as st
 
 from lockflight.policy import gates
-from lockflight.policy.analysis.servers import MetricsServer
-from lockflight.policy.environments import queue
+from lockflight.policy.promotions import queue
+from lockflight.policy.promotions.analysis.servers import MetricsServer
 from lockflight.workflow.notifications.delivery import Delivery
 from tests.accepted import accepts, edges, fields_of, values
 from tests.comparing import compare_targets

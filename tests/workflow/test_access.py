@@ -7,9 +7,9 @@ from typing import Any
 import pytest
 
 from lockflight.api.common import STACK_LABEL
-from lockflight.cli.process_template import COMPANY_ROLES
-from lockflight.policy.access.guard import TargetNamespace
-from lockflight.workflow.gather.ladder import read_cluster_rbac, read_target_rbac
+from lockflight.builders.process_template import COMPANY_ROLES
+from lockflight.policy.targets.access.guard import TargetNamespace
+from lockflight.workflow.targets.access.ladder import read_cluster_rbac, read_target_rbac
 from tests.workflow.test_access_ladder import EDIT, HERE, VIEW, bound, role
 from tests.workflow.world import PRODUCTION, ROOT, FakeWorld
 
@@ -100,7 +100,7 @@ async def test_manual_role_bindings_are_shown_and_kept(fake: FakeWorld) -> None:
 
 
 async def test_undeclared_access_is_not_dropped_from_a_full_list(fake: FakeWorld, monkeypatch) -> None:
-    monkeypatch.setattr("lockflight.workflow.environment.MAX_TARGETS", 2)
+    monkeypatch.setattr("lockflight.workflow.rules.environment.MAX_TARGETS", 2)
     role(fake, "view", VIEW)
     bound(fake, "audit", "view", "visitors")
     await fake.advance(seconds=61)

@@ -6,7 +6,7 @@ from typing import Any
 
 import pytest
 
-from lockflight.workflow.gather.ladder import read_access_holders
+from lockflight.workflow.targets.access.ladder import read_access_holders
 from tests.workflow.world import INTEGRATION, PRODUCTION, FakeWorld
 
 CLUSTER, HERE = "", "payments-production"

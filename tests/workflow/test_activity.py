@@ -5,7 +5,7 @@ from datetime import timedelta
 from typing import Any
 
 from lockflight.api.auditrecord import AuditAction
-from lockflight.workflow.gather.selftest import APPROVALS
+from lockflight.workflow.targets.access.selftest import APPROVALS
 from tests.workflow.test_authorized import authorized
 from tests.workflow.world import PRODUCTION, FakeWorld
 

@@ -2,7 +2,7 @@
 
 from typing import Any
 
-from lockflight.policy.terms.plan import HelmStatus, Revision
+from lockflight.policy.plans.model import HelmStatus, Revision
 from tests.waiting import MAX_WAIT
 from tests.workflow.world import INTEGRATION, FakeWorld
 

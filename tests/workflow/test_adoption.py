@@ -9,7 +9,7 @@ from lockflight.api.auditrecord import AuditAction
 from lockflight.api.release import WITHHELD
 from lockflight.policy.plans.adoption import find_mismatch
 from lockflight.policy.plans.approved_objects import ApprovedObjects
-from lockflight.policy.terms.plan import HelmStatus, Revision
+from lockflight.policy.plans.model import HelmStatus, Revision
 from tests.comparing import compare_targets
 from tests.workflow.faults import Killed, Strike
 from tests.workflow.test_deployers import ARGO_CD, ToolWorld

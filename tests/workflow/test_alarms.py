@@ -6,8 +6,8 @@ from pathlib import Path
 
 import pytest
 
-from lockflight.workflow.gather import steps as gathering
 from lockflight.workflow.notifications.requests import decisions, reviews
+from lockflight.workflow.steps import objects as gathering
 from tests.fakes import FakeHelm
 from tests.kubelets import Pod
 from tests.workflow.company import Company, beginning, live

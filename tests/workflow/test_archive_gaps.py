@@ -9,14 +9,22 @@ import pytest
 
 from lockflight.api.auditrecord import AuditAction, AuditRecord
 from lockflight.api.environment import Environment
-from lockflight.insight import audit
-from lockflight.insight.documents.rules import changed_rules
-from lockflight.insight.views.board import archive_problems
+from lockflight.insight.audit import packs as audit
+from lockflight.insight.promotions.board import archive_problems
+from lockflight.insight.rules.changed_rules import changed_rules
 from lockflight.policy.audit.archive import loss_entry, read_record, record_line, record_path
+from lockflight.policy.audit.backup.orders import (
+    LATEST,
+    LOSS,
+    RESTORE_ANSWER,
+    RESTORE_ORDER,
+    Answer,
+    Order,
+    parse_order,
+)
 from lockflight.policy.audit.chain import hash_of, head_of, next_record
 from lockflight.policy.audit.losses import Gap, Loss, describe_gaps, losses_in
-from lockflight.policy.backup.orders import LATEST, LOSS, RESTORE_ANSWER, RESTORE_ORDER, Answer, Order, parse_order
-from lockflight.policy.retention import finished
+from lockflight.policy.audit.retention import finished
 from lockflight.ports.errors import UnreachableError
 from lockflight.workflow.audit import continuity
 from lockflight.workflow.audit.trail import record_manifest

@@ -9,6 +9,7 @@ import pytest
 from lockflight.api.auditrecord import AuditAction, AuditRecord, AuditSubject
 from lockflight.api.changerequest import ChangeRequest
 from lockflight.api.promotion import Promotion
+from lockflight.policy.approvals.persons import BUILT_IN
 from lockflight.policy.audit.archive import (
     LEGAL_HOLD_PREFIX,
     RESTORE_PREFIX,
@@ -20,8 +21,7 @@ from lockflight.policy.audit.archive import (
     start_of,
 )
 from lockflight.policy.audit.chain import AuditEntry, Flaw, Head, genesis, head_of
-from lockflight.policy.record_comparison import ActualState, Deployed, compare
-from lockflight.policy.terms.persons import BUILT_IN
+from lockflight.policy.audit.record_comparison import ActualState, Deployed, compare
 from lockflight.ports.errors import UnreachableError
 from lockflight.workflow.audit.archive import Archiver, Retention
 from lockflight.workflow.audit.trail import AuditTrail

@@ -9,14 +9,14 @@ import pytest
 from lockflight.api.auditrecord import AuditAction, AuditRecord
 from lockflight.api.environment import Environment
 from lockflight.api.promotion import Promotion
-from lockflight.insight.audit import records_of_change, rules_on
-from lockflight.insight.population import recorded_changes
+from lockflight.insight.audit.packs import records_of_change, rules_on
+from lockflight.insight.audit.population import recorded_changes
 from lockflight.policy.audit import chain
 from lockflight.policy.audit.chain import Flaw
+from lockflight.policy.audit.record_comparison import ActualState, Deployed, compare
 from lockflight.policy.changes.unauthorized import Finding
-from lockflight.policy.record_comparison import ActualState, Deployed, compare
-from lockflight.policy.terms.plan import HelmStatus, Revision
-from lockflight.workflow.live.unauthorized import record_findings
+from lockflight.policy.plans.model import HelmStatus, Revision
+from lockflight.workflow.targets.access.unauthorized import record_findings
 from tests.unit.policy.test_audit import changed
 from tests.workflow.test_waves import failed_in_us
 from tests.workflow.world import INTEGRATION, PRODUCTION, SMOKE, FakeWorld

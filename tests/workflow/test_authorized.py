@@ -4,7 +4,7 @@ from datetime import timedelta
 
 from lockflight.api.auditrecord import AuditAction
 from lockflight.api.ballots import signed
-from lockflight.insight.decisions import decision_fields
+from lockflight.insight.approvals.decisions import decision_fields
 from tests.workflow.bank import Bank
 from tests.workflow.world import PRODUCTION, FakeWorld
 

@@ -3,7 +3,7 @@
 import pytest
 
 from lockflight.api.environment import Environment
-from lockflight.insight.views.board import stacks
+from lockflight.insight.promotions.board import stacks
 from tests.workflow.test_metrics import MeasuredWorld, verified
 from tests.workflow.world import INTEGRATION, PRODUCTION
 

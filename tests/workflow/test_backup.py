@@ -10,11 +10,11 @@ from structlog.testing import capture_logs
 
 from lockflight.api.auditrecord import AuditAction
 from lockflight.api.common import API_VERSION
-from lockflight.insight.audit import rules_on
+from lockflight.insight.audit.packs import rules_on
 from lockflight.policy.audit.archive import LEGAL_HOLD_PREFIX, RESTORE_PREFIX, record_path, restore_order
+from lockflight.policy.audit.backup.format import backup_path
+from lockflight.policy.audit.backup.orders import SNAPSHOT, State
 from lockflight.policy.audit.chain import head_of
-from lockflight.policy.backup.format import backup_path
-from lockflight.policy.backup.orders import SNAPSHOT, State
 from lockflight.ports.errors import UnreachableError
 from tests.fakes.manifests import FakeKey
 from tests.waiting import MAX_WAIT

@@ -6,11 +6,11 @@ from dataclasses import replace
 
 from lockflight.api.environment import Environment
 from lockflight.api.governance import approval_numbers
+from lockflight.policy.audit.backup.format import ChainRange
+from lockflight.policy.audit.backup.objects import object_key
+from lockflight.policy.audit.backup.plan import Survey, plan_restore
 from lockflight.policy.audit.chain import head_of
-from lockflight.policy.backup.format import ChainRange
-from lockflight.policy.backup.objects import object_key
-from lockflight.policy.backup.plan import Survey, plan_restore
-from lockflight.workflow.backup.store import BackupStore
+from lockflight.workflow.audit.backup.store import BackupStore
 from tests.trails import divide
 from tests.workflow.hubs import backed_up_hub
 

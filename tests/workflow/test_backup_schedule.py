@@ -14,15 +14,15 @@ from lockflight.adapters.archive import FolderArchive
 from lockflight.api.auditrecord import AuditAction, record_name
 from lockflight.api.common import API_VERSION
 from lockflight.handlers.watch import Intake
-from lockflight.insight.views.audit import Observed
+from lockflight.insight.audit.queries import Observed
 from lockflight.policy.audit.archive import LEGAL_HOLD_PREFIX
-from lockflight.policy.backup.format import DIGEST_KEY, FOLDER
-from lockflight.policy.backup.orders import BACKUP_ANSWER, Answer, State, parse_answer
-from lockflight.policy.backup.schedule import Schedule
-from lockflight.policy.record_comparison import ActualState
+from lockflight.policy.audit.backup.format import DIGEST_KEY, FOLDER
+from lockflight.policy.audit.backup.orders import BACKUP_ANSWER, Answer, State, parse_answer
+from lockflight.policy.audit.backup.schedule import Schedule
+from lockflight.policy.audit.record_comparison import ActualState
 from lockflight.ports.errors import RefusedError, UnreachableError
-from lockflight.workflow.backup.old_backups import OldBackups
-from lockflight.workflow.backup.orders import BackupOrders
+from lockflight.workflow.audit.backup.old_backups import OldBackups
+from lockflight.workflow.audit.backup.orders import BackupOrders
 from tests.fakes.manifests import FakeKey
 from tests.trails import check_chain
 from tests.workflow.hubs import Hub, backed_up_hub

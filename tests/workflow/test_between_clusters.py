@@ -6,7 +6,7 @@ from typing import Any
 import pytest
 
 from lockflight.api import reasons
-from lockflight.policy.forecast.path import PathStage, forecast_path
+from lockflight.policy.gates.forecast.path import PathStage, forecast_path
 from tests.workflow.test_drift import look
 from tests.workflow.test_forecast import as_people_see_it
 from tests.workflow.test_hotfix import ANY_TIME, CALENDAR, FOLLOWS

@@ -8,9 +8,9 @@ from lockflight.api.auditrecord import AuditAction
 from lockflight.api.reviews import Reviews, SourceRequest
 from lockflight.connector.source_reading import read_source
 from lockflight.connector.sources import PATIENCE
-from lockflight.policy.source.approval import is_exempt_author
-from lockflight.policy.source.chain import History
-from lockflight.policy.source.commits import judge_commits
+from lockflight.policy.supply_chain.reviews.approval import is_exempt_author
+from lockflight.policy.supply_chain.reviews.chain import History
+from lockflight.policy.supply_chain.reviews.commits import judge_commits
 from lockflight.ports.errors import UnreachableError
 from lockflight.ports.git_servers import UnprocessableError
 from tests.fakes.git_server import FakeGitServer

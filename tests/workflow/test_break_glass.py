@@ -6,9 +6,9 @@ import pytest
 
 from lockflight.api.changerequest import ChangeRequest
 from lockflight.api.environment import Environment
-from lockflight.policy.access.guard import BreakGlassSession, TargetNamespace
 from lockflight.policy.changes.unauthorized import MAX_FINDINGS, Finding
-from lockflight.workflow.live import unauthorized
+from lockflight.policy.targets.access.guard import BreakGlassSession, TargetNamespace
+from lockflight.workflow.targets.access import unauthorized
 from tests.workflow.world import PRODUCTION, FakeWorld
 
 NAME = "payments-production"

@@ -9,15 +9,15 @@ import pytest
 
 from lockflight.api.auditrecord import AuditAction
 from lockflight.api.promotion import Promotion
-from lockflight.insight.views.headline import headline
-from lockflight.insight.views.promotion import progress
-from lockflight.policy.live.facts import ref_of
+from lockflight.insight.promotions.headline import headline
+from lockflight.insight.promotions.view import progress
 from lockflight.policy.notifications.message import Item
-from lockflight.policy.promotion.canaries.flagger import SKIPPED_ANNOTATION
-from lockflight.policy.terms.plan import Ref
+from lockflight.policy.plans.model import Ref
+from lockflight.policy.promotions.canaries.flagger import SKIPPED_ANNOTATION
+from lockflight.policy.targets.drift.facts import ref_of
 from lockflight.ports.helm import HelmJob, Rendered
 from lockflight.workflow.notifications.requests import decisions
-from lockflight.workflow.promotion.canaries import POLL_INTERVAL
+from lockflight.workflow.promotions.canaries import POLL_INTERVAL
 from tests.canaries import at_step, deployment, pod, rollout, template
 from tests.canaries import canary as flagger_canary
 from tests.comparing import compare_targets

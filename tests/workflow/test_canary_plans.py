@@ -8,7 +8,7 @@ import pytest
 from lockflight.api.environment import EnvironmentSpec
 from lockflight.policy.plans.canary_problems import dropped_analyses
 from lockflight.policy.plans.footprint import build_footprint
-from lockflight.policy.terms.plan import Plan
+from lockflight.policy.plans.model import Plan
 from lockflight.ports.helm import Rendered
 from tests.canaries import canary, deployment, rollout
 from tests.workflow.world import PRODUCTION, FakeWorld

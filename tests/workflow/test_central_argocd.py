@@ -10,7 +10,7 @@ from lockflight.api import reasons
 from lockflight.api.common import find
 from lockflight.api.deployer import IN_CLUSTER, Deployer, tool_account, tool_in
 from lockflight.policy.notifications.notices import outage_notice
-from lockflight.policy.tools.objects import Site, is_pinned
+from lockflight.policy.targets.deployers.objects import Site, is_pinned
 from tests.fakes.central import FakeCentralTools
 from tests.waiting import MAX_WAIT
 from tests.workflow.process import Process

@@ -7,7 +7,7 @@ from typing import Any
 import pytest
 
 from lockflight.api.auditrecord import AuditRecord
-from lockflight.insight.audit import verify_chain
+from lockflight.insight.audit.packs import verify_chain
 from lockflight.policy.audit.chain import (
     Flaw,
     Head,

@@ -8,9 +8,9 @@ from unittest.mock import AsyncMock, Mock
 import pytest
 
 from lockflight.adapters.cluster_tokens import ClusterTokens
-from lockflight.policy.access.tokens import expires_soon, origin_of, read_token, stored_form, token_in_force
+from lockflight.policy.targets.clusters.tokens import expires_soon, origin_of, read_token, stored_form, token_in_force
 from lockflight.ports.errors import RefusedError
-from lockflight.workflow.figures import Figures
+from lockflight.workflow.audit.figures import Figures
 from tests.kubeconfigs import kubeconfig, text
 from tests.unit.cli.fakes import FakeApi, run
 from tests.unit.cli.test_clusters import cluster

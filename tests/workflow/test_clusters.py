@@ -14,9 +14,9 @@ from lockflight.api import reasons
 from lockflight.api.cluster import Cluster
 from lockflight.api.common import API_VERSION
 from lockflight.api.promotion import Promotion
-from lockflight.insight.views import promotion as promotion_view
-from lockflight.workflow.cluster import reconcile as reconcile_cluster
-from lockflight.workflow.gather.ladder import read_cluster_rbac
+from lockflight.insight.promotions import view as promotion_view
+from lockflight.workflow.targets.access.ladder import read_cluster_rbac
+from lockflight.workflow.targets.clusters.reconcile import reconcile as reconcile_cluster
 from tests.fakes import FakeAdmission, OtherCluster
 from tests.fakes.admission import ACCOUNT
 from tests.kubeconfigs import kubeconfig, text

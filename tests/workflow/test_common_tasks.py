@@ -4,7 +4,7 @@ import re
 from pathlib import Path
 from typing import Any
 
-from lockflight.cli.stack import render_stack
+from lockflight.cli.rules.stack import render_stack
 from tests.documents import ROOT, mappings, parsed
 from tests.workflow.company import HELM, Company, live
 from tests.workflow.world import FakeWorld

@@ -12,8 +12,8 @@ import pytest
 
 from lockflight.api.changerequest import ChangeRequest
 from lockflight.ports.errors import RefusedError
-from lockflight.workflow.live import compare
-from lockflight.workflow.live.compare import keep_comparing
+from lockflight.workflow.targets.drift import compare
+from lockflight.workflow.targets.drift.compare import keep_comparing
 from tests.comparing import compare_targets
 from tests.unit.policy.builders import environment
 from tests.waiting import until

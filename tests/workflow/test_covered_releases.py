@@ -8,10 +8,10 @@ import pytest
 from lockflight.api.auditrecord import AuditAction
 from lockflight.api.changerequest import ChangeRequest
 from lockflight.api.promotion import Promotion
-from lockflight.insight.views import agenda, minutes
-from lockflight.insight.views import change as view
+from lockflight.insight.approvals import agenda, minutes
+from lockflight.insight.changes import view
 from lockflight.policy.gates import evaluate_one
-from lockflight.workflow.gather.gatherer import gather_fresh
+from lockflight.workflow.gates.gatherer import gather_fresh
 from lockflight.workflow.notifications.requests import decisions
 from tests.asking import requests_of
 from tests.workflow import test_bulk as bulk

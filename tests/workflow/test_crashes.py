@@ -2,7 +2,7 @@
 
 import pytest
 
-from lockflight.policy.terms.plan import HelmStatus, Revision
+from lockflight.policy.plans.model import HelmStatus, Revision
 from tests.trails import verify_records
 from tests.workflow.faults import Killed, Kind, Strike
 from tests.workflow.scenarios import ENVIRONMENTS, SCENARIOS, Scenario, end, repeated_revisions

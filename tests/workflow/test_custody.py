@@ -11,11 +11,11 @@ from lockflight.api.changerequest import ChangeRequest
 from lockflight.api.environment import Environment
 from lockflight.api.identities import Identities
 from lockflight.connector import content
-from lockflight.insight.views import agenda, brief
+from lockflight.insight.approvals import agenda, brief
 from lockflight.policy.audit.chain import IDENTITIES_KIND, IDENTITIES_NAME, chart_values_changed
 from lockflight.policy.changes.unauthorized import Finding
 from lockflight.ports.errors import UnreachableError
-from lockflight.workflow.live.unauthorized import record_findings
+from lockflight.workflow.targets.access.unauthorized import record_findings
 from tests.workflow import hubs
 from tests.workflow import test_bulk as bulk
 from tests.workflow import test_provenance as provenance

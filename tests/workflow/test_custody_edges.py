@@ -8,7 +8,7 @@ from pathlib import Path
 
 import pytest
 
-from lockflight.insight.views import brief
+from lockflight.insight.approvals import brief
 from tests.workflow import hubs
 from tests.workflow import test_provenance as provenance
 from tests.workflow.custody import QUARTER, Audited, brought, exceptions, with_own

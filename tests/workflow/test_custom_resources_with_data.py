@@ -8,8 +8,8 @@ import pytest
 from lockflight.admission.writers import Guard
 from lockflight.api import reasons
 from lockflight.api.kinds import KINDS
-from lockflight.insight.stack_objects import StackObjects
-from lockflight.insight.upgrade_stops import unchecked_removals
+from lockflight.insight.steps.stack_objects import StackObjects
+from lockflight.insight.upgrade.stops import unchecked_removals
 from lockflight.ports.helm import ApplyOptions, HelmJob, HelmResult, Rendered
 from tests.fakes.helm import rendering
 from tests.workflow.test_deleting_data import _binding, _deploy, _removals

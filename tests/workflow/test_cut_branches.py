@@ -4,8 +4,8 @@ import pytest
 
 from lockflight.api.reviews import Reviews
 from lockflight.connector.source_reading import read_source
-from lockflight.policy.source.chain import History
-from lockflight.policy.source.commits import judge_commits
+from lockflight.policy.supply_chain.reviews.chain import History
+from lockflight.policy.supply_chain.reviews.commits import judge_commits
 from tests.real_git import RealServer
 from tests.workflow.test_branching import merge, request_for
 

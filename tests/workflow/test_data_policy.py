@@ -4,7 +4,7 @@ from datetime import timedelta
 
 import pytest
 
-from lockflight.policy.terms.plan import Ref
+from lockflight.policy.plans.model import Ref
 from lockflight.ports.errors import RefusedError
 from lockflight.ports.helm import HelmJob, Rendered
 from tests.fakes.helm import rendering

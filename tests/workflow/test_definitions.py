@@ -4,8 +4,8 @@ import copy
 from collections.abc import Mapping
 from typing import Any
 
-from lockflight.policy.live.facts import ref_of
 from lockflight.policy.plans.definitions import with_digest_label
+from lockflight.policy.targets.drift.facts import ref_of
 from lockflight.ports.helm import HelmJob, Rendered
 from tests.fakes.helm import rendering
 from tests.workflow.world import PRODUCTION, FakeWorld

@@ -6,7 +6,7 @@ import pytest
 
 from lockflight.api.auditrecord import AuditAction
 from lockflight.cli.audit.pack import read
-from lockflight.policy.access.guard import TargetNamespace
+from lockflight.policy.targets.access.guard import TargetNamespace
 from lockflight.workflow.audit import trail
 from tests.trails import verify_records
 from tests.workflow.terminal import run_as

@@ -4,8 +4,8 @@ import pytest
 
 from lockflight.api.auditrecord import AuditAction
 from lockflight.handlers.controller import reconcile
-from lockflight.workflow.live.deleted_namespaces import missing_namespaces
 from lockflight.workflow.runtime.keys import Key
+from lockflight.workflow.targets.access.deleted_namespaces import missing_namespaces
 from tests.workflow.played_once import played_once
 from tests.workflow.test_routine_work import RECORD, TARGET, Production
 

@@ -10,11 +10,11 @@ from lockflight.api import reasons
 from lockflight.api.auditrecord import AuditAction
 from lockflight.api.changerequest import ChangeRequest
 from lockflight.connector import content
-from lockflight.insight.views import agenda, brief
-from lockflight.insight.views import change as view
-from lockflight.policy.live.facts import ref_of
-from lockflight.policy.live.manifest_comparison import as_helm_applies
-from lockflight.policy.live.ownership import SPARED
+from lockflight.insight.approvals import agenda, brief
+from lockflight.insight.changes import view
+from lockflight.policy.targets.drift.facts import ref_of
+from lockflight.policy.targets.drift.manifest_comparison import as_helm_applies
+from lockflight.policy.targets.drift.ownership import SPARED
 from lockflight.ports.errors import UnreachableError
 from lockflight.ports.helm import HelmJob, Rendered
 from tests.asking import requests_of

@@ -10,7 +10,7 @@ import pytest
 from lockflight.api.auditrecord import AuditAction
 from lockflight.api.common import find
 from lockflight.api.release import Release
-from lockflight.policy.terms.plan import PlanProblem
+from lockflight.policy.plans.model import PlanProblem
 from lockflight.ports.errors import RefusedError
 from tests.fakes.tools import FakeTools
 from tests.waiting import MAX_WAIT

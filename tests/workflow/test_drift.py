@@ -9,10 +9,10 @@ from datetime import timedelta
 from typing import Any
 
 from lockflight.api.changerequest import ChangeRequest
-from lockflight.policy.access.guard import BreakGlassSession
+from lockflight.policy.targets.access.guard import BreakGlassSession
 from lockflight.ports.errors import RefusedError
-from lockflight.workflow.figures import Figures
-from lockflight.workflow.live.compare import keep_comparing
+from lockflight.workflow.audit.figures import Figures
+from lockflight.workflow.targets.drift.compare import keep_comparing
 from tests.approving import upgrade
 from tests.comparing import compare_targets
 from tests.waiting import until
@@ -100,7 +100,7 @@ async def test_drift_that_was_undone_by_hand_disappears_within_a_minute(fake: Fa
 
 
 async def test_drift_beyond_the_detailed_rows_is_still_listed(fake: FakeWorld, monkeypatch) -> None:
-    monkeypatch.setattr("lockflight.workflow.live.drift._DETAILED_ROWS", 0)
+    monkeypatch.setattr("lockflight.workflow.targets.drift.detect._DETAILED_ROWS", 0)
     await running(fake)
     fake.helm.mutate = scaled()
     await look(fake)

@@ -7,9 +7,9 @@ import pytest
 
 from lockflight.api.auditrecord import AuditAction
 from lockflight.api.ballots import signed
-from lockflight.insight.decisions import review_fields
-from lockflight.policy.record_comparison import compare
-from lockflight.policy.terms.plan import HelmStatus
+from lockflight.insight.approvals.decisions import review_fields
+from lockflight.policy.audit.record_comparison import compare
+from lockflight.policy.plans.model import HelmStatus
 from lockflight.ports.helm import HelmJob, Rendered
 from tests.comparing import compare_targets
 from tests.fakes.helm import rendering

@@ -8,7 +8,7 @@ from dataclasses import replace
 import pytest
 
 from lockflight.api.common import CREATOR_ANNOTATION
-from lockflight.policy.terms.persons import Persons
+from lockflight.policy.approvals.persons import Persons
 from tests.names import SAM, SETTINGS, STS
 from tests.workflow.test_access import bindings
 from tests.workflow.test_access_ladder import EDIT, VIEW, role

@@ -3,7 +3,7 @@
 from datetime import datetime, timedelta
 
 from lockflight.api.auditrecord import AuditAction
-from lockflight.policy.terms.plan import HelmStatus
+from lockflight.policy.plans.model import HelmStatus
 from tests.workflow.test_metrics import WATCH, MeasuredWorld
 from tests.workflow.test_waves import APP, approved, regions, versions
 from tests.workflow.world import PRODUCTION

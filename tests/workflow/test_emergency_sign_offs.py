@@ -5,9 +5,9 @@ from typing import Any
 import pytest
 
 from lockflight.api.environment import Environment
-from lockflight.insight.process.conflicts import find_conflicts
-from lockflight.insight.process.rules import Process
-from lockflight.insight.upgrade import Installation, findings
+from lockflight.insight.rules.process.conflicts import find_conflicts
+from lockflight.insight.rules.process.rules import Process
+from lockflight.insight.upgrade.findings import Installation, findings
 from tests.workflow.played_once import played_once
 from tests.workflow.world import PRODUCTION, ROOT, SMOKE, UAT, FakeWorld
 

@@ -7,14 +7,14 @@ from datetime import timedelta
 import pytest
 
 from lockflight.api.auditrecord import AuditAction
-from lockflight.policy.artifacts.facts import document_path, missing_documents_folder
+from lockflight.policy.approvals.persons import Persons
 from lockflight.policy.audit.archive import record_path
-from lockflight.policy.retention.archived import pruned_record
-from lockflight.policy.terms.persons import Persons
+from lockflight.policy.audit.retention.archived import pruned_record
+from lockflight.policy.supply_chain.artifacts.facts import document_path, missing_documents_folder
 from lockflight.ports import audit
 from lockflight.ports.errors import TamperedError, UnreachableError
-from lockflight.workflow.audit.chart_values import seal_trust_roots
-from lockflight.workflow.audit.signatures import DocumentFetcher
+from lockflight.workflow.rules.chart_values import seal_trust_roots
+from lockflight.workflow.supply_chain.archiving_signatures import DocumentFetcher
 from tests.workflow import test_scans as scans
 from tests.workflow.retention import archive_records, with_archive
 from tests.workflow.test_duties import SETTINGS

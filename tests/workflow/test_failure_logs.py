@@ -5,11 +5,11 @@ import base64
 import pytest
 
 from lockflight.api.promotion import Promotion
-from lockflight.insight.views.promotion import logs
-from lockflight.policy.access.rbac import access_level
-from lockflight.policy.live.facts import PodProblem
-from lockflight.policy.live.failure_logs import first_failing_container
-from lockflight.policy.terms.plan import Ref
+from lockflight.insight.promotions.view import logs
+from lockflight.policy.plans.model import Ref
+from lockflight.policy.targets.access.rbac import access_level
+from lockflight.policy.targets.drift.facts import PodProblem
+from lockflight.policy.targets.health.failure_logs import first_failing_container
 from lockflight.ports.errors import RefusedError
 from lockflight.ports.kubernetes import Live
 from tests.workflow.world import INTEGRATION, FakeWorld

@@ -2,7 +2,7 @@
 
 from typing import Any
 
-from lockflight.workflow.figures import Figures
+from lockflight.workflow.audit.figures import Figures
 from tests.workflow.world import INTEGRATION, PRODUCTION, FakeWorld
 
 PROD = {"stack": "payments", "environment": "production"}

@@ -5,9 +5,9 @@ from datetime import datetime
 import pytest
 
 from lockflight.api.release import Release
-from lockflight.insight.stack_objects import StackObjects
-from lockflight.policy.forecast.path import forecast_path
+from lockflight.insight.steps.stack_objects import StackObjects
 from lockflight.policy.gates import evaluate_all
+from lockflight.policy.gates.forecast.path import forecast_path
 from tests.workflow.test_access_ladder import EDIT, bound, role
 from tests.workflow.test_drift import look, scaled
 from tests.workflow.world import PRODUCTION, ROOT, UAT, FakeWorld

@@ -6,7 +6,7 @@ from typing import Any
 import pytest
 
 from lockflight.api.deployer import CONSENT_ANNOTATION, NOT_PINNED, PIN_ANNOTATION
-from lockflight.policy.terms.plan import PlanProblem
+from lockflight.policy.plans.model import PlanProblem
 from lockflight.ports.errors import RefusedError
 from tests.comparing import compare_targets
 from tests.fakes.tools import merged

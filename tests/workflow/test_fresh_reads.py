@@ -7,8 +7,8 @@ from typing import Any
 
 import pytest
 
-from lockflight.workflow.gather import confirm
-from lockflight.workflow.promotion import reconcile
+from lockflight.workflow.gates import confirm
+from lockflight.workflow.promotions import reconcile
 from lockflight.workflow.runtime.keys import Index, Key, Reads
 from tests.workflow import test_standard as standard
 from tests.workflow.world import INTEGRATION, UAT, FakeWorld
@@ -21,7 +21,7 @@ NOT_CONFIRMED = {
     # They are dropped from the input unless somebody has decided for another person, and then they are confirmed.
     "Delegation",
 }
-"""Have gather/confirm.py confirm a new input of a gate, instead of adding it here."""
+"""Have gates/confirm.py confirm a new input of a gate, instead of adding it here."""
 
 
 def kind_in(index: Index | str) -> str:

@@ -5,7 +5,7 @@ from datetime import UTC
 import yaml
 
 from lockflight.api.promotion import Promotion
-from lockflight.insight.views.headline import Headline, Tone, headline
+from lockflight.insight.promotions.headline import Headline, Tone, headline
 from tests.workflow.terminal import type_in
 from tests.workflow.world import INTEGRATION, FakeWorld
 

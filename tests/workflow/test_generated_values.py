@@ -8,7 +8,7 @@ import pytest
 
 from lockflight.api import reasons
 from lockflight.api.promotion import Promotion
-from lockflight.policy.plans.generated import (
+from lockflight.policy.plans.values.generated import (
     Generated,
     generated_by,
     generated_keys,

@@ -11,7 +11,7 @@ from lockflight.api.changerequest import ChangePhase
 from lockflight.api.common import CREATOR_ANNOTATION
 from lockflight.api.kinds import LIVING
 from lockflight.api.promotion import Phase
-from lockflight.policy.retention.prune_guard import ARGO_CD
+from lockflight.policy.audit.retention.prune_guard import ARGO_CD
 from tests.gitops import ARGO_STATUSES, GITOPS, LuaHealth, argo, expressions, flux, kstatus
 from tests.workflow.gallery import SITUATIONS, Situation
 from tests.workflow.world import PRODUCTION, UAT, FakeWorld

@@ -6,7 +6,7 @@ from typing import Any
 import pytest
 
 from lockflight.api.auditrecord import AuditAction
-from lockflight.policy.live.facts import ref_of
+from lockflight.policy.targets.drift.facts import ref_of
 from lockflight.ports.errors import RefusedError
 from lockflight.ports.helm import HelmJob, Rendered
 from tests.fakes.helm import rendering

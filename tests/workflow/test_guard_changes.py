@@ -6,8 +6,8 @@ from datetime import timedelta
 import pytest
 
 from lockflight.api.changerequest import ChangeRequest
-from lockflight.policy.access.guard import TargetNamespace, guard_settings
-from lockflight.workflow.live import unauthorized
+from lockflight.policy.targets.access.guard import TargetNamespace, guard_settings
+from lockflight.workflow.targets.access import unauthorized
 from tests.workflow.world import UAT, FakeWorld
 
 NAME = "payments-uat"

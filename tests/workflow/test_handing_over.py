@@ -9,12 +9,12 @@ import pytest
 
 from lockflight.api import reasons
 from lockflight.api.changerequest import ChangeRequest
-from lockflight.policy.live.facts import ref_of
-from lockflight.policy.live.manifest_comparison import as_helm_applies
-from lockflight.policy.terms.plan import HelmStatus, Ref
+from lockflight.policy.plans.model import HelmStatus, Ref
+from lockflight.policy.targets.drift.facts import ref_of
+from lockflight.policy.targets.drift.manifest_comparison import as_helm_applies
 from lockflight.ports.errors import RefusedError
 from lockflight.ports.helm import HelmJob, Rendered
-from lockflight.workflow.helm import pruning
+from lockflight.workflow.targets.deployers import pruning
 from tests.workflow.faults import Killed, Strike
 from tests.workflow.test_drift import DETECT, drift, look
 from tests.workflow.world import UAT, FakeWorld

@@ -9,7 +9,7 @@ import pytest
 from lockflight.api.common import API_VERSION, parse_duration
 from lockflight.ports.errors import RefusedError
 from lockflight.ports.kubernetes import Live
-from lockflight.workflow.figures import Figures
+from lockflight.workflow.audit.figures import Figures
 from tests.comparing import compare_targets
 from tests.fakes import OtherCluster
 from tests.kubeconfigs import kubeconfig, text

@@ -6,7 +6,7 @@ from typing import Any
 
 import pytest
 
-from lockflight.workflow.helm.run import FIRST_CHECK_AFTER
+from lockflight.workflow.targets.deployers.run import FIRST_CHECK_AFTER
 from tests.workflow.world import INTEGRATION, FakeWorld
 
 STUCK = {

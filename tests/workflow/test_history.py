@@ -10,14 +10,14 @@ from lockflight.api.changerequest import ChangeRequest
 from lockflight.api.tickets import TicketRecord
 from lockflight.connector import content
 from lockflight.connector.tasks import MAX_REPORTED_HISTORIES, Report, tasks
-from lockflight.insight.decisions import comment_with_condition
-from lockflight.insight.views.agenda import agenda_facts, to_discuss
-from lockflight.policy.changes.story import story_of
+from lockflight.insight.approvals.agenda import agenda_facts, to_discuss
+from lockflight.insight.approvals.decisions import comment_with_condition
+from lockflight.policy.approvals.persons import BUILT_IN
+from lockflight.policy.changes.background.text import story_of
 from lockflight.policy.notifications.requests import review_requests
-from lockflight.policy.terms.persons import BUILT_IN
 from lockflight.ports.errors import UnreachableError
 from lockflight.workflow.audit.trail import seal_change
-from lockflight.workflow.gather.snapshot import effective_environment
+from lockflight.workflow.gates.stored_input import effective_environment
 from tests.asking import requests_of
 from tests.workflow.bank import BOARD, Bank
 from tests.workflow.tickets import waiting_for_ticket
@@ -253,7 +253,7 @@ async def test_an_unreadable_trail_is_told_holds_nothing_up_and_is_read_later(
         raise UnreachableError("the archive is down")
 
     with monkeypatch.context() as patch:
-        patch.setattr("lockflight.workflow.change.past.records_of", unreachable)
+        patch.setattr("lockflight.workflow.changes.background.records_of", unreachable)
         await fake.change("second", release)
         change = await read(fake, "second")
     assert change.status.phase == "Authorize"

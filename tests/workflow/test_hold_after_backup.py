@@ -4,8 +4,8 @@ import pytest
 
 from lockflight.api.auditrecord import AuditAction
 from lockflight.api.environment import Environment
-from lockflight.insight.views.board import stacks
-from lockflight.policy.backup.proof import EFFECTS
+from lockflight.insight.promotions.board import stacks
+from lockflight.policy.audit.backup.proof import EFFECTS
 from tests.workflow.hubs import backed_up_hub
 
 

@@ -13,8 +13,8 @@ from typing import Any
 import pytest
 
 from lockflight.api.auditrecord import AuditAction
-from lockflight.policy.live.manifest_comparison import as_helm_applies
-from lockflight.policy.terms.plan import Ref
+from lockflight.policy.plans.model import Ref
+from lockflight.policy.targets.drift.manifest_comparison import as_helm_applies
 from lockflight.ports.helm import HelmJob, Rendered
 from lockflight.ports.tools import Tools
 from tests.fakes.helm import rendering

@@ -4,7 +4,7 @@ from datetime import timedelta
 
 import pytest
 
-from lockflight.workflow.live.compare import compare_namespace
+from lockflight.workflow.targets.drift.compare import compare_namespace
 from tests.comparing import compare_targets
 from tests.fakes.watches import FakeWatches
 from tests.kubelets import Pod

@@ -7,8 +7,8 @@ import pytest
 
 from lockflight.handlers import controller
 from lockflight.ports.errors import UnreachableError
-from lockflight.workflow.live import compare
 from lockflight.workflow.runtime.keys import Key
+from lockflight.workflow.targets.drift import compare
 from tests.unit.cli.fakes import FakeApi, data, run
 from tests.workflow.world import INTEGRATION, PRODUCTION, FakeWorld
 

@@ -173,7 +173,7 @@ async def test_an_upgrade_voids_only_approvals_from_before_the_event(fake, monke
         await fake.advance(minutes=1)
 
     with monkeypatch.context() as as_in_0_2_0:
-        as_in_0_2_0.setattr("lockflight.workflow.change.gather.with_voiding_events", lambda change, *_: change)
+        as_in_0_2_0.setattr("lockflight.workflow.changes.gather.with_voiding_events", lambda change, *_: change)
         await _approved(fake)
         await reject()
         if is_rejected_first:

@@ -3,7 +3,7 @@
 import pytest
 
 from lockflight.api.release import Release
-from lockflight.policy.approvals.failures import standing_failures
+from lockflight.policy.releases.failed_evidence import standing_failures
 from tests.workflow.hubs import backed_up_hub
 from tests.workflow.test_back_out_across_irreversible import failed_migration
 from tests.workflow.test_held_release_returns import rolled_back

@@ -7,7 +7,7 @@ from typing import Any
 import pytest
 
 from lockflight.api.changerequest import ChangeRequest
-from lockflight.policy.record_comparison import ActualState, Deployed, compare
+from lockflight.policy.audit.record_comparison import ActualState, Deployed, compare
 from tests.workflow.bank import BOARD
 from tests.workflow.company import Company, live
 from tests.workflow.played_once import played_once

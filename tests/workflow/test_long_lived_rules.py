@@ -7,10 +7,10 @@ import pytest
 from lockflight.api.auditrecord import AuditAction
 from lockflight.api.governance import approval_numbers
 from lockflight.api.standardchange import StandardChange
-from lockflight.policy.approvals import making_room
-from lockflight.policy.changes import standard_uses
+from lockflight.policy.changes import standard as standard_uses
+from lockflight.policy.rules import making_room
 from lockflight.ports.errors import RefusedError
-from lockflight.workflow.audit.making_room import make_room_for_approvals
+from lockflight.workflow.rules.making_room import make_room_for_approvals
 from lockflight.workflow.runtime.keys import key_of
 from tests.workflow.test_standard import OTHER_IMAGE, approve, entry, stack, standard
 from tests.workflow.world import FakeWorld

@@ -11,9 +11,9 @@ import pytest
 
 from lockflight.api.auditrecord import AuditAction, AuditRecord, AuditSubject, record_name
 from lockflight.api.models import AnyObject
+from lockflight.policy.audit.backup.format import Backup, ChainRange, pack, unpack
+from lockflight.policy.audit.backup.serialized import Serialized
 from lockflight.policy.audit.chain import AuditEntry
-from lockflight.policy.backup.format import Backup, ChainRange, pack, unpack
-from lockflight.policy.backup.serialized import Serialized
 from lockflight.ports.errors import UnreachableError
 from lockflight.workflow.audit import archive
 from lockflight.workflow.audit.helm_comparison import RecordComparer

@@ -8,9 +8,9 @@ from click.testing import CliRunner
 
 from lockflight.cli.app import App
 from lockflight.cli.main import cli
-from lockflight.policy.limits.outlook import ANNOTATION, LEASE, Limit
-from lockflight.policy.limits.usage import Capacity
-from lockflight.workflow.limits import Lookout
+from lockflight.policy.audit.limits.report import ANNOTATION, LEASE, Limit
+from lockflight.policy.audit.limits.usage import Capacity
+from lockflight.workflow.audit.limits import Lookout
 from tests.unit.cli.test_doctor import Cluster
 from tests.workflow.test_standard import approve, stack
 from tests.workflow.world import ROOT, FakeWorld

@@ -6,9 +6,9 @@ from datetime import timedelta
 
 from lockflight.api import reasons
 from lockflight.handlers.controller import RESYNC_TURNS
-from lockflight.policy.promotion import decision
-from lockflight.workflow.gather import selftest
+from lockflight.policy.gates import start_decision as decision
 from lockflight.workflow.runtime.keys import Key
+from lockflight.workflow.targets.access import selftest
 from tests.unit.policy.builders import environment
 from tests.workflow.world import INTEGRATION, PRODUCTION, FakeWorld
 

@@ -3,8 +3,8 @@
 import pytest
 
 from lockflight.api.auditrecord import AuditAction
-from lockflight.policy.backup.orders import State
-from lockflight.policy.retention import finished
+from lockflight.policy.audit.backup.orders import State
+from lockflight.policy.audit.retention import finished
 from tests.workflow.hubs import Hub
 from tests.workflow.retention import as_folder, prune
 from tests.workflow.terminal import run_as

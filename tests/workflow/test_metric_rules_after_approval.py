@@ -3,7 +3,7 @@
 import pytest
 
 from lockflight.api.auditrecord import AuditAction
-from lockflight.policy.analysis.servers import MetricsServer
+from lockflight.policy.promotions.analysis.servers import MetricsServer
 from tests.workflow.test_governance import BASE, HERE, _approved, _decide, _stack, _state_in_audit
 from tests.workflow.test_metrics import ERRORS, WATCH, MeasuredWorld, verified
 from tests.workflow.world import PRODUCTION, UAT
@@ -85,7 +85,7 @@ async def without_contexts(deps, change, plans, environments):
 @pytest.mark.parametrize("is_seen_before", [False, True])
 async def test_an_approval_from_before_the_upgrade_counts_for_the_checks_of_its_time(is_seen_before, monkeypatch):
     with monkeypatch.context() as earlier_version:
-        earlier_version.setattr("lockflight.workflow.change.gather.with_contexts", without_contexts)
+        earlier_version.setattr("lockflight.workflow.changes.gather.with_contexts", without_contexts)
         world = await approved_with_watch()
     if is_seen_before:
         await world.restart()
@@ -104,7 +104,7 @@ async def test_an_approval_from_before_the_upgrade_counts_for_the_checks_of_its_
 
 async def test_an_upgrade_keeps_an_approval_if_checks_were_only_added_since(monkeypatch):
     with monkeypatch.context() as earlier_version:
-        earlier_version.setattr("lockflight.workflow.change.gather.with_contexts", without_contexts)
+        earlier_version.setattr("lockflight.workflow.changes.gather.with_contexts", without_contexts)
         world = MeasuredWorld()
         await world.environment("production", PRODUCTION)
         await world.change("chg", await world.release("1.0.0"))

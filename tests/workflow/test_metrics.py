@@ -8,15 +8,15 @@ from lockflight.api.auditrecord import AuditAction
 from lockflight.api.environment import Environment
 from lockflight.api.promotion import Promotion
 from lockflight.api.release import Release
-from lockflight.insight.population import recorded_changes
-from lockflight.operations.deployed import why_deploy_again
-from lockflight.policy.analysis.servers import MetricsServer
-from lockflight.policy.delivery import deliveries, recoveries
-from lockflight.policy.environments.queue import expected_duration
+from lockflight.insight.audit.population import recorded_changes
+from lockflight.operations.promotions.deployed import why_deploy_again
+from lockflight.policy.common.request import Request
 from lockflight.policy.history.deliveries import DeliveryRecords
-from lockflight.policy.terms.request import Request
+from lockflight.policy.history.delivery_figures import deliveries, recoveries
+from lockflight.policy.promotions.analysis.servers import MetricsServer
+from lockflight.policy.promotions.queue import expected_duration
 from lockflight.ports.metrics_servers import InvalidQueryError
-from lockflight.workflow.gather.snapshot import build_snapshot
+from lockflight.workflow.gates.stored_input import build_snapshot
 from tests.workflow.measured import EMERGENCIES, ERRORS, WATCH, MeasuredWorld, verified
 from tests.workflow.played_once import played_once
 from tests.workflow.test_standard import stack as catalog

@@ -7,10 +7,10 @@ from itertools import repeat
 import pytest
 
 from lockflight.api.deployer import CONSENT_ANNOTATION, PIN_ANNOTATION, DeployerType
-from lockflight.policy.live.facts import ref_of
-from lockflight.policy.tools import flux
+from lockflight.policy.targets.deployers import flux
+from lockflight.policy.targets.drift.facts import ref_of
 from lockflight.ports.helm import Rendered
-from lockflight.workflow.promotion.canaries import POLL_INTERVAL
+from lockflight.workflow.promotions.canaries import POLL_INTERVAL
 from tests.canaries import at_step, rollout, template
 from tests.comparing import compare_targets
 from tests.fakes.tools import FakeTools, merged, unpacked

@@ -5,7 +5,7 @@ import re
 
 from lockflight.api.environment import Environment
 from lockflight.policy.changes.unauthorized import Finding
-from lockflight.workflow.live.unauthorized import record_findings
+from lockflight.workflow.targets.access.unauthorized import record_findings
 from tests.workflow.bank import BOARD, Bank
 
 SCHEDULE = {"start": "2027-01-07T10:00:00+01:00", "end": "2027-01-07T16:00:00+01:00"}

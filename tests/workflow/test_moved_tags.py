@@ -159,7 +159,7 @@ async def archived_after_tag_has_moved(world: FakeWorld, environment: str) -> st
 
 @pytest.fixture
 def _few_promotions_are_kept(monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr("lockflight.policy.retention.finished.KEPT_PROMOTIONS", 3)
+    monkeypatch.setattr("lockflight.policy.audit.retention.finished.KEPT_PROMOTIONS", 3)
 
 
 async def restore(world: FakeWorld, folder: Path) -> None:

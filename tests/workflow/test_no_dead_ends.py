@@ -4,7 +4,7 @@ import pytest
 
 from lockflight.api.auditrecord import AuditAction
 from lockflight.api.kinds import CHANGE_REQUEST
-from lockflight.operations.errors import ForbiddenError
+from lockflight.operations.common.errors import ForbiddenError
 from tests.printed import commands_in
 from tests.workflow import terminal
 from tests.workflow import test_bulk as bulk

@@ -13,7 +13,7 @@ from structlog.testing import capture_logs
 from lockflight.api.failure_log import FAILURE_LOGS
 from lockflight.api.kinds import BY_NAME
 from lockflight.policy.audit.archive import RECORDS_FOLDER
-from lockflight.policy.retention.archived import RELEASES_FOLDER
+from lockflight.policy.audit.retention.archived import RELEASES_FOLDER
 from lockflight.ports.helm import HelmJob, Rendered
 from lockflight.ports.kubernetes import JobResult
 from tests.fakes.helm import rendering

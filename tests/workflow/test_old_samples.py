@@ -8,11 +8,11 @@ import pytest
 
 from lockflight.api.auditrecord import AuditAction
 from lockflight.api.promotion import Promotion
-from lockflight.policy.analysis.servers import DEFAULT_DELAY, MetricsServer
-from lockflight.policy.environments.queue import expected_duration
-from lockflight.policy.terms.request import Request
+from lockflight.policy.common.request import Request
+from lockflight.policy.promotions.analysis.servers import DEFAULT_DELAY, MetricsServer
+from lockflight.policy.promotions.queue import expected_duration
 from lockflight.ports.metrics_servers import NotedValues
-from lockflight.workflow.gather.snapshot import build_snapshot
+from lockflight.workflow.gates.stored_input import build_snapshot
 from tests.waiting import MAX_WAIT, until
 from tests.workflow.test_metrics import EMERGENCIES, ERRORS, MeasuredWorld, soaking, verified
 from tests.workflow.test_verifying import JOB

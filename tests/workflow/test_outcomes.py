@@ -10,9 +10,9 @@ from lockflight.api.common import Tier
 from lockflight.api.environment import Environment
 from lockflight.api.kinds import BY_NAME
 from lockflight.api.release import Release, ReleaseType
-from lockflight.insight.views.pipeline import Pipeline
-from lockflight.insight.views.timeline import progress
-from lockflight.policy.changes.story import story_of
+from lockflight.insight.promotions.pipeline import Pipeline
+from lockflight.insight.releases.timeline import progress
+from lockflight.policy.changes.background.text import story_of
 from lockflight.policy.history.outcome import State
 from lockflight.policy.history.outcomes import Outcomes
 from lockflight.policy.history.trail import SealedOutcomes

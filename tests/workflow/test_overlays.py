@@ -2,8 +2,8 @@
 
 from typing import Any
 
-from lockflight.policy.plans.values import merge_layers
-from lockflight.policy.terms.digests import release_digest
+from lockflight.policy.common.digests import release_digest
+from lockflight.policy.plans.values.merging import merge_layers
 from tests.unit.policy.builders import component, environment, release
 from tests.workflow.world import INTEGRATION, FakeWorld
 

@@ -2,7 +2,7 @@
 
 import pytest
 
-from lockflight.insight.upgrade import Installation, findings
+from lockflight.insight.upgrade.findings import Installation, findings
 from tests.workflow.test_covered_releases import deploy
 from tests.workflow.world import PRODUCTION, ROOT, SMOKE, FakeWorld
 

@@ -9,10 +9,10 @@ from pathlib import Path
 import pytest
 
 from lockflight.cli.app import App
-from lockflight.operations import builds
-from lockflight.policy.terms.past_labels import PAST_LABEL, PAST_OF_LABEL
+from lockflight.operations.releases import builds
+from lockflight.policy.releases.past_labels import PAST_LABEL, PAST_OF_LABEL
 from lockflight.ports.errors import RefusedError
-from lockflight.workflow.past_builds import label_past_builds
+from lockflight.workflow.releases.past_builds import label_past_builds
 from tests.unit.cli.fakes import Clock, run
 from tests.workflow.fleet import Fleet, small_fleet
 from tests.workflow.histories.test_undoing import emergency

@@ -8,7 +8,7 @@ from typing import Any
 
 import pytest
 
-from lockflight.insight.upgrade import Installation, findings
+from lockflight.insight.upgrade.findings import Installation, findings
 from lockflight.ports.helm import HelmJob, Rendered, RenderError
 from tests.workflow.test_standard import CONTROLLED, OTHER_IMAGE, approve
 from tests.workflow.world import IMAGE, ROOT, FakeWorld

@@ -14,13 +14,13 @@ from lockflight.api.artifacts import CheckedArtifact
 from lockflight.api.auditrecord import AuditAction
 from lockflight.api.release import Release
 from lockflight.api.signatures import SIGNATURE, SLSA_V1
-from lockflight.policy.artifacts import facts
-from lockflight.policy.signatures.trust import content_digest, fingerprint
+from lockflight.policy.supply_chain.artifacts import facts
+from lockflight.policy.supply_chain.trusted_signers import content_digest, fingerprint
 from lockflight.ports.audit import DocumentArchive, read_document
 from lockflight.ports.errors import TamperedError, UnreachableError
 from lockflight.ports.helm import HelmJob, Rendered
 from lockflight.ports.signatures import SignedDocuments
-from lockflight.workflow.gather import artifacts
+from lockflight.workflow.supply_chain import artifacts
 from tests.fakes.archive import FakeArchive
 from tests.fakes.helm import rendering
 from tests.waiting import MAX_WAIT

@@ -8,12 +8,12 @@ import pytest
 
 from lockflight.api.auditrecord import AuditAction
 from lockflight.api.changerequest import ChangeRequest
-from lockflight.insight.documents.change import change_record
-from lockflight.insight.documents.model import Material
-from lockflight.insight.population import people, people_in
-from lockflight.insight.ratifications import Ratifications, ratification_of
-from lockflight.policy.changes.ratifications import decision_words
-from lockflight.policy.changes.story import story_of
+from lockflight.insight.approvals.ratifications import Ratifications, ratification_of
+from lockflight.insight.audit.population import people, people_in
+from lockflight.insight.changes.record import change_record
+from lockflight.insight.common.document import Material
+from lockflight.policy.approvals.ratifications import decision_words
+from lockflight.policy.changes.background.text import story_of
 from lockflight.writers import markdown
 from tests.unit.cli.fakes import FakeApi, run
 from tests.workflow.test_notifications import notifier

@@ -10,10 +10,10 @@ import pytest
 from lockflight.api.auditrecord import AuditAction
 from lockflight.api.changerequest import ChangeRequest
 from lockflight.api.common import ENVIRONMENT_LABEL, STACK_LABEL
-from lockflight.insight.views.audit import Checked, Observed, period, statement
-from lockflight.policy.access.guard import TargetNamespace
-from lockflight.policy.record_comparison import ActualState, compare, last_comparison
-from lockflight.policy.terms.plan import HelmStatus, Revision
+from lockflight.insight.audit.queries import Checked, Observed, period, statement
+from lockflight.policy.audit.record_comparison import ActualState, compare, last_comparison
+from lockflight.policy.plans.model import HelmStatus, Revision
+from lockflight.policy.targets.access.guard import TargetNamespace
 from lockflight.ports.errors import PortError, RefusedError, UnreachableError
 from lockflight.workflow.audit.helm_comparison import FIRST_DEPLOYMENT_POLL, RecordComparer, keep_comparing_records
 from lockflight.workflow.audit.trail import AuditTrail
@@ -238,7 +238,7 @@ async def test_the_advised_end_of_a_period_is_before_what_the_comparison_left_ou
     # As if the operator had compared now, up to the same record as before.
     sealed = replace(last_comparison(fake.records()), at=fake.clock.now())
     with pytest.MonkeyPatch.context() as patch:
-        patch.setattr("lockflight.policy.record_comparison._sealed", lambda _: sealed)
+        patch.setattr("lockflight.policy.audit.record_comparison._sealed", lambda _: sealed)
         (finding,) = as_auditor(fake, TARGET).findings
         advised = datetime.fromisoformat(finding.message.rpartition("--to ")[2])
         assert as_auditor(fake, TARGET, ended=advised).findings == ()

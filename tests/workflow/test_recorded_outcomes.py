@@ -6,10 +6,10 @@ import pytest
 
 from lockflight.api.auditrecord import AuditAction, AuditRecord, AuditRecordSpec
 from lockflight.api.promotion import Promotion
-from lockflight.insight.population import RecordedChange, recorded_changes
-from lockflight.insight.ratifications import Ratifications
-from lockflight.insight.views.audit import Scope
-from lockflight.insight.views.exceptions import find_exceptions
+from lockflight.insight.approvals.ratifications import Ratifications
+from lockflight.insight.audit.exceptions import find_exceptions
+from lockflight.insight.audit.population import RecordedChange, recorded_changes
+from lockflight.insight.audit.queries import Scope
 from lockflight.policy.history.outcomes import Outcomes
 from tests.workflow.test_metrics import MeasuredWorld
 from tests.workflow.world import PRODUCTION, FakeWorld

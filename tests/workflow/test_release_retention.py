@@ -9,9 +9,9 @@ import pytest
 from lockflight.api.auditrecord import AuditAction
 from lockflight.policy.audit import release_records
 from lockflight.policy.audit.archive import LEGAL_HOLD_PREFIX
-from lockflight.policy.retention import finished
-from lockflight.policy.retention.archived import RELEASES_FOLDER, pruned_entries, read_archived_file
-from lockflight.policy.retention.needs import Need
+from lockflight.policy.audit.retention import finished
+from lockflight.policy.audit.retention.archived import RELEASES_FOLDER, pruned_entries, read_archived_file
+from lockflight.policy.audit.retention.needs import Need
 from lockflight.ports.errors import UnreachableError
 from lockflight.workflow.runtime.keys import Key
 from tests.workflow.faults import Killed, Strike

@@ -6,13 +6,13 @@ from datetime import timedelta
 
 import pytest
 
-from lockflight.operations import documents
-from lockflight.policy.access.guard import TargetNamespace
-from lockflight.policy.retention.archived import archived_file, read_archived_file
-from lockflight.policy.retention.copies import copies_folder, copy_name
+from lockflight.operations.audit import documents
+from lockflight.policy.audit.retention.archived import archived_file, read_archived_file
+from lockflight.policy.audit.retention.copies import copies_folder, copy_name
+from lockflight.policy.targets.access.guard import TargetNamespace
 from lockflight.ports.errors import UnreachableError
-from lockflight.workflow.retention import copying
-from lockflight.workflow.retention.copying import ChangeCopier
+from lockflight.workflow.audit.retention import copying
+from lockflight.workflow.audit.retention.copying import ChangeCopier
 from tests.workflow import test_bulk as bulk
 from tests.workflow.hubs import backed_up_hub
 from tests.workflow.retention import archive_records, as_folder, with_archive

@@ -5,7 +5,7 @@ from typing import Any
 import pytest
 
 from lockflight.api.auditrecord import AuditAction
-from lockflight.policy.terms.plan import HelmStatus, Revision
+from lockflight.policy.plans.model import HelmStatus, Revision
 from tests.workflow.played_once import played_once
 from tests.workflow.world import INTEGRATION, PRODUCTION, FakeWorld, World
 

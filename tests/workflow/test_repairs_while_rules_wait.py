@@ -4,7 +4,7 @@ from dataclasses import replace
 
 import pytest
 
-from lockflight.policy.analysis.servers import MetricsServer
+from lockflight.policy.promotions.analysis.servers import MetricsServer
 from lockflight.workflow.runtime.keys import Key
 from tests.workflow.played_once import played_once
 from tests.workflow.reviews import SERVER, GitWorld

@@ -7,16 +7,16 @@ from datetime import timedelta
 
 import pytest
 
-from lockflight.policy.access.guard import BreakGlassSession
-from lockflight.policy.changes.back_out import back_out_until
+from lockflight.policy.audit.retention.copies import copies_folder
+from lockflight.policy.changes.covered_rollback import back_out_until
 from lockflight.policy.changes.emergency import grants_access
-from lockflight.policy.retention.copies import copies_folder
+from lockflight.policy.targets.access.guard import BreakGlassSession
 from lockflight.ports.audit import DocumentArchive
 from lockflight.ports.errors import GoneError
 from lockflight.workflow.audit.archive import Retention
-from lockflight.workflow.gather.snapshot import changes_with_debts
-from lockflight.workflow.live.unauthorized import reconcile_break_glass
-from lockflight.workflow.retention.copying import ChangeCopier
+from lockflight.workflow.audit.retention.copying import ChangeCopier
+from lockflight.workflow.gates.stored_input import changes_with_debts
+from lockflight.workflow.targets.access.unauthorized import reconcile_break_glass
 from tests.fakes.manifests import FakeManifests
 from tests.workflow.hubs import Hub, backed_up_hub
 from tests.workflow.played_once import played_once

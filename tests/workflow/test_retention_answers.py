@@ -5,12 +5,12 @@ import json
 import pytest
 
 from lockflight.api.auditrecord import AuditAction
+from lockflight.policy.audit.retention import finished, in_use
+from lockflight.policy.audit.retention.needs import Need
+from lockflight.policy.audit.retention.plan import Periods
 from lockflight.policy.history.outcomes import Outcomes
-from lockflight.policy.retention import finished, in_use
-from lockflight.policy.retention.needs import Need
-from lockflight.policy.retention.plan import Periods
 from lockflight.ports.errors import RefusedError
-from lockflight.workflow.gather import needs as gathering
+from lockflight.workflow.audit.retention import needs as gathering
 from lockflight.workflow.runtime.keys import Key
 from tests.workflow.retention import archive_records, as_folder, prune
 from tests.workflow.terminal import run_as

@@ -7,9 +7,9 @@ import pytest
 from lockflight.api.auditrecord import AuditAction
 from lockflight.policy.audit import release_records
 from lockflight.policy.audit.archive import RESTORE_PREFIX, restore_order
+from lockflight.policy.audit.backup.orders import State
 from lockflight.policy.audit.chain import head_of
-from lockflight.policy.backup.orders import State
-from lockflight.policy.retention import finished
+from lockflight.policy.audit.retention import finished
 from lockflight.ports.errors import UnreachableError
 from tests.workflow.faults import Killed, Strike
 from tests.workflow.hubs import Hub, backed_up_hub

@@ -8,7 +8,7 @@ import pytest
 
 from lockflight.api.auditrecord import AuditAction
 from lockflight.api.reviews import ReviewedRange, SourceReading
-from lockflight.policy.source.chain import History
+from lockflight.policy.supply_chain.reviews.chain import History
 from lockflight.ports.errors import UnreachableError
 from tests.workflow.played_once import played_once
 from tests.workflow.reviews import URL, GitWorld

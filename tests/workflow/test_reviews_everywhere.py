@@ -7,7 +7,7 @@ from datetime import timedelta
 import pytest
 
 from lockflight.api.auditrecord import AuditAction
-from lockflight.policy.backup.orders import State
+from lockflight.policy.audit.backup.orders import State
 from lockflight.ports.git_servers import RateLimitError, Repository
 from tests.fakes.git_server import FakeGitServer
 from tests.waiting import MAX_WAIT

@@ -2,7 +2,7 @@
 
 from dataclasses import replace
 
-from lockflight.policy.terms.plan import HelmStatus
+from lockflight.policy.plans.model import HelmStatus
 from tests.workflow.world import INTEGRATION, SMOKE, FakeWorld
 
 PLACE = ("payments-integration", "payments-app")

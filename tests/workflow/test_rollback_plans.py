@@ -10,7 +10,7 @@ from typing import Any
 import pytest
 
 from lockflight.api.auditrecord import AuditAction
-from lockflight.insight.upgrade import _replanned_rollbacks
+from lockflight.insight.upgrade.findings import _replanned_rollbacks
 from lockflight.ports.errors import RefusedError
 from lockflight.ports.helm import HelmJob, Rendered, RenderError
 from tests.fakes.helm import rendering

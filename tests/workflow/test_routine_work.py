@@ -10,15 +10,15 @@ from lockflight.api.auditrecord import AuditAction
 from lockflight.api.changerequest import ChangeRequest
 from lockflight.api.common import TIER_LABEL
 from lockflight.handlers.controller import reconcile
-from lockflight.policy.access.grants import permanent_grants, until_text, without_revoked
-from lockflight.policy.access.guard import BreakGlassSession, guard_settings, with_closed_session
-from lockflight.policy.access.selftest import AdmissionStatus
-from lockflight.policy.changes.routine import job_problem
-from lockflight.policy.live.facts import ref_of
+from lockflight.policy.targets.access.grants import permanent_grants, until_text, without_revoked
+from lockflight.policy.targets.access.guard import BreakGlassSession, guard_settings, with_closed_session
+from lockflight.policy.targets.access.selftest import AdmissionStatus
+from lockflight.policy.targets.drift.facts import ref_of
+from lockflight.policy.targets.drift.routine import job_problem
 from lockflight.ports.errors import RefusedError
-from lockflight.workflow.gather import selftest
-from lockflight.workflow.live.compare import compare_namespace
 from lockflight.workflow.runtime.keys import Key
+from lockflight.workflow.targets.access import selftest
+from lockflight.workflow.targets.drift.compare import compare_namespace
 from tests.comparing import compare_targets
 from tests.workflow.played_once import played_once
 from tests.workflow.world import PRODUCTION, FakeWorld

@@ -7,8 +7,8 @@ from unittest.mock import patch
 import pytest
 
 from lockflight.policy.history.outcomes import Outcomes
-from lockflight.workflow import environment as environment_workflow
-from lockflight.workflow.promotion import reconcile
+from lockflight.workflow.promotions import reconcile
+from lockflight.workflow.rules import environment as environment_workflow
 from lockflight.workflow.runtime.keys import Key
 from tests.workflow.played_once import played_once
 from tests.workflow.test_outdated_status import reconcile_only, shown_to_run

@@ -10,8 +10,8 @@ from lockflight.api.auditrecord import AuditAction
 from lockflight.api.changerequest import ChangeRequest
 from lockflight.api.scans import MAX_LISTED_FINDINGS, ScanReliance
 from lockflight.connector import content
-from lockflight.insight.views.agenda import from_history, to_discuss
-from lockflight.policy.scans.summary import scan_rows
+from lockflight.insight.approvals.agenda import from_history, to_discuss
+from lockflight.policy.supply_chain.scans.summary import scan_rows
 from tests.fakes.helm import rendering
 from tests.scans import DIGEST, stored_findings, trivy
 from tests.workflow.hubs import backed_up_hub

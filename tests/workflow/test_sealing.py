@@ -8,11 +8,11 @@ from lockflight.api.auditrecord import AuditAction
 from lockflight.api.environment import Environment
 from lockflight.api.promotion import Promotion
 from lockflight.api.release import Release
+from lockflight.policy.audit.due_entries import hold_entry
 from lockflight.policy.changes.unauthorized import Finding
-from lockflight.policy.records import hold_entry
 from lockflight.ports.errors import RefusedError
 from lockflight.workflow.audit.trail import seal_promotion
-from lockflight.workflow.live.unauthorized import record_findings
+from lockflight.workflow.targets.access.unauthorized import record_findings
 from tests.trails import verify_records
 from tests.workflow.faults import Killed, Strike
 from tests.workflow.scenarios import failing_component

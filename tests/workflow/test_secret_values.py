@@ -8,10 +8,10 @@ from typing import Any
 
 import pytest
 
-from lockflight.policy.plans.stand_ins import StandIns
+from lockflight.policy.plans.values.stand_ins import StandIns
 from lockflight.ports.helm import HelmJob, Rendered, RenderError
-from lockflight.workflow.gather import gatherer
-from lockflight.workflow.helm import prepare
+from lockflight.workflow.gates import gatherer
+from lockflight.workflow.targets.deployers import prepare
 from tests.fakes.helm import rendering
 from tests.workflow.world import INTEGRATION, PRODUCTION, FakeWorld
 

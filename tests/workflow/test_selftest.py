@@ -7,12 +7,12 @@ import pytest
 
 from lockflight.admission.shipped import installed
 from lockflight.api.auditrecord import AuditAction, AuditRecord
-from lockflight.policy.access.guard import TargetNamespace
-from lockflight.policy.access.selftest import policy_digests, static_policies
-from lockflight.policy.terms.request import Request
+from lockflight.policy.common.request import Request
+from lockflight.policy.targets.access.guard import TargetNamespace
+from lockflight.policy.targets.access.selftest import policy_digests, static_policies
 from lockflight.ports.errors import GoneError, PortError, RefusedError, UnreachableError
-from lockflight.workflow.gather import selftest
 from lockflight.workflow.runtime.context import Options
+from lockflight.workflow.targets.access import selftest
 from tests.fakes import FakeAdmission, FakeClock
 from tests.unit.policy.builders import asking, environment, promotion
 from tests.unit.workflow.deps import make_deps

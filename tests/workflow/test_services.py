@@ -7,8 +7,8 @@ import pytest
 from lockflight.api.common import CREATOR_ANNOTATION
 from lockflight.api.environment import Environment
 from lockflight.api.promotion import Promotion
-from lockflight.policy.terms.services import service_of
-from lockflight.workflow import environment as environment_workflow
+from lockflight.policy.releases.services import service_of
+from lockflight.workflow.rules import environment as environment_workflow
 from tests.unit.cli.fakes import FakeApi, run
 from tests.workflow.played_once import played_once
 from tests.workflow.test_leaving import KEEP, TARGET, hand_over, promoted, renamed, targets

@@ -4,7 +4,7 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
-from lockflight.policy.plans.values import ValuesSourceError, parse_values
+from lockflight.policy.plans.values.merging import ValuesSourceError, parse_values
 from lockflight.workflow.plans.rendering import Source, redact
 
 LIMIT = 1_000

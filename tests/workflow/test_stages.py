@@ -5,7 +5,7 @@ import asyncio
 import pytest
 
 from lockflight.api.promotion import Promotion, PromotionStatus
-from lockflight.workflow.promotion.execute import Stage, stage_of
+from lockflight.workflow.promotions.execute import Stage, stage_of
 from lockflight.workflow.runtime.keys import Key
 from tests.canaries import at_step
 from tests.waiting import until

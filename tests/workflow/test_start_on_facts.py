@@ -4,10 +4,10 @@ from dataclasses import replace
 
 import pytest
 
-from lockflight.policy.observed import NOT_READ, Observed
-from lockflight.policy.snapshot import Assumption
-from lockflight.policy.terms.rights import ASSUMED_RIGHTS
-from lockflight.workflow.gather import gatherer
+from lockflight.policy.approvals.rights import ASSUMED_RIGHTS
+from lockflight.policy.promotions.gate_input import Assumption
+from lockflight.policy.promotions.observed import NOT_READ, Observed
+from lockflight.workflow.gates import gatherer
 from tests.unit.policy.builders import altered, world
 from tests.workflow.world import INTEGRATION
 

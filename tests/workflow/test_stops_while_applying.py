@@ -4,7 +4,7 @@ from collections.abc import Awaitable, Callable
 
 import pytest
 
-from lockflight.workflow.change.bulk import reconcile as reconcile_bulk_change
+from lockflight.workflow.changes.bulk import reconcile as reconcile_bulk_change
 from tests.workflow import test_bulk as bulk
 from tests.workflow.test_deployers import ARGO_CD, TARGET, ToolWorld
 from tests.workflow.test_emergency import RULE

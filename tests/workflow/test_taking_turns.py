@@ -129,7 +129,7 @@ async def test_a_freeze_during_the_wait_for_a_rendering_stops_a_start(
             return await render(job)
 
     monkeypatch.setattr(fake.helm, "render", render_in_turn)
-    monkeypatch.setattr("lockflight.workflow.promotion.reconcile.LONG_SECONDS", 0)
+    monkeypatch.setattr("lockflight.workflow.promotions.reconcile.LONG_SECONDS", 0)
     monkeypatch.setattr(slots, "LONG_SECONDS", MAX_WAIT)
     async with renderers.taken("slow"):
         async with _all_slots_taken(fake):

@@ -7,9 +7,9 @@ import pytest
 
 from lockflight.api.auditrecord import AuditAction
 from lockflight.api.changerequest import Approval, ChangeRequest
-from lockflight.policy.access.rbac import RbacSubject
+from lockflight.policy.approvals.persons import BUILT_IN
 from lockflight.policy.changes.emergency import refused_subjects
-from lockflight.policy.terms.persons import BUILT_IN
+from lockflight.policy.targets.access.rbac import RbacSubject
 from lockflight.ports.errors import UnreachableError
 from tests.workflow.test_access import bindings
 from tests.workflow.test_access_ladder import EDIT, HERE, VIEW, role

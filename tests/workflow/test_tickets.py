@@ -10,14 +10,14 @@ from lockflight.api.auditrecord import AuditAction
 from lockflight.api.changerequest import ChangeRequest
 from lockflight.api.common import find
 from lockflight.api.environment import Environment
-from lockflight.insight.population import recorded_changes, unused_tickets
-from lockflight.insight.views import audit as audit_view
-from lockflight.insight.views import change as change_view
-from lockflight.policy.backup.orders import State
+from lockflight.insight.audit import queries as audit_view
+from lockflight.insight.audit.population import recorded_changes, unused_tickets
+from lockflight.insight.changes import view as change_view
+from lockflight.policy.audit.backup.orders import State
 from lockflight.policy.changes.tickets import checked_url
 from lockflight.policy.changes.unauthorized import Finding
 from lockflight.policy.notifications.news import news_item
-from lockflight.workflow.live.unauthorized import record_findings
+from lockflight.workflow.targets.access.unauthorized import record_findings
 from tests.asking import requests_of
 from tests.workflow import test_activity, test_bulk, test_forecast, test_governance, test_waves
 from tests.workflow.hubs import backed_up_hub

@@ -4,7 +4,7 @@ from typing import Any
 
 import pytest
 
-from lockflight.policy.tools.settings.judgment import IMPERSONATION
+from lockflight.policy.targets.deployers.settings.judgment import IMPERSONATION
 from lockflight.ports.errors import RefusedError, UnreachableError
 from tests.comparing import compare_targets
 from tests.fakes.tool_settings import FakeToolSettings, window

@@ -2,10 +2,10 @@
 
 from typing import Any
 
-from lockflight.cli.rights import RoleHolders
-from lockflight.insight.stack_objects import StackObjects
-from lockflight.insight.views.train import find_train, train_view
-from lockflight.insight.views.train_rows import application_lines
+from lockflight.cli.approvals.rights import RoleHolders
+from lockflight.insight.calendar.train import find_train, train_view
+from lockflight.insight.calendar.train_rows import application_lines
+from lockflight.insight.steps.stack_objects import StackObjects
 from tests.unit.cli.test_holders import BINDINGS, ROLES
 from tests.workflow.bank import BOARD, Bank, rows
 from tests.workflow.played_once import played_once

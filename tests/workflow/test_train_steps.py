@@ -5,7 +5,7 @@ from unittest.mock import patch
 
 import pytest
 
-from lockflight.operations.errors import ForbiddenError, UnreachableError
+from lockflight.operations.common.errors import ForbiddenError, UnreachableError
 from tests.unit.cli.fakes import Clock, FakeApi, run
 from tests.workflow.bank import BOARD
 from tests.workflow.fleet import RAISE, Fleet, small_fleet

@@ -6,7 +6,7 @@ from lockflight.api.change_records import Review
 from lockflight.api.changerequest import ChangeRequest
 from lockflight.api.environment import Environment
 from lockflight.policy.changes.unauthorized import Finding
-from lockflight.workflow.live.unauthorized import record_findings
+from lockflight.workflow.targets.access.unauthorized import record_findings
 from tests.workflow.faults import Killed, Strike
 from tests.workflow.world import PRODUCTION, FakeWorld
 

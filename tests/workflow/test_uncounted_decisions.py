@@ -8,10 +8,10 @@ import pytest
 
 from lockflight.api.changerequest import ChangeRequest
 from lockflight.api.promotion import Promotion
-from lockflight.insight.views.agenda import can_be_decided
-from lockflight.insight.views.change import approvals, change_diff
+from lockflight.insight.approvals.agenda import can_be_decided
+from lockflight.insight.changes.view import approvals, change_diff
+from lockflight.policy.approvals.persons import BUILT_IN
 from lockflight.policy.changes.lifecycle import asked_to_approve
-from lockflight.policy.terms.persons import BUILT_IN
 from tests.workflow import test_bulk
 from tests.workflow.test_clusters import connect, production
 from tests.workflow.test_notifications import TWO_OF_CAB, notifier

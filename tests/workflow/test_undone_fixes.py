@@ -7,8 +7,8 @@ import pytest
 
 from lockflight.adapters.git_servers.contents import keeps_lines
 from lockflight.connector import undoing
-from lockflight.insight.custody.report import WHOLE_TRAIL, custody_of
-from lockflight.policy.custody.line import custody_rows, custody_topics
+from lockflight.insight.supply_chain.report import WHOLE_TRAIL, custody_of
+from lockflight.policy.supply_chain.custody import custody_rows, custody_topics
 from tests.real_git import RealServer
 from tests.workflow.custody import Audited
 from tests.workflow.test_branching import merge, verdict

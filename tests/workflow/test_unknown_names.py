@@ -6,7 +6,7 @@ import pytest
 
 from lockflight.api.kinds import BY_NAME, LIVING
 from lockflight.crdgen import structural
-from lockflight.policy.terms.references import FIELDS, Reference, references_of
+from lockflight.policy.rules.unknown_names import FIELDS, Reference, references_of
 from tests.documents import ROOT as REPOSITORY
 from tests.documents import parsed
 from tests.integration.api.objects import full

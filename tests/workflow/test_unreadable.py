@@ -11,8 +11,8 @@ from pydantic import ValidationError
 from lockflight.adapters.kube import KubeCluster
 from lockflight.api.auditrecord import AuditAction, AuditSubject
 from lockflight.handlers.watch import Intake
+from lockflight.policy.approvals.persons import BUILT_IN
 from lockflight.policy.audit.chain import AuditEntry
-from lockflight.policy.terms.persons import BUILT_IN
 from lockflight.ports.errors import UnreachableError
 from lockflight.workflow.audit.trail import AuditTrail
 from tests.unit.cli.fakes import FakeApi, data, run

@@ -10,7 +10,7 @@ from pathlib import Path
 import pytest
 
 from lockflight.api.release import Chart
-from lockflight.policy.terms.plan import HelmStatus, Revision
+from lockflight.policy.plans.model import HelmStatus, Revision
 from lockflight.ports.helm import HelmJob, RenderError
 from tests.approved import record
 from tests.fakes.helm import StoredRevision

@@ -8,12 +8,12 @@ import pytest
 from lockflight.api.auditrecord import AuditAction
 from lockflight.api.common import Tier
 from lockflight.api.promotion import Promotion
-from lockflight.insight.views.headline import Headline, Tone
-from lockflight.insight.views.promotion import logs
-from lockflight.insight.views.standing import steps
+from lockflight.insight.promotions.headline import Headline, Tone
+from lockflight.insight.promotions.progress import steps
+from lockflight.insight.promotions.view import logs
 from lockflight.ports.errors import RefusedError
 from lockflight.ports.kubernetes import JobResult
-from lockflight.workflow.promotion.failure_log import LOG_LIMIT, log_tail
+from lockflight.workflow.promotions.failure_log import LOG_LIMIT, log_tail
 from tests.workflow.terminal import run_as
 from tests.workflow.world import INTEGRATION, SMOKE, FakeWorld
 

@@ -5,8 +5,8 @@ from typing import Any
 import pytest
 
 from lockflight.api.auditrecord import AuditAction
-from lockflight.policy.live.facts import ref_of
-from lockflight.policy.live.manifest_comparison import as_helm_applies
+from lockflight.policy.targets.drift.facts import ref_of
+from lockflight.policy.targets.drift.manifest_comparison import as_helm_applies
 from lockflight.ports.errors import UnreachableError
 from lockflight.ports.helm import HelmJob, Rendered
 from tests.fakes.helm import rendering

@@ -6,11 +6,11 @@ from zoneinfo import ZoneInfo
 from lockflight.api.changerequest import ChangeRequest
 from lockflight.api.environment import Environment
 from lockflight.api.kinds import BY_NAME
-from lockflight.insight.documents.change import change_record
-from lockflight.insight.documents.sources import read_material
-from lockflight.insight.views.calendar import with_setbacks
-from lockflight.insight.views.change import change_diff
-from lockflight.insight.views.pipeline import Pipeline
+from lockflight.insight.calendar.month import with_setbacks
+from lockflight.insight.changes.record import change_record
+from lockflight.insight.changes.view import change_diff
+from lockflight.insight.common.document_sources import read_material
+from lockflight.insight.promotions.pipeline import Pipeline
 from lockflight.policy.calendar.schedule import build_schedule
 from lockflight.policy.history.outcomes import Outcomes
 from lockflight.web.objects import Objects

@@ -5,7 +5,7 @@ import json
 import pytest
 
 from lockflight.api.changerequest import ChangeRequest
-from lockflight.insight.views.brief import what_changes
+from lockflight.insight.approvals.brief import what_changes
 from tests.unit.cli.fakes import run
 from tests.workflow.played_once import played_once
 from tests.workflow.terminal import _Api

@@ -9,10 +9,10 @@ import pytest
 
 from lockflight.api.auditrecord import AuditAction
 from lockflight.api.deployer import Deployer, tool_in
-from lockflight.policy.backup.orders import State
-from lockflight.policy.live.facts import ref_of
-from lockflight.policy.record_comparison import ActualState, Deployed, compare
-from lockflight.policy.tools.objects import Site
+from lockflight.policy.audit.backup.orders import State
+from lockflight.policy.audit.record_comparison import ActualState, Deployed, compare
+from lockflight.policy.targets.deployers.objects import Site
+from lockflight.policy.targets.drift.facts import ref_of
 from lockflight.ports.helm import Rendered
 from lockflight.workflow.audit.helm_comparison import RecordComparer
 from tests.canaries import at_step, rollout

@@ -14,9 +14,9 @@ from pathlib import Path
 from typing import Any
 from unittest.mock import patch
 
-from lockflight.policy.retention import finished
-from lockflight.policy.retention.archived import RELEASES_FOLDER, read_archived_file
-from lockflight.workflow.retention.pruning import ReleasePruner
+from lockflight.policy.audit.retention import finished
+from lockflight.policy.audit.retention.archived import RELEASES_FOLDER, read_archived_file
+from lockflight.workflow.audit.retention.pruning import ReleasePruner
 from tests.workflow.retention import SHORTEST, archive_records, with_archive
 from tests.workflow.world import FakeWorld
 

@@ -25,9 +25,9 @@ from lockflight.api.models import AnyObject
 from lockflight.api.release import Chart
 from lockflight.assets import asset
 from lockflight.devcluster.external import ClusterLike
-from lockflight.policy.terms.helm_history import running_revisions
-from lockflight.policy.terms.persons import BUILT_IN
-from lockflight.policy.terms.plan import HelmStatus, Revision
+from lockflight.policy.approvals.persons import BUILT_IN
+from lockflight.policy.history.running_revisions import running_revisions
+from lockflight.policy.plans.model import HelmStatus, Revision
 from lockflight.ports.audit import DocumentArchive
 from lockflight.ports.helm import Helm
 from lockflight.ports.operator import Outage

@@ -28,7 +28,7 @@ import (
 )
 
 // The commands in this file are parts of an upgrade, which the helm program does not offer by themselves. The operator
-// uses them before and after Argo CD or Flux applies an artifact: see workflow/helm/tool_deployer.py.
+// uses them before and after Argo CD or Flux applies an artifact: see workflow/targets/deployers/tool_deployer.py.
 
 // Preview shows the operator the objects that an upgrade would apply as --revision, with what `lookup` finds in the
 // cluster. It changes nothing, and prints the values of the Secrets that `lookup` has returned, as JSON.

@@ -22,9 +22,9 @@ import aiohttp
 from lockflight.adapters import network
 from lockflight.adapters.kube_middleware import KubeMiddleware
 from lockflight.api.schema import read_json
-from lockflight.policy.access.api_answers import NO_ANSWER, Failure, Meaning, pause_before_retry, read_failure
-from lockflight.policy.access.paging import Paging
-from lockflight.policy.plans.values_file import write_values_file
+from lockflight.policy.plans.values.file import write_values_file
+from lockflight.policy.targets.clusters.api_answers import NO_ANSWER, Failure, Meaning, pause_before_retry, read_failure
+from lockflight.policy.targets.clusters.paging import Paging
 from lockflight.ports.errors import (
     ConflictError,
     GoneError,

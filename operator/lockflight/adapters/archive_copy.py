@@ -15,8 +15,8 @@ import structlog
 
 from lockflight.adapters.archive import FolderArchive
 from lockflight.policy.audit.archive import RECORDS_FOLDER
-from lockflight.policy.backup.format import FOLDER as BACKUPS_FOLDER
-from lockflight.policy.backup.format import LOCKED_FOR
+from lockflight.policy.audit.backup.format import FOLDER as BACKUPS_FOLDER
+from lockflight.policy.audit.backup.format import LOCKED_FOR
 from lockflight.ports.audit import Archive
 from lockflight.ports.errors import PortError, RefusedError
 from lockflight.ports.operator import Clock

@@ -9,8 +9,8 @@ from lockflight.adapters.answers import Answer
 from lockflight.adapters.logins import Login
 from lockflight.adapters.registry_client import REFUSALS, Connection, RegistryClient
 from lockflight.api.schema import at, read_json
-from lockflight.policy.tools.artifact import MANIFEST_TYPE, Artifact, blob_digest
-from lockflight.policy.tools.objects import one_line
+from lockflight.policy.targets.deployers.artifact import MANIFEST_TYPE, Artifact, blob_digest
+from lockflight.policy.targets.deployers.objects import one_line
 from lockflight.ports.errors import RefusedError
 
 _SECONDS: Final = 60.0

@@ -6,7 +6,7 @@ from typing import Final
 import yaml
 from yarl import URL
 
-from lockflight.policy.terms.versions import is_same_chart_version
+from lockflight.policy.releases.versions import is_same_chart_version
 
 MAX_INDEX_BYTES: Final = 64 * 1_048_576
 _MAX_DEPTH: Final = 32

@@ -20,7 +20,7 @@ from lockflight.api import reasons
 from lockflight.api.release import Chart
 from lockflight.memory import files
 from lockflight.memory.places import Places
-from lockflight.policy.terms.versions import is_same_chart_version
+from lockflight.policy.releases.versions import is_same_chart_version
 from lockflight.ports.charts import ChartError, PulledChart, combine_errors
 
 

@@ -11,7 +11,7 @@ from urllib.parse import urlencode
 
 from lockflight.api.text import NotTextError, text_of
 from lockflight.memory import files
-from lockflight.policy.access.tokens import token_time
+from lockflight.policy.targets.clusters.tokens import token_time
 from lockflight.ports.errors import RefusedError, UnreachableError
 lazy from lockflight.adapters.answers import Service
 

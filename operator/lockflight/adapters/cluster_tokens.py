@@ -13,7 +13,7 @@ from typing import Final
 from lockflight.adapters.api_client import MERGE_PATCH, KubeClient, path_of
 from lockflight.adapters.clusters import Connections
 from lockflight.adapters.tunnel import Tunnels
-from lockflight.policy.access.tokens import AGENT_KEY, RENEWED_TOKENS, Token, read_token, stored_form
+from lockflight.policy.targets.clusters.tokens import AGENT_KEY, RENEWED_TOKENS, Token, read_token, stored_form
 from lockflight.ports.clusters import AgentToken
 from lockflight.ports.errors import GoneError, RefusedError, UnreachableError
 

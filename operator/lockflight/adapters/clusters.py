@@ -22,8 +22,8 @@ from lockflight.adapters.tunnel import Tunnels
 from lockflight.api.address import address_of
 from lockflight.api.common import STACK_LABEL
 from lockflight.api.schema import METADATA_LIST
-from lockflight.policy.access.guard import TargetNamespace, namespace_of
-from lockflight.policy.access.kubeconfig import ClusterAccess
+from lockflight.policy.targets.access.guard import TargetNamespace, namespace_of
+from lockflight.policy.targets.clusters.kubeconfig import ClusterAccess
 from lockflight.ports.clusters import Contact
 from lockflight.ports.errors import NotLeaderError, PortError, UnreachableError
 

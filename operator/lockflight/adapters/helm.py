@@ -33,15 +33,14 @@ from lockflight.adapters.helm_storage import HelmStorage
 from lockflight.adapters.process import Finished, finish_despite_cancellation
 from lockflight.adapters.target import PodLogs
 from lockflight.adapters.tool_revisions import ToolRevisions
-from lockflight.policy.environments.revisions import changed_revision_message, helm_lock_message
+from lockflight.policy.history.revisions import changed_revision_message, helm_lock_message
 from lockflight.policy.plans.approved_objects import Difference
-from lockflight.policy.plans.argo_hooks import with_helm_hooks
 from lockflight.policy.plans.cluster_scoped import ClusterKinds
 from lockflight.policy.plans.definitions import is_definition
 from lockflight.policy.plans.gone_kinds import without_kinds
-from lockflight.policy.plans.hooks import hook_events, runs_a_test
+from lockflight.policy.plans.hooks import hook_events, runs_a_test, with_helm_hooks
+from lockflight.policy.plans.model import PROMOTION_LABEL, HelmStatus, Revision, deployer_user
 from lockflight.policy.plans.repair import Repair
-from lockflight.policy.terms.plan import PROMOTION_LABEL, HelmStatus, Revision, deployer_user
 from lockflight.ports.charts import CacheError, ChartError
 from lockflight.ports.errors import PortError, RefusedError
 from lockflight.ports.helm import DEFAULT_OPTIONS, ApplyOptions, HelmJob, HelmOutcome, HelmResult, Recorded, Rendered

@@ -14,12 +14,12 @@ from lockflight.adapters.api_resources import ApiResource, ApiResources
 from lockflight.adapters.helm_program import discover
 from lockflight.api.common import Manifest
 from lockflight.api.text import text_of
-from lockflight.policy.live.facts import HELM, ref_of
 from lockflight.policy.plans.approved_objects import identity_of
 from lockflight.policy.plans.cluster_scoped import defined_apis
 from lockflight.policy.plans.definitions import is_definition, with_digest_label
 from lockflight.policy.plans.manifests import ManifestError, read_manifest
-from lockflight.policy.terms.plan import deployer_user
+from lockflight.policy.plans.model import deployer_user
+from lockflight.policy.targets.drift.facts import HELM, ref_of
 from lockflight.ports.errors import GoneError, RefusedError
 
 _CHART: Final = r"[^/]+(?:/charts/[^/]+)*"

@@ -7,8 +7,8 @@ from pathlib import Path
 
 from lockflight.adapters.process import Finished
 from lockflight.api.common import format_duration, shown
-from lockflight.policy.environments.pruning import describe_kept
 from lockflight.policy.plans.approved_objects import Difference
+from lockflight.policy.promotions.pruning import describe_kept
 from lockflight.ports.helm import HelmOutcome, HelmResult
 
 _MAX_ERROR_LENGTH = 2_048

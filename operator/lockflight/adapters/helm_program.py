@@ -14,11 +14,11 @@ from lockflight.adapters.api_client import KubeClient, items_of
 from lockflight.adapters.kubeconfig_files import KubeconfigFileError, document_of_pod, load_kubeconfig
 from lockflight.adapters.network import NO_WAY_OUT, go_environment, proxy_for
 from lockflight.adapters.process import run
-from lockflight.policy.access.kube_context import IMPERSONATION_DETAILS
+from lockflight.policy.common.digests import canonical_digest
+from lockflight.policy.common.yaml import Budget
 from lockflight.policy.plans.cluster_scoped import ClusterKinds, resource_name
 from lockflight.policy.plans.manifests import ManifestError, read_manifest
-from lockflight.policy.plans.yaml import Budget
-from lockflight.policy.terms.digests import canonical_digest
+from lockflight.policy.targets.clusters.kube_context import IMPERSONATION_DETAILS
 from lockflight.ports.helm import Rendered, RenderError
 
 _PASSED_ON = ("HELM_REGISTRY_CONFIG", "SSL_CERT_DIR", "SSL_CERT_FILE")

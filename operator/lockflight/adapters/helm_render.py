@@ -27,7 +27,7 @@ from lockflight.memory.caches import SizedCache
 from lockflight.memory.large_work import LARGE_BYTES, is_deploying
 from lockflight.memory.places import Places, current_work
 from lockflight.policy.plans.cluster_scoped import defined_apis
-from lockflight.policy.plans.values_file import write_values_file
+from lockflight.policy.plans.values.file import write_values_file
 from lockflight.ports.charts import ChartError, PulledChart
 from lockflight.ports.helm import HelmJob, Rendered, RenderError
 

@@ -18,9 +18,9 @@ from lockflight.api.schema import METADATA_LIST, read_json
 from lockflight.memory import MIB
 from lockflight.memory.caches import SizedCache
 from lockflight.memory.large_work import make_room
-from lockflight.policy.terms import plan
-from lockflight.policy.terms.digests import canonical_digest
-from lockflight.policy.terms.plan import HelmStatus, Revision
+from lockflight.policy.common.digests import canonical_digest
+from lockflight.policy.plans import model as plan
+from lockflight.policy.plans.model import HelmStatus, Revision
 from lockflight.ports.errors import ConflictError, GoneError, UnreachableError
 from lockflight.ports.helm import Recorded, RenderError
 

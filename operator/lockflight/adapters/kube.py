@@ -27,11 +27,11 @@ from lockflight.api.common import (
 from lockflight.api.kinds import BY_NAME
 from lockflight.api.models import AnyObject
 from lockflight.api.schema import METADATA, METADATA_LIST
-from lockflight.policy.access.guard import TargetNamespace, namespace_of
-from lockflight.policy.access.rbac import RbacObjects
-from lockflight.policy.access.selftest import NO_FILES, StaticPolicies, stamped_by_webhook
 from lockflight.policy.audit.archive import TrailOrders, read_orders
-from lockflight.policy.terms.plan import Ref, access_user, deployer_user
+from lockflight.policy.plans.model import Ref, access_user, deployer_user
+from lockflight.policy.targets.access.guard import TargetNamespace, namespace_of
+from lockflight.policy.targets.access.rbac import RbacObjects
+from lockflight.policy.targets.access.selftest import NO_FILES, StaticPolicies, stamped_by_webhook
 from lockflight.ports.errors import ConflictError, GoneError, PortError, RefusedError, UnreachableError
 from lockflight.ports.kubernetes import Forgery, JobResult, Live, RefusedUpdate, Registered
 from lockflight.ports.operator import Clock

@@ -14,7 +14,7 @@ from lockflight.adapters.kube_logins import Login, RenewedLogin, gcp_login, oidc
 from lockflight.adapters.kubeconfig_files import MAX_BYTES, Kubeconfig
 from lockflight.api.text import NotTextError, text_of
 from lockflight.memory import files as bounded
-from lockflight.policy.access.kube_context import FieldError, Pem, User, header_value, read_context, read_user
+from lockflight.policy.targets.clusters.kube_context import FieldError, Pem, User, header_value, read_context, read_user
 from lockflight.ports.errors import PortError
 
 

@@ -19,8 +19,8 @@ from typing import Any, Final
 
 from lockflight.adapters.kubeconfig_files import MAX_BYTES, Kubeconfig, load_kubeconfig
 from lockflight.memory import files as bounded
-from lockflight.policy.access.kube_context import cluster_for_plugin
-from lockflight.policy.access.tokens import token_time
+from lockflight.policy.targets.clusters.kube_context import cluster_for_plugin
+from lockflight.policy.targets.clusters.tokens import token_time
 from lockflight.ports.errors import PortError
 
 _KUBECTL_SECONDS: Final = 60

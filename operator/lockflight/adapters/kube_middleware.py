@@ -12,7 +12,7 @@ from yarl import URL
 
 from lockflight.adapters.kube_credentials import Credentials, Proof
 from lockflight.adapters.kubeconfig_files import Kubeconfig, kubeconfig_of_pod, load_kubeconfig
-from lockflight.policy.access.kube_context import FieldError
+from lockflight.policy.targets.clusters.kube_context import FieldError
 from lockflight.ports.errors import PortError
 
 

@@ -12,9 +12,9 @@ from pathlib import Path
 from typing import Any, Final
 
 from lockflight.memory import files as bounded
-from lockflight.policy.plans.typed_file import describe_mistake
-from lockflight.policy.plans.values_file import NotAMappingError, read_values_file
-from lockflight.policy.plans.yaml import YamlError
+from lockflight.policy.common.typed_file import describe_mistake
+from lockflight.policy.common.yaml import YamlError
+from lockflight.policy.plans.values.file import NotAMappingError, read_values_file
 
 MAX_BYTES: Final = 16 * 2**20
 SERVICE_ACCOUNT: Final = Path("/var/run/secrets/kubernetes.io/serviceaccount")

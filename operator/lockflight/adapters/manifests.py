@@ -7,7 +7,7 @@ from typing import Any
 from lockflight.adapters.api_client import MERGE_PATCH, AlreadyExistsError, KubeClient, path_of
 from lockflight.api.common import API_VERSION, GROUP, VERSION, Manifest
 from lockflight.api.kinds import BY_NAME
-from lockflight.policy.backup.serialized import Serialized
+from lockflight.policy.audit.backup.serialized import Serialized
 from lockflight.ports.errors import GoneError
 
 

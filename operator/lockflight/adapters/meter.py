@@ -9,7 +9,7 @@ from dataclasses import dataclass
 from pathlib import Path
 
 from lockflight.adapters.api_client import MERGE_PATCH, KubeClient, path_of
-from lockflight.policy.limits.outlook import ANNOTATION, LEASE, Limit
+from lockflight.policy.audit.limits.report import ANNOTATION, LEASE, Limit
 from lockflight.ports.errors import GoneError
 
 

@@ -67,7 +67,7 @@ class PrometheusMetrics:
         self._gauge("queue_depth", "Objects waiting to be reconciled.")
 
     def _declare_figures(self) -> None:
-        """Gauges that are computed from all objects, see workflow/figures.py."""
+        """Gauges that are computed from all objects, see workflow/audit/figures.py."""
         labels = ("stack", "environment")
         self._gauge("promotions_waiting", "Promotions that wait for a gate to open.", *labels, "gate")
         self._gauge("decisions_pending", "Decisions that are needed from a role.", "stack", "role")

@@ -22,7 +22,7 @@ from lockflight.adapters.prometheus_answers import QueryAnswer
 from lockflight.adapters.prometheus_logins import SERVICE_ACCOUNT, MetricsLogins, Request
 from lockflight.api.common import parse_duration
 from lockflight.memory.places import Places
-from lockflight.policy.analysis.servers import MetricsLogin, MetricsServer
+from lockflight.policy.promotions.analysis.servers import MetricsLogin, MetricsServer
 from lockflight.ports.errors import RefusedError, UnreachableError
 from lockflight.ports.operator import Clock
 

@@ -14,7 +14,7 @@ from typing import Any, Final, NamedTuple
 
 from lockflight.adapters.tokens import RenewingToken, Token
 from lockflight.api.text import NotTextError, text_of
-from lockflight.policy.analysis.servers import MANAGED_HOSTS, MetricsLogin, MetricsServer, managed_by
+from lockflight.policy.promotions.analysis.servers import MANAGED_HOSTS, MetricsLogin, MetricsServer, managed_by
 from lockflight.ports.errors import PortError, RefusedError, UnreachableError
 from lockflight.ports.operator import Clock
 lazy from lockflight.adapters import cloud_identity

@@ -14,7 +14,7 @@ from cryptography.hazmat.primitives.asymmetric.utils import Prehashed
 from cryptography.hazmat.primitives.serialization import load_pem_public_key
 
 from lockflight.adapters.sigstore_verifier import InvalidDocumentError, Signed
-from lockflight.policy.signatures.trust import fingerprint
+from lockflight.policy.supply_chain.trusted_signers import fingerprint
 from lockflight.ports.signatures import VerifierError
 
 _MAX_SIGNATURES: Final = 8

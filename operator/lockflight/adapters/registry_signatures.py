@@ -17,7 +17,7 @@ from lockflight.adapters.sigstore_verifier import MAX_AT_ONCE
 from lockflight.api.signatures import PROVENANCE_TYPES, SIGNATURE, is_sbom
 from lockflight.memory.places import Places
 from lockflight.policy.plans.images import ImageName, parse_image
-from lockflight.policy.signatures.trust import Anchors, content_digest
+from lockflight.policy.supply_chain.trusted_signers import Anchors, content_digest
 from lockflight.ports.errors import PortError
 from lockflight.ports.signatures import SignedDocuments, Verification
 

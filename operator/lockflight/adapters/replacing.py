@@ -7,7 +7,7 @@ from typing import Any, Final
 from lockflight.adapters.api_client import AlreadyExistsError, InvalidError, KubeClient
 from lockflight.adapters.api_resources import ApiResource, ApiResources
 from lockflight.adapters.target import HELM, LiveObjects
-from lockflight.policy.terms.plan import deployer_user
+from lockflight.policy.plans.model import deployer_user
 from lockflight.ports.errors import ConflictError, GoneError, RefusedError
 from lockflight.ports.kubernetes import RefusedUpdate
 

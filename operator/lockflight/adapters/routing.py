@@ -9,9 +9,9 @@ from lockflight.adapters.clusters import Connections
 from lockflight.adapters.helm import HelmCli
 from lockflight.adapters.kube import KubeCluster
 from lockflight.api.address import cluster_of, namespace_in
-from lockflight.policy.access.guard import TargetNamespace
 from lockflight.policy.plans.cluster_scoped import ClusterKinds
-from lockflight.policy.terms.plan import Ref, Revision
+from lockflight.policy.plans.model import Ref, Revision
+from lockflight.policy.targets.access.guard import TargetNamespace
 from lockflight.ports.errors import PortError, UnreachableError
 from lockflight.ports.helm import (
     DEFAULT_OPTIONS,

@@ -21,9 +21,9 @@ from lockflight.api.environment_rules import Trust
 from lockflight.api.signatures import VerifiedSignature
 from lockflight.memory import files
 from lockflight.memory.places import Places
+from lockflight.policy.approvals.rights import Signature, Signer, TrustedSignature, UntrustedSignature
 from lockflight.policy.audit.chain import checkpoint_text, signed_bytes
-from lockflight.policy.signatures.trust import anchors_of, content_digest, fingerprint, matching_identities
-from lockflight.policy.terms.rights import Signature, Signer, TrustedSignature, UntrustedSignature
+from lockflight.policy.supply_chain.trusted_signers import anchors_of, content_digest, fingerprint, matching_identities
 from lockflight.ports.signatures import VerifierError
 
 _BUNDLE: Final = "application/vnd.dev.sigstore.bundle"

@@ -13,7 +13,7 @@ from pathlib import Path
 from typing import Any, Final
 
 from lockflight.assets import asset
-from lockflight.policy.signatures.trust import Anchors
+from lockflight.policy.supply_chain.trusted_signers import Anchors
 from lockflight.ports.signatures import VerifierError
 
 PROGRAM: Final = "sigstore-verifier"

@@ -20,7 +20,7 @@ from lockflight.adapters.api_client import (
 from lockflight.adapters.api_resources import ApiResource, ApiResources
 from lockflight.api.common import GROUP, format_duration
 from lockflight.api.schema import METADATA, METADATA_LIST
-from lockflight.policy.terms.plan import Ref, deployer_user
+from lockflight.policy.plans.model import Ref, deployer_user
 from lockflight.ports.errors import GoneError, PortError
 from lockflight.ports.kubernetes import JobResult, Live
 from lockflight.ports.operator import Clock

@@ -9,9 +9,15 @@ from lockflight.adapters.api_client import KubeClient, NotServedError, items_of,
 from lockflight.adapters.clusters import Connections
 from lockflight.api.common import Manifest
 from lockflight.api.schema import at
-from lockflight.policy.tools.objects import Site
-from lockflight.policy.tools.settings import installation
-from lockflight.policy.tools.settings.installation import CONFIG, RBAC_CONFIG, ArgoSettings, config_path, project_path
+from lockflight.policy.targets.deployers.objects import Site
+from lockflight.policy.targets.deployers.settings import installation
+from lockflight.policy.targets.deployers.settings.installation import (
+    CONFIG,
+    RBAC_CONFIG,
+    ArgoSettings,
+    config_path,
+    project_path,
+)
 from lockflight.ports.errors import GoneError, RefusedError
 from lockflight.ports.operator import Clock
 

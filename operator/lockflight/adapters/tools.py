@@ -23,12 +23,12 @@ from lockflight.api.schema import at
 from lockflight.policy.plans.approved_objects import identity_of
 from lockflight.policy.plans.definitions import is_definition
 from lockflight.policy.plans.hooks import hook_events
-from lockflight.policy.terms.plan import Advice, PlanProblem
-from lockflight.policy.tools import argocd, flux
-from lockflight.policy.tools.application_sets import APPLICATION_SET
-from lockflight.policy.tools.artifact import Artifact
-from lockflight.policy.tools.objects import Patch, Site, ToolKind, ToolObjects
-from lockflight.policy.tools.outside import READS_CLUSTER
+from lockflight.policy.plans.model import Advice, PlanProblem
+from lockflight.policy.targets.deployers import argocd, flux
+from lockflight.policy.targets.deployers.application_sets import APPLICATION_SET
+from lockflight.policy.targets.deployers.artifact import Artifact
+from lockflight.policy.targets.deployers.objects import Patch, Site, ToolKind, ToolObjects
+from lockflight.policy.targets.deployers.outside import READS_CLUSTER
 from lockflight.ports.charts import PulledChart
 from lockflight.ports.errors import GoneError, RefusedError
 from lockflight.ports.helm import HelmJob, HelmResult

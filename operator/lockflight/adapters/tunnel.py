@@ -27,7 +27,7 @@ from lockflight.adapters.api_client import KubeClient, path_of
 from lockflight.adapters.pki import Authority
 from lockflight.api.cluster import agent_account
 from lockflight.api.common import GROUP
-from lockflight.policy.access.kubeconfig import ClusterAccess
+from lockflight.policy.targets.clusters.kubeconfig import ClusterAccess
 from lockflight.ports.clusters import AgentToken
 from lockflight.ports.errors import PortError, UnreachableError
 

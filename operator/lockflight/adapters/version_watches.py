@@ -22,7 +22,7 @@ from yarl import URL
 from lockflight.adapters.api_client import READ_OBSERVER, DirectAccess, KubeClient, items_of
 from lockflight.adapters.http2 import Http2Connection
 from lockflight.api.schema import METADATA, read_json
-from lockflight.policy.terms.plan import deployer_user
+from lockflight.policy.plans.model import deployer_user
 from lockflight.ports.errors import PortError
 from lockflight.ports.kubernetes import RecordedReads
 from lockflight.ports.operator import Clock

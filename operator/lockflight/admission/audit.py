@@ -6,7 +6,7 @@ from typing import Any
 from lockflight.admission.manifest import OPERATOR, Check, Match, literal, validating
 from lockflight.api.common import CANARY, GROUP
 from lockflight.policy.audit.archive import HOLD_ALL, LEGAL_HOLD_PREFIX, RESTORE_PREFIX
-from lockflight.policy.backup.orders import BACKUP_ANSWER, BACKUP_PREFIX, RESTORE_ANSWER
+from lockflight.policy.audit.backup.orders import BACKUP_ANSWER, BACKUP_PREFIX, RESTORE_ANSWER
 
 _USER = "request.userInfo.?username.orValue('')"
 

@@ -32,8 +32,8 @@ from lockflight.api.common import (
     TIER_LABEL,
 )
 from lockflight.api.deployer import TOOL_NAMESPACE_ANNOTATION
-from lockflight.policy.access.guard import CLOSED_SESSION, MAX_SESSION_VALUE, SESSION_ANNOTATIONS
-from lockflight.policy.backup.orders import BACKUP_ANSWER, RESTORE_ANSWER
+from lockflight.policy.audit.backup.orders import BACKUP_ANSWER, RESTORE_ANSWER
+from lockflight.policy.targets.access.guard import CLOSED_SESSION, MAX_SESSION_VALUE, SESSION_ANNOTATIONS
 
 _NAMESPACES = Match(["namespaces", "namespaces/*"], ["CREATE", "UPDATE"], group="")
 _MAX_UNRECORDED_BYTES = 128 * 1024

@@ -26,7 +26,7 @@ from lockflight.api.common import (
 )
 from lockflight.api.deployer import TOOL_NAMESPACE_ANNOTATION
 from lockflight.api.routine import ON_CALL_VERB, RESTARTED_ANNOTATION, RESTARTED_BY_ANNOTATION, STARTED_BY_ANNOTATION
-from lockflight.policy.access.tokens import RENEWED_TOKENS
+from lockflight.policy.targets.clusters.tokens import RENEWED_TOKENS
 
 INSTANT = "^[12][0-9]{3}-[0-9]{2}-[0-9]{2}T[0-9]{2}:[0-9]{2}:[0-9]{2}Z$"
 """RFC 3339 in UTC with whole seconds, for the end of break-glass access."""

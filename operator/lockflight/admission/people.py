@@ -19,8 +19,8 @@ from lockflight.api.common import CANARY, CREATOR_ANNOTATION, EDITORS_ANNOTATION
 from lockflight.api.evidence import MOST_WORDS
 from lockflight.api.governance import LONGEST as LONGEST_OF_RULES
 from lockflight.api.scans import MAX_SCAN_REPORTS
-from lockflight.policy.terms.placeholders import PLACEHOLDERS, UNREPLACED
-from lockflight.policy.terms.rights import RELEASE_MANAGER
+from lockflight.policy.approvals.rights import RELEASE_MANAGER
+from lockflight.policy.common.placeholders import PLACEHOLDERS, UNREPLACED
 
 LONGEST = 32
 """Maximum number of entries in a list, as in the CRDs."""

@@ -1,4 +1,4 @@
-"""Who is behind a name, in CEL: ``policy/terms/persons.py`` for the API server, generated from its tables.
+"""Who is behind a name, in CEL: ``policy/approvals/persons.py`` for the API server, generated from its tables.
 
 CEL has no functions or local variables. ``[x].map(n, …)[0]`` names a value, and one variable identifies all names that
 a policy needs. Unlike the gates, it ignores case only in ASCII letters. The policies are only a first check: they
@@ -11,8 +11,8 @@ from typing import Final
 
 from lockflight.admission.manifest import literal
 from lockflight.api.identities import Identities
-from lockflight.policy.terms import persons
-from lockflight.policy.terms.persons import Cause, Persons, Rewrite
+from lockflight.policy.approvals import persons
+from lockflight.policy.approvals.persons import Cause, Persons, Rewrite
 
 MAX_COMPARED: Final = 100
 """How many barred names are compared by person, to stay within the cost budget. The gates compare all of them."""

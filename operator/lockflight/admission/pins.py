@@ -15,8 +15,8 @@ from lockflight.admission.accounts import TOOL_ACCOUNT, USER
 from lockflight.admission.manifest import Check, Match, has_permission, literal, validating
 from lockflight.api.common import GROUP
 from lockflight.api.deployer import CONSENT_ANNOTATION, NOT_PINNED, PIN_ANNOTATION, TARGET_CLUSTER_LABEL, TARGET_LABEL
-from lockflight.policy.terms.plan import pin_user
-from lockflight.policy.tools.application_sets import APPLICATION_SET, KEEPS_APPLICATIONS, SOURCE
+from lockflight.policy.plans.model import pin_user
+from lockflight.policy.targets.deployers.application_sets import APPLICATION_SET, KEEPS_APPLICATIONS, SOURCE
 
 _ARGO_CD = "argoproj.io"
 _KUSTOMIZE = "kustomize.toolkit.fluxcd.io"

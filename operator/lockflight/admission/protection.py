@@ -24,7 +24,7 @@ from lockflight.api.common import (
     PROMOTERS_ANNOTATION,
     STACK_LABEL,
 )
-from lockflight.policy.terms.placeholders import PLACEHOLDERS, UNREPLACED
+from lockflight.policy.common.placeholders import PLACEHOLDERS, UNREPLACED
 
 _OBSERVED = ("clusters", "delegations", "notifiers")
 """Kinds without a list for people in status."""

@@ -31,8 +31,8 @@ from lockflight.api.common import (
 from lockflight.api.deployer import tool_account
 from lockflight.api.routine import RESTARTED_ANNOTATION, RESTARTED_BY_ANNOTATION, STARTED_BY_ANNOTATION
 from lockflight.api.schema import at
-from lockflight.policy.access.guard import guard_change_lines, tool_settings, with_closed_session
-from lockflight.policy.terms.persons import Kind, Persons
+from lockflight.policy.approvals.persons import Kind, Persons
+from lockflight.policy.targets.access.guard import guard_change_lines, tool_settings, with_closed_session
 
 Patch = list[dict[str, Any]]
 Object = Mapping[str, Any]

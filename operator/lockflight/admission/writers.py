@@ -16,7 +16,7 @@ from pydantic.alias_generators import to_camel
 
 from lockflight.api.common import Tier
 from lockflight.api.profiles import PodAdditions, Profile
-from lockflight.policy.access.profiles import PROFILES, STATELESS_KINDS
+from lockflight.policy.targets.access.profiles import PROFILES, STATELESS_KINDS
 
 _NAME = "[^ ,]+"
 _OPERATION = "(create|update|delete|connect|restart|scale)"

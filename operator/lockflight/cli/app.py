@@ -15,8 +15,8 @@ import click
 
 from lockflight.cli.commands import GlobalOption
 from lockflight.cli.intent import check_intent
-from lockflight.cli.notes import note
-from lockflight.operations.errors import CliError, ForbiddenError, NotFoundError
+from lockflight.operations.common.errors import CliError, ForbiddenError, NotFoundError
+from lockflight.writers.notes import note
 lazy from lockflight.cli.client import Server
 lazy from lockflight.cli.csv_output import check_is_list
 lazy from lockflight.cli.whereabouts import Whereabouts

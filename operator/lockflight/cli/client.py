@@ -10,9 +10,15 @@ from urllib.parse import quote, urlencode
 from lockflight.api.common import API_VERSION, ENVIRONMENT_LABEL, GROUP, STACK_LABEL, VERSION
 from lockflight.api.kinds import Kind
 from lockflight.api.schema import METADATA_LIST, read_json
-from lockflight.operations.errors import AlreadyExistsError, CliError, ForbiddenError, NotFoundError, UnreachableError
-from lockflight.policy.access.api_answers import Failure, Meaning, read_failure
-from lockflight.policy.access.paging import Paging
+from lockflight.operations.common.errors import (
+    AlreadyExistsError,
+    CliError,
+    ForbiddenError,
+    NotFoundError,
+    UnreachableError,
+)
+from lockflight.policy.targets.clusters.api_answers import Failure, Meaning, read_failure
+from lockflight.policy.targets.clusters.paging import Paging
 lazy from lockflight.cli.connection import connect
 
 Manifest = dict[str, Any]

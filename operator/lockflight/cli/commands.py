@@ -9,7 +9,7 @@ from typing import Any
 import click
 from click.shell_completion import get_completion_class
 
-from lockflight.operations.errors import FAILED, NOT_FOUND, OK, TIMED_OUT, UNREACHABLE, USAGE, CliError
+from lockflight.operations.common.errors import FAILED, NOT_FOUND, OK, TIMED_OUT, UNREACHABLE, USAGE, CliError
 lazy from lockflight.cli.guide import advise_on_command, advise_on_extra_argument, advise_on_option
 lazy from lockflight.policy.audit.facts import USE_NEWER, UnreadableRecordError
 

@@ -27,9 +27,9 @@ from lockflight.adapters.kubeconfig_files import (
     load_kubeconfig,
 )
 from lockflight.memory import files as bounded
-from lockflight.operations.errors import CliError, UnreachableError
-from lockflight.policy.access.api_answers import Failure, Meaning, pause_before_retry, read_failure
-from lockflight.policy.access.kube_context import FieldError
+from lockflight.operations.common.errors import CliError, UnreachableError
+from lockflight.policy.targets.clusters.api_answers import Failure, Meaning, pause_before_retry, read_failure
+from lockflight.policy.targets.clusters.kube_context import FieldError
 from lockflight.ports.errors import PortError
 
 _MAX_CONNECTIONS: Final = 16

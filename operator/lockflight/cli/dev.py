@@ -21,7 +21,7 @@ from rich.console import Console
 
 from lockflight.assets import asset
 from lockflight.cli.commands import Command, Group
-from lockflight.operations.errors import CliError
+from lockflight.operations.common.errors import CliError
 lazy from lockflight.demo import board, clusters, main_story, proof, story
 lazy from lockflight.demo.acts import Act, play
 lazy from lockflight.demo.bank.opening import open_bank

@@ -6,8 +6,8 @@ from typing import Final
 import click
 from click.core import ParameterSource
 
-from lockflight.cli.notes import note
-from lockflight.policy.terms.placeholders import placeholder_error
+from lockflight.policy.common.placeholders import placeholder_error
+from lockflight.writers.notes import note
 
 _STATEMENTS: Final = frozenset(
     {"--assessment", "--condition", "--customer-impact", "--description", "--hold", "--hotfix", "--incident"}

@@ -17,95 +17,119 @@ def _own(module: str, attribute: str, text: str) -> Entry:
 
 
 ENTRIES = {
-    "board": _own("board", "board", "Show what runs where, and what each open promotion is waiting for."),
-    "status": _own("views", "status", "Show the state of the stack, or of one release or promotion."),
+    "board": _own("promotions.board", "board", "Show what runs where, and what each open promotion is waiting for."),
+    "status": _own("promotions.status", "status", "Show the state of the stack, or of one release or promotion."),
     "ui": _own("ui", "ui", "Open the web pages in a browser: board, approvals, and sign-offs."),
-    "why": _own("why", "why", "Say who has to do what next for a release, a promotion, or a change."),
-    "release": _own("release", "release", "Create a release, or bring one back from the archive."),
-    "ci": _own("ci", "ci", "Log in from a pipeline, without a stored secret."),
-    "plan": _own("plan", "plan", "Show when a release could start in an environment, and what has to happen first."),
+    "why": _own("steps.why", "why", "Say who has to do what next for a release, a promotion, or a change."),
+    "release": _own("releases.create", "release", "Create a release, or bring one back from the archive."),
+    "ci": _own("supply_chain.ci", "ci", "Log in from a pipeline, without a stored secret."),
+    "plan": _own(
+        "steps.plan", "plan", "Show when a release could start in an environment, and what has to happen first."
+    ),
     "train": _own(
-        "calendar",
+        "calendar.show",
         "train",
         "Show what goes live with a release train, what is at risk and why, who has to act next, and by when.",
     ),
-    "promote": _own("promote", "promote", "Promote a release to an environment."),
+    "promote": _own("promotions.promote", "promote", "Promote a release to an environment."),
     "emergency": _own(
-        "emergency",
+        "changes.emergency",
         "emergency",
         "Roll back, promote, or remove a release because of an incident, with a single command.",
     ),
     "rollback": _own(
-        "rollback", "rollback", "Roll an application back to a verified release that ran in the environment before."
+        "promotions.rollback",
+        "rollback",
+        "Roll an application back to a verified release that ran in the environment before.",
     ),
     "remove": _own(
-        "rollback",
+        "promotions.rollback",
         "remove",
         "Remove an application from an environment: uninstall its Helm releases and delete their history.",
     ),
-    "bring-back": _own("bring_back", "bring_back", "Bring back to all test environments what fixes have displaced."),
-    "abort": _own("promote", "abort", "Abort a promotion, and back out what it has already deployed."),
-    "canary": _own(
-        "canary", "canary", "Decide about a canary of Argo Rollouts or Flagger. To abort one, abort its promotion."
+    "bring-back": _own(
+        "releases.bring_back", "bring_back", "Bring back to all test environments what fixes have displaced."
     ),
-    "change": _own("change", "change", "Raise, edit, and review changes."),
-    "wait": _own("changelife", "wait", "Wait until a change may be carried out. Meant for pipelines."),
-    "diff": _own("diff", "diff", "Show exactly what a change would modify. This is what gets approved."),
-    "approve": _own("decide", "approve", "Approve changes, or ratify emergencies."),
-    "confirm": _own("decide", "confirm_conditions", "Confirm that the conditions of a change's approvals are met."),
-    "reject": _own("decide", "reject", "Reject changes, with a reason; a rejection is final."),
-    "withdraw": _own("decide", "withdraw", "Withdraw your approval or your deferral of changes."),
+    "abort": _own("promotions.promote", "abort", "Abort a promotion, and back out what it has already deployed."),
+    "canary": _own(
+        "promotions.canary",
+        "canary",
+        "Decide about a canary of Argo Rollouts or Flagger. To abort one, abort its promotion.",
+    ),
+    "change": _own("changes.change", "change", "Raise, edit, and review changes."),
+    "wait": _own("changes.life_cycle", "wait", "Wait until a change may be carried out. Meant for pipelines."),
+    "diff": _own("changes.diff", "diff", "Show exactly what a change would modify. This is what gets approved."),
+    "approve": _own("approvals.decide", "approve", "Approve changes, or ratify emergencies."),
+    "confirm": _own(
+        "approvals.decide", "confirm_conditions", "Confirm that the conditions of a change's approvals are met."
+    ),
+    "reject": _own("approvals.decide", "reject", "Reject changes, with a reason; a rejection is final."),
+    "withdraw": _own("approvals.decide", "withdraw", "Withdraw your approval or your deferral of changes."),
     "rule": _own(
-        "decide",
+        "approvals.decide",
         "rule",
         "Approve the rules themselves: environments, calendars, edited freezes, standard changes, and ticket systems.",
     ),
-    "cab": _own("cab", "cab", "Hold a meeting of the change advisory board (CAB): agenda, decisions, minutes."),
-    "delegate": _own("decide", "delegate", "Let a deputy decide for you in a role, for a limited time."),
+    "cab": _own(
+        "approvals.cab", "cab", "Hold a meeting of the change advisory board (CAB): agenda, decisions, minutes."
+    ),
+    "delegate": _own("approvals.decide", "delegate", "Let a deputy decide for you in a role, for a limited time."),
     "attest": _own(
-        "attest",
+        "releases.attest",
         "attest",
         "Attest evidence for a release or, with --step, report the result of an external step or verification.",
     ),
-    "sign-off": _own("decide", "sign_off", "Sign off on what a promotion deployed, or reject it."),
-    "values": _own("values", "values", "Show where each Helm value of a release in an environment comes from."),
-    "compare": _own("values", "compare", "Compare two environments: what runs there, and with which values."),
-    "drift": _own("drift", "drift", "Show drift, which is any difference from what was last promoted, and resolve it."),
-    "freeze": _own("freeze", "freeze", "Declare, correct, and lift freezes."),
-    "guard": _own("guard", "guard", "Show who is denied access to a guarded namespace, and grant break-glass access."),
+    "sign-off": _own("approvals.decide", "sign_off", "Sign off on what a promotion deployed, or reject it."),
+    "values": _own("plans.values", "values", "Show where each Helm value of a release in an environment comes from."),
+    "compare": _own("plans.values", "compare", "Compare two environments: what runs there, and with which values."),
+    "drift": _own(
+        "targets.drift", "drift", "Show drift, which is any difference from what was last promoted, and resolve it."
+    ),
+    "freeze": _own("calendar.freeze", "freeze", "Declare, correct, and lift freezes."),
+    "guard": _own(
+        "targets.guard", "guard", "Show who is denied access to a guarded namespace, and grant break-glass access."
+    ),
     "calendar": _own(
-        "calendar",
+        "calendar.show",
         "calendar",
         "Show a month of release trains, CAB meetings, change windows, freezes, critical dates, and planned changes.",
     ),
     "report": _own(
-        "report", "report", "Generate the release strategy, change records, release notes, histories, and metrics."
+        "audit.report",
+        "report",
+        "Generate the release strategy, change records, release notes, histories, and metrics.",
     ),
-    "verify": _own("promote", "verify", "Manage the verification of a promotion."),
-    "env": _own("env", "env", "Show what an environment requires, and who has access to it."),
+    "verify": _own("promotions.promote", "verify", "Manage the verification of a promotion."),
+    "env": _own("rules.env", "env", "Show what an environment requires, and who has access to it."),
     "hold": _own(
-        "freeze",
+        "calendar.freeze",
         "hold",
         "Put a release, or the promotions in an environment, on hold.",
     ),
-    "unhold": _own("freeze", "unhold", "End the hold on a release or an environment."),
-    "whoami": _own("whoami", "whoami", "Show how your name is understood, and what you may decide."),
-    "rights": _own("rights", "show_rights", "Show who may do what in a stack."),
-    "clusters": _own("clusters", "clusters", "Show the clusters to which releases are deployed, and connect others."),
-    "audit": _own("audit.queries", "audit", "Verify and query the audit trail."),
-    "backup": _own("backup", "backup", "Save all objects of the hub in the archive, signed by the operator."),
-    "retention": _own(
-        "retention", "retention", "Show which releases would move to the archive, and why the others stay."
+    "unhold": _own("calendar.freeze", "unhold", "End the hold on a release or an environment."),
+    "whoami": _own("approvals.whoami", "whoami", "Show how your name is understood, and what you may decide."),
+    "rights": _own("approvals.rights", "show_rights", "Show who may do what in a stack."),
+    "clusters": _own(
+        "targets.clusters", "clusters", "Show the clusters to which releases are deployed, and connect others."
     ),
-    "restore": _own("backup", "restore", "Restore a lost hub from a backup in the archive."),
-    "adopt": _own("adopt", "adopt", "Bring in what Helm, Argo CD, or Flux has deployed, without a restart."),
-    "process": _own("process", "process", "Set up the whole release process of a company, and check it for conflicts."),
-    "stack": _own("stack", "stack", "Set up a stack: a namespace with its chain of environments."),
+    "audit": _own("audit.queries", "audit", "Verify and query the audit trail."),
+    "backup": _own("audit.backup", "backup", "Save all objects of the hub in the archive, signed by the operator."),
+    "retention": _own(
+        "audit.retention", "retention", "Show which releases would move to the archive, and why the others stay."
+    ),
+    "restore": _own("audit.backup", "restore", "Restore a lost hub from a backup in the archive."),
+    "adopt": _own(
+        "targets.adoption.adopt", "adopt", "Bring in what Helm, Argo CD, or Flux has deployed, without a restart."
+    ),
+    "process": _own(
+        "rules.process", "process", "Set up the whole release process of a company, and check it for conflicts."
+    ),
+    "stack": _own("rules.stack", "stack", "Set up a stack: a namespace with its chain of environments."),
     "doctor": _own(
         "doctor.command", "doctor", "Show what will go wrong on this cluster, and the chart values that fix it."
     ),
-    "source": _own("source", "source", "Check the connection to GitHub, GitLab, or Gitea."),
-    "tickets": _own("tickets", "tickets", "Check the connection to ServiceNow or Jira Service Management."),
+    "source": _own("supply_chain.source", "source", "Check the connection to GitHub, GitLab, or Gitea."),
+    "tickets": _own("changes.tickets", "tickets", "Check the connection to ServiceNow or Jira Service Management."),
     "upgrade": _own("upgrade", "upgrade", "Prepare an upgrade of Lockflight."),
     "chart": _own("dev", "chart", "Print the path of a Helm chart that comes with this version of Lockflight."),
     "dev": _own("dev", "dev", "Run a Kubernetes control plane on this machine, without containers or root."),

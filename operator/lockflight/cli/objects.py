@@ -1,10 +1,10 @@
-"""The objects of ``operations.objects`` for commands, with a warning if no operator processes them."""
+"""The objects of ``operations.common.objects`` for commands, with a warning if no operator processes them."""
 
 from lockflight.cli.app import App
 from lockflight.cli.client import Manifest
-from lockflight.cli.notes import note
-from lockflight.operations import objects
-from lockflight.operations.objects import missing_operator
+from lockflight.operations.common import objects
+from lockflight.operations.common.objects import missing_operator
+from lockflight.writers.notes import note
 lazy from lockflight.api.models import AnyObject
 
 _FIX = "kubectl -n {root} get pods shows why; on an embedded cluster: lockflight dev up"

@@ -12,9 +12,9 @@ lazy from pydantic import TypeAdapter, ValidationError
 from lockflight.api.common import Label, parse_duration
 from lockflight.api.kinds import CHANGE_REQUEST, ENVIRONMENT, PROMOTION, RELEASE, Kind
 from lockflight.cli.app import ROOT_VARIABLE, App
-from lockflight.operations.discovery import DEFAULT_ROOT
+from lockflight.operations.common.discovery import DEFAULT_ROOT
 from lockflight.policy.calendar.times import YEARS
-from lockflight.policy.terms.versions import is_version
+from lockflight.policy.releases.versions import is_version
 
 Complete = Callable[[click.Context, click.Parameter, str], list[CompletionItem]]
 

@@ -16,10 +16,10 @@ lazy from rich.table import Table as RichTable
 lazy from rich.text import Text
 
 from lockflight.cli.app import App, running_command
-from lockflight.insight.views.wording import Fact, one_line
+from lockflight.insight.common.wording import Fact, one_line
 lazy from lockflight.cli.csv_output import as_csv
-lazy from lockflight.cli.yaml_output import dump_documents
 lazy from lockflight.writers.csv import write_table
+lazy from lockflight.writers.yaml_output import dump_documents
 
 WIDTH = 160
 """Maximum width of a table. Longer cells are wrapped."""

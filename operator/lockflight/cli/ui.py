@@ -15,10 +15,10 @@ lazy import structlog
 
 from lockflight.cli.app import App, command_options, local_zone_name, pass_app
 from lockflight.cli.commands import Command
-from lockflight.cli.notes import note
 from lockflight.cli.options import unresolved_root_option
-from lockflight.operations.errors import CliError
+from lockflight.operations.common.errors import CliError
 from lockflight.ports.errors import PortError
+from lockflight.writers.notes import note
 lazy from lockflight.web import import_parts_only
 lazy from lockflight.web.local import Access, namespace_of, run
 

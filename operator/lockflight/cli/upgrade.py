@@ -17,6 +17,7 @@ from lockflight.api.identities import Identities
 from lockflight.api.kinds import ENVIRONMENT, KINDS, RELEASE_CALENDAR, Kind
 from lockflight.api.models import AnyObject
 from lockflight.api.release import Release
+from lockflight.builders.release_spec import read_values
 from lockflight.cli import output
 from lockflight.cli.app import App, command_options, pass_app
 from lockflight.cli.client import Api, Manifest
@@ -24,14 +25,13 @@ from lockflight.cli.commands import Group
 from lockflight.cli.doctor.tool_settings import SettingsReader, argo_cd_sites
 from lockflight.cli.objects import parse
 from lockflight.cli.options import root_option
-from lockflight.cli.releasespec import read_values
-from lockflight.insight.upgrade import Finding, Installation, Level, findings
-from lockflight.operations.errors import FAILED, CliError, ForbiddenError, NotFoundError
-from lockflight.operations.objects import first_problem
-from lockflight.operations.stop_names import readable_namespaces
-from lockflight.policy.terms.persons import Persons, persons_of, persons_with
-from lockflight.policy.tools.objects import Site
-from lockflight.policy.tools.settings.judgment import Judgment
+from lockflight.insight.upgrade.findings import Finding, Installation, Level, findings
+from lockflight.operations.calendar.stop_names import readable_namespaces
+from lockflight.operations.common.errors import FAILED, CliError, ForbiddenError, NotFoundError
+from lockflight.operations.common.objects import first_problem
+from lockflight.policy.approvals.persons import Persons, persons_of, persons_with
+from lockflight.policy.targets.deployers.objects import Site
+from lockflight.policy.targets.deployers.settings.judgment import Judgment
 
 _POLICIES: Final = "/apis/admissionregistration.k8s.io/v1/validatingadmissionpolicies"
 _LOADED_POLICY: Final = re.compile(rf'policy="([-a-z]+{re.escape(STATIC_SUFFIX)})"')

@@ -11,8 +11,8 @@ from typing import Final
 
 from lockflight.api.kinds import ENVIRONMENT
 from lockflight.cli.client import Api
-from lockflight.operations.discovery import DEFAULT_ROOT, RulesReview, has_rights, root_in, stacks_in
-from lockflight.operations.errors import CliError, ForbiddenError, UnreachableError
+from lockflight.operations.common.discovery import DEFAULT_ROOT, RulesReview, has_rights, root_in, stacks_in
+from lockflight.operations.common.errors import CliError, ForbiddenError, UnreachableError
 
 MAX_NAMED: Final = 8
 """How many stacks a message names."""

@@ -6,8 +6,8 @@ from functools import partial
 
 from lockflight.api.reviews import SourceReading, branch_ref
 from lockflight.connector.commit_reading import LastingError, Questions, parents_in
-from lockflight.policy.source.graph import first_parent_line, walk
-from lockflight.policy.terms.git_refs import is_pattern, matches_branch
+from lockflight.policy.supply_chain.git import is_pattern, matches_branch
+from lockflight.policy.supply_chain.reviews.graph import first_parent_line, walk
 from lockflight.ports.git_servers import Commit
 
 

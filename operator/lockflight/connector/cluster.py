@@ -19,7 +19,7 @@ from lockflight.api.promotion import Promotion
 from lockflight.api.release import Release
 from lockflight.api.tickets import MAX_TICKETS, TicketRecord
 from lockflight.connector.tasks import FINISHED, Deployment
-from lockflight.insight.documents.model import Material
+from lockflight.insight.common.document import Material
 from lockflight.ports.errors import ConflictError
 from lockflight.ports.kubernetes import Hub
 

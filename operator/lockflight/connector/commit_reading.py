@@ -15,11 +15,11 @@ from lockflight.api.reviews import (
     SourceRequest,
 )
 from lockflight.connector.basic_server import BasicServer
-from lockflight.policy.source.ancestry import head_before
-from lockflight.policy.source.approval import is_exempt_author
-from lockflight.policy.source.chain import History
-from lockflight.policy.source.graph import first_parent_line, walk
-from lockflight.policy.terms.git_refs import is_pattern, matches_branch
+from lockflight.policy.supply_chain.git import is_pattern, matches_branch
+from lockflight.policy.supply_chain.reviews.ancestry import head_before
+from lockflight.policy.supply_chain.reviews.approval import is_exempt_author
+from lockflight.policy.supply_chain.reviews.chain import History
+from lockflight.policy.supply_chain.reviews.graph import first_parent_line, walk
 from lockflight.ports.errors import BusyError, GoneError, PortError
 from lockflight.ports.git_servers import (
     Author,
@@ -352,7 +352,7 @@ def _lasting_heads(heads: Iterable[str], commits: Mapping[str, Commit]) -> list[
 
 
 def parents_in(commits: Mapping[str, Commit]) -> Callable[[str], Sequence[str] | None]:
-    """What the walks of ``policy.source.graph`` need."""
+    """What the walks of ``policy.supply_chain.reviews.graph`` need."""
     return lambda sha: commits[sha].parents if sha in commits else None
 
 

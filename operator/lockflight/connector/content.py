@@ -6,19 +6,19 @@ from typing import Final
 
 from lockflight.api.changerequest import ChangePlan, ChangeRequest
 from lockflight.api.history import EventType
-from lockflight.insight.documents.change import change_record
-from lockflight.insight.documents.model import Material
-from lockflight.insight.views import change as view
-from lockflight.insight.views.immutable import describe_immutable
-from lockflight.policy.account import account_of
-from lockflight.policy.account.request import NOT_STATED
-from lockflight.policy.account.statements import Account, Part
-from lockflight.policy.changes.removals import removal_notes
-from lockflight.policy.changes.route_status import change_warnings
-from lockflight.policy.changes.story import story_of
-from lockflight.policy.custody.line import custody_rows
+from lockflight.insight.changes import view
+from lockflight.insight.changes.immutable import describe_immutable
+from lockflight.insight.changes.record import change_record
+from lockflight.insight.common.document import Material
+from lockflight.policy.changes.account import account_of
+from lockflight.policy.changes.account.request import NOT_STATED
+from lockflight.policy.changes.account.statements import Account, Part
+from lockflight.policy.changes.background.text import story_of
+from lockflight.policy.changes.removal_text import removal_notes
 from lockflight.policy.plans.whole_difference import WholeChange
-from lockflight.policy.scans.summary import scan_topics
+from lockflight.policy.releases.routes.status import change_warnings
+from lockflight.policy.supply_chain.custody import custody_rows
+from lockflight.policy.supply_chain.scans.summary import scan_topics
 from lockflight.ports.tickets import Attachment, Draft
 from lockflight.writers import html
 

@@ -17,11 +17,11 @@ from lockflight.api.kinds import Kind
 from lockflight.api.promotion import Action, Phase, Promotion
 from lockflight.api.release import Release
 from lockflight.connector.git_logins import GitLogins
-from lockflight.policy.environments.effective import merge_baseline
-from lockflight.policy.source.origin import claimed_commit, source_of
-from lockflight.policy.source.rules import allows_repository
-from lockflight.policy.terms.baselines import baseline_for_tier
-from lockflight.policy.terms.git_links import repository_name
+from lockflight.policy.rules.baselines import baseline_for_tier
+from lockflight.policy.rules.effective import merge_baseline
+from lockflight.policy.supply_chain.git import repository_name
+from lockflight.policy.supply_chain.reviews.claims import allows_repository
+from lockflight.policy.supply_chain.reviews.origin import claimed_commit, source_of
 from lockflight.ports.errors import NotLeaderError, PortError, UnreachableError
 from lockflight.ports.git_deployments import DeploymentLog, DeploymentState, GitDeployment
 from lockflight.ports.git_servers import RateLimitError

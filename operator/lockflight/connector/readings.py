@@ -23,12 +23,12 @@ from lockflight.api.tickets import (
 )
 from lockflight.connector.problems import problem
 from lockflight.connector.roster import role_basis, why_not_held
+from lockflight.policy.approvals.asked_roles import roles_for_next_start
+from lockflight.policy.approvals.persons import BUILT_IN
 from lockflight.policy.approvals.required import is_among
-from lockflight.policy.changes.asked import roles_for_next_start
 from lockflight.policy.changes.emergency import emergency_approvers
 from lockflight.policy.changes.ticket_roles import roles_of
-from lockflight.policy.environments.urgency import is_emergency
-from lockflight.policy.terms.persons import BUILT_IN
+from lockflight.policy.promotions.urgency import is_emergency
 from lockflight.ports.tickets import Reading, Vote
 
 MAX_NAME: Final = 253

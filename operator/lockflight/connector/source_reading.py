@@ -26,8 +26,8 @@ from lockflight.connector.basic_server import BasicServer
 from lockflight.connector.branching import branches_of, is_branching
 from lockflight.connector.commit_reading import NOT_MERGED, CommitReader, GivenUpError, Questions, names_of, parents_in
 from lockflight.connector.undoing import LossFinder
-from lockflight.policy.source.chain import Chain, History, missing_authors, of_same_repository
-from lockflight.policy.source.graph import first_parent_line, walk
+from lockflight.policy.supply_chain.reviews.chain import Chain, History, missing_authors, of_same_repository
+from lockflight.policy.supply_chain.reviews.graph import first_parent_line, walk
 from lockflight.ports.errors import GoneError, PortError, RefusedError
 from lockflight.ports.git_servers import (
     Commit,

@@ -19,7 +19,7 @@ from lockflight.api.release import Release
 from lockflight.api.reviews import MAX_PROBLEM, GapCause, SourceReading, SourceRequest
 from lockflight.connector.git_logins import GitLogins
 from lockflight.connector.source_reading import Save, read_source
-from lockflight.policy.source.chain import is_answered
+from lockflight.policy.supply_chain.reviews.chain import is_answered
 from lockflight.ports.errors import ConflictError, GoneError, NotLeaderError, PortError
 from lockflight.ports.git_servers import GitServer, RateLimitError
 from lockflight.ports.kubernetes import Hub

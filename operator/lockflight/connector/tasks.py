@@ -15,10 +15,10 @@ from lockflight.api.removals import RemovalOptions
 from lockflight.api.tickets import TicketApproval, TicketRecord, TicketStage
 from lockflight.connector.content import HISTORY, history_comment, history_name, plan_line
 from lockflight.policy.changes.outcome import outcome_of_uses
-from lockflight.policy.changes.removal_words import removal_noun
+from lockflight.policy.changes.removal_text import removal_noun
 from lockflight.policy.changes.tickets import current_ticket
-from lockflight.policy.terms.progress import failed_watch
-from lockflight.policy.terms.verdicts import format_utc
+from lockflight.policy.common.verdicts import format_utc
+from lockflight.policy.promotions.progress import failed_watch
 from lockflight.ports.tickets import Step
 
 FINISHED: Final = "finished"

@@ -11,8 +11,8 @@ from typing import Final, NamedTuple
 
 from lockflight.api.reviews import Merge
 from lockflight.connector.commit_reading import NOT_MERGED, LastingError, Questions
-from lockflight.policy.source.ancestry import Ancestry, head_before, merged_head
-from lockflight.policy.terms.git_refs import matches_branch
+from lockflight.policy.supply_chain.git import matches_branch
+from lockflight.policy.supply_chain.reviews.ancestry import Ancestry, head_before, merged_head
 from lockflight.ports.git_servers import Commit, Heads
 
 _MAX_LOOKUPS: Final = 200

@@ -23,7 +23,7 @@ from lockflight.cli.client import Server
 from lockflight.cli.main import cli
 from lockflight.demo.acts import Chapter, Transcript
 from lockflight.devcluster.external import ClusterLike, push_chart
-from lockflight.operations.errors import CliError
+from lockflight.operations.common.errors import CliError
 
 _KINDS = {kind.short: kind for kind in KINDS}
 _STANDARD_STREAMS = Lock()

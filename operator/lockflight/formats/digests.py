@@ -20,9 +20,9 @@ from lockflight.api.environment import Environment, EnvironmentSpec
 from lockflight.formats import spellings
 from lockflight.policy.approvals.context import RULES_IN_CONTEXT
 from lockflight.policy.audit.events import RuleEvent
-from lockflight.policy.environments.effective import merge_baseline
-from lockflight.policy.terms.digests import canonical_digest
-from lockflight.policy.terms.plan import Plan, PlannedComponent
+from lockflight.policy.common.digests import canonical_digest
+from lockflight.policy.plans.model import Plan, PlannedComponent
+from lockflight.policy.rules.effective import merge_baseline
 
 Objects = Sequence[Mapping[str, Any]]
 

@@ -24,33 +24,37 @@ from lockflight.api.release import Release
 from lockflight.api.releasecalendar import ReleaseCalendar
 from lockflight.api.standardchange import StandardChange
 from lockflight.handlers.priority import is_urgent, rank_at_start, rests
-from lockflight.policy.access.guard import TargetNamespace
-from lockflight.policy.analysis.watch import is_monitored
+from lockflight.policy.common.internal_errors import internal_error_of
+from lockflight.policy.promotions.analysis.watch import is_monitored
 from lockflight.policy.steps.walk import Subject
-from lockflight.policy.terms.internal_errors import internal_error_of
+from lockflight.policy.targets.access.guard import TargetNamespace
 from lockflight.ports.errors import ConflictError, GoneError, PortError
 from lockflight.work_queue import WorkQueue
-from lockflight.workflow import change_system, cluster, environment, release, rules, steps
-from lockflight.workflow import environment as environments_reconcile
 from lockflight.workflow.audit import trail
-from lockflight.workflow.audit.making_room import make_room_for_approvals
-from lockflight.workflow.change import bulk
-from lockflight.workflow.change import reconcile as change_reconcile
-from lockflight.workflow.live import closings, deleted_namespaces, routine, unauthorized
-from lockflight.workflow.live.compare import compare_soon
-from lockflight.workflow.names import warn_of_unknown_names
+from lockflight.workflow.audit.retention.protection import promotions_awaiting, protect
+from lockflight.workflow.changes import bulk
+from lockflight.workflow.changes import reconcile as change_reconcile
 from lockflight.workflow.notifications import channel as notifier_channel
-from lockflight.workflow.past_builds import unlabel_if_in_use, was_only_labeled
-from lockflight.workflow.promotion import reconcile as promotion_reconcile
-from lockflight.workflow.promotion.metrics import is_measuring
-from lockflight.workflow.promotion.monitor import soaking_promotions
-from lockflight.workflow.promotion.reconcile import interrupt
-from lockflight.workflow.retention.protection import promotions_awaiting, protect
+from lockflight.workflow.promotions import reconcile as promotion_reconcile
+from lockflight.workflow.promotions.metrics import is_measuring
+from lockflight.workflow.promotions.monitor import soaking_promotions
+from lockflight.workflow.promotions.reconcile import interrupt
+from lockflight.workflow.releases import reconcile as release
+from lockflight.workflow.releases.past_builds import unlabel_if_in_use, was_only_labeled
+from lockflight.workflow.rules import change_system, environment
+from lockflight.workflow.rules import environment as environments_reconcile
+from lockflight.workflow.rules import reconcile as rules
+from lockflight.workflow.rules.making_room import make_room_for_approvals
+from lockflight.workflow.rules.unknown_names import warn_of_unknown_names
 from lockflight.workflow.runtime import internal_errors, unreadable
 from lockflight.workflow.runtime.deps import Deps
 from lockflight.workflow.runtime.keys import NAMESPACE, NEXT_STEPS, Key, key_of, version_in_force
 from lockflight.workflow.runtime.status import read_again
 from lockflight.workflow.runtime.store import is_open
+from lockflight.workflow.steps import refresh as steps
+from lockflight.workflow.targets.access import closings, deleted_namespaces, routine, unauthorized
+from lockflight.workflow.targets.clusters import reconcile as cluster
+from lockflight.workflow.targets.drift.compare import compare_soon
 
 # Adds objects to the queue when the store changes.
 

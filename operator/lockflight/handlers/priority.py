@@ -10,15 +10,15 @@ from lockflight.api.environment import Environment
 from lockflight.api.models import AnyObject
 from lockflight.api.promotion import Outcome, Promotion
 from lockflight.api.release import Release
-from lockflight.policy.changes.back_out import asks_for_back_out
-from lockflight.policy.changes.rest import is_at_rest, seems_at_rest
-from lockflight.policy.environments.urgency import is_emergency
-from lockflight.policy.terms.internal_errors import internal_error_of
-from lockflight.policy.terms.request import Request
+from lockflight.policy.changes.covered_rollback import asks_for_back_out
+from lockflight.policy.common.internal_errors import internal_error_of
+from lockflight.policy.common.request import Request
+from lockflight.policy.promotions.urgency import is_emergency
+from lockflight.policy.releases.at_rest import is_at_rest, seems_at_rest
 from lockflight.work_queue import URGENT
-from lockflight.workflow.gather.passages import application_history
-from lockflight.workflow.gather.precedence import needed_by_emergencies
-from lockflight.workflow.gather.snapshot import effective_environment
+from lockflight.workflow.gates.precedence import needed_by_emergencies
+from lockflight.workflow.gates.stored_input import effective_environment
+from lockflight.workflow.history.passed_environments import application_history
 from lockflight.workflow.runtime.deps import Deps
 from lockflight.workflow.runtime.keys import NAMESPACE, NEXT_STEPS, Index, Key
 from lockflight.workflow.runtime.store import Store, is_open

@@ -18,7 +18,7 @@ from lockflight.api.models import AnyObject
 from lockflight.api.schema import MOST_LEVELS, TOO_DEEP
 from lockflight.api.unreadable import advice
 from lockflight.handlers.kopf_runtime import log_in
-from lockflight.policy.access.guard import namespace_of
+from lockflight.policy.targets.access.guard import namespace_of
 from lockflight.ports.errors import PortError
 from lockflight.ports.operator import Clock, Metrics
 from lockflight.workflow.runtime.keys import NAMESPACE, Key, key_of

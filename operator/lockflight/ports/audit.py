@@ -8,7 +8,6 @@ from typing import Any, Final, Protocol, runtime_checkable
 
 from lockflight.api.auditrecord import AuditAction, AuditRecord
 from lockflight.api.notifier import Account
-from lockflight.policy.artifacts.facts import document_path
 from lockflight.policy.audit.archive import (
     RECORDS_FOLDER,
     ArchiveLink,
@@ -22,9 +21,10 @@ from lockflight.policy.audit.archive import (
 from lockflight.policy.audit.chain import AuditEntry, Head, SealedRule
 from lockflight.policy.audit.losses import Loss
 from lockflight.policy.audit.release_records import ReleaseRecords
+from lockflight.policy.audit.retention.archived import ArchivedObjects, archived_path, read_archived_file
 from lockflight.policy.history.deliveries import DeliveryRecords
-from lockflight.policy.retention.archived import ArchivedObjects, archived_path, read_archived_file
-from lockflight.policy.signatures.trust import content_digest
+from lockflight.policy.supply_chain.artifacts.facts import document_path
+from lockflight.policy.supply_chain.trusted_signers import content_digest
 from lockflight.ports.errors import TamperedError, UnreachableError
 
 

@@ -8,7 +8,7 @@ from typing import Final, Protocol
 from lockflight.api import reasons
 from lockflight.api.environment_rules import Trust
 from lockflight.api.release import Chart
-from lockflight.policy.terms.rights import Signature, UntrustedSignature
+from lockflight.policy.approvals.rights import Signature, UntrustedSignature
 from lockflight.ports.errors import PortError
 
 _MAX_CAUSES: Final = 8

@@ -4,9 +4,9 @@ from dataclasses import dataclass, field
 from datetime import timedelta
 from typing import Protocol
 
-from lockflight.policy.access.guard import TargetNamespace
-from lockflight.policy.access.kubeconfig import ClusterAccess
-from lockflight.policy.access.tokens import Token
+from lockflight.policy.targets.access.guard import TargetNamespace
+from lockflight.policy.targets.clusters.kubeconfig import ClusterAccess
+from lockflight.policy.targets.clusters.tokens import Token
 from lockflight.ports.errors import UnreachableError
 from lockflight.ports.kubernetes import Admission
 

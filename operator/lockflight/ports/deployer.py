@@ -6,7 +6,7 @@ from datetime import timedelta
 from typing import Protocol
 
 from lockflight.api.deployer import ToolStatus
-from lockflight.policy.terms.plan import Revision
+from lockflight.policy.plans.model import Revision
 from lockflight.ports.helm import DEFAULT_OPTIONS, ApplyOptions, HelmJob, HelmResult
 
 RecordIntent = Callable[[ToolStatus | None], Awaitable[None]]

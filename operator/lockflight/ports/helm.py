@@ -8,9 +8,9 @@ from typing import Any, Final, Protocol, runtime_checkable
 
 from lockflight.policy.plans.approved_objects import NOTHING_APPROVED, ApprovedObjects, Difference
 from lockflight.policy.plans.cluster_scoped import ClusterKinds
+from lockflight.policy.plans.model import Revision
 from lockflight.policy.plans.one_way import KeptValue
 from lockflight.policy.plans.repair import Repair
-from lockflight.policy.terms.plan import Revision
 from lockflight.ports.charts import PulledChart
 from lockflight.ports.errors import PortError
 

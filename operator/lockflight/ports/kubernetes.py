@@ -7,10 +7,10 @@ from datetime import timedelta
 from typing import Any, Protocol, runtime_checkable
 
 from lockflight.api.models import AnyObject
-from lockflight.policy.access.guard import TargetNamespace
-from lockflight.policy.access.selftest import StaticPolicies
 from lockflight.policy.audit.archive import TrailOrders
-from lockflight.policy.terms.plan import Ref
+from lockflight.policy.plans.model import Ref
+from lockflight.policy.targets.access.guard import TargetNamespace
+from lockflight.policy.targets.access.selftest import StaticPolicies
 
 
 class Hub(Protocol):

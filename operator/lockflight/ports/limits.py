@@ -3,7 +3,7 @@
 from collections.abc import Mapping
 from typing import Protocol
 
-from lockflight.policy.limits.outlook import Limit
+from lockflight.policy.audit.limits.report import Limit
 
 
 class Meter(Protocol):

@@ -4,7 +4,7 @@ from collections.abc import Sequence
 from datetime import datetime
 from typing import Protocol
 
-from lockflight.policy.analysis.servers import MetricsServer
+from lockflight.policy.promotions.analysis.servers import MetricsServer
 from lockflight.ports.errors import RefusedError, UnreachableError
 
 

@@ -4,7 +4,7 @@ from dataclasses import dataclass
 from typing import Final, Protocol
 
 from lockflight.api.signatures import VerifiedSignature
-from lockflight.policy.signatures.trust import Anchors
+from lockflight.policy.supply_chain.trusted_signers import Anchors
 from lockflight.ports.errors import PortError
 
 _UNAVAILABLE: Final = "this operator cannot read signatures"

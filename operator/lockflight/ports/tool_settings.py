@@ -2,8 +2,8 @@
 
 from typing import Protocol
 
-from lockflight.policy.tools.objects import Site
-from lockflight.policy.tools.settings.installation import ArgoSettings
+from lockflight.policy.targets.deployers.objects import Site
+from lockflight.policy.targets.deployers.settings.installation import ArgoSettings
 
 
 class ToolSettings(Protocol):

@@ -6,9 +6,9 @@ from datetime import timedelta
 from typing import Any, NoReturn, Protocol, runtime_checkable
 
 from lockflight.api.common import Manifest
-from lockflight.policy.terms.plan import HelmStatus, PlanProblem
-from lockflight.policy.tools.artifact import Artifact
-from lockflight.policy.tools.objects import Patch, Site, ToolObjects
+from lockflight.policy.plans.model import HelmStatus, PlanProblem
+from lockflight.policy.targets.deployers.artifact import Artifact
+from lockflight.policy.targets.deployers.objects import Patch, Site, ToolObjects
 from lockflight.ports.charts import PulledChart
 from lockflight.ports.errors import RefusedError
 from lockflight.ports.helm import ApplyOptions, HelmJob, HelmResult

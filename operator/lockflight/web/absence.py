@@ -3,7 +3,7 @@
 from aiohttp import web
 
 from lockflight.api.environment import Environment
-from lockflight.insight.documents.gaps import describe_absence
+from lockflight.insight.common.document_gaps import describe_absence
 from lockflight.web.visit import Visit
 
 

@@ -14,20 +14,20 @@ from lockflight.api.kinds import CHANGE_REQUEST, PROMOTION
 from lockflight.api.promotion import Action as PromotionAction
 from lockflight.api.promotion import Promotion
 from lockflight.api.release import Release
-from lockflight.insight.stack_objects import StackObjects
-from lockflight.insight.views.headline import goes_without_saying, verdict_headline
-from lockflight.insight.views.next_steps import role_name
-from lockflight.operations.errors import InputError
-from lockflight.operations.objects import parse
+from lockflight.insight.promotions.headline import goes_without_saying, verdict_headline
+from lockflight.insight.steps.stack_objects import StackObjects
+from lockflight.insight.steps.wording import role_name
+from lockflight.operations.common.errors import InputError
+from lockflight.operations.common.objects import parse
+from lockflight.policy.calendar.freeze_overrides import freezes_to_override
 from lockflight.policy.calendar.times import YEARS, InvalidTime, parse_wall_time, wall_time_to_instant
-from lockflight.policy.changes.change import required_approvals
-from lockflight.policy.changes.override import freezes_to_override
 from lockflight.policy.changes.risk import failed_watch_in
-from lockflight.policy.environments.effective import normal_change_approvals
-from lockflight.policy.snapshot import PartialInput, with_observed
-from lockflight.policy.terms.plan import HelmStatus, short_digest
-from lockflight.policy.terms.request import Request
-from lockflight.policy.terms.steps import name_of
+from lockflight.policy.changes.status import required_approvals
+from lockflight.policy.common.request import Request
+from lockflight.policy.common.steps import name_of
+from lockflight.policy.plans.model import HelmStatus, short_digest
+from lockflight.policy.promotions.gate_input import PartialInput, with_observed
+from lockflight.policy.rules.effective import normal_change_approvals
 from lockflight.ports.errors import RefusedError
 from lockflight.web.decisions import plain
 from lockflight.web.forms import Field, FieldError, Form, Line, Values

@@ -10,8 +10,8 @@ from lockflight.api.kinds import BY_NAME, CHANGE_REQUEST, FREEZE_WINDOW, PROMOTI
 from lockflight.api.next_steps import NextStep, StepAction
 from lockflight.api.promotion import Action, Promotion
 from lockflight.api.release import Release
-from lockflight.operations.change_states import why_not_answerable, why_not_cancelable, why_not_editable
-from lockflight.policy.promotion.canaries.requests import paused_canaries
+from lockflight.operations.changes.states import why_not_answerable, why_not_cancelable, why_not_editable
+from lockflight.policy.promotions.canaries.progress import paused_canaries
 from lockflight.web.readable import ReadableObjects
 from lockflight.web.visit import Visit
 

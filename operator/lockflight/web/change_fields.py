@@ -6,7 +6,7 @@ from datetime import datetime
 from typing import Any, Final
 
 from lockflight.api.changerequest import Strategy
-from lockflight.operations import changes
+from lockflight.operations.changes import raising
 from lockflight.web import actions
 from lockflight.web.forms import Field, FieldError, Values
 from lockflight.web.visit import Visit
@@ -56,7 +56,7 @@ def downtime(default: str | None) -> Field:
 
 def rollback(plan: Mapping[str, Any] | None, by_helm: Strategy | None) -> tuple[Field, Field]:
     """The rollback plan, with the one so far. ``by_helm`` is the strategy that needs no people, if there is one."""
-    offered, plan = [*([by_helm] if by_helm else ()), *changes.BY_PEOPLE], plan or {}
+    offered, plan = [*([by_helm] if by_helm else ()), *raising.BY_PEOPLE], plan or {}
     strategy = Field(
         "strategy",
         "How would it be undone?",
@@ -83,7 +83,7 @@ def rollback(plan: Mapping[str, Any] | None, by_helm: Strategy | None) -> tuple[
 def rollback_plan(values: Values) -> dict[str, Any] | None:
     """The plan in the fields of ``rollback``; None if the form has none. Raises InputError."""
     steps = [step.strip() for step in values.get("steps").splitlines() if step.strip()]
-    return changes.rollback_plan(values.get("strategy"), steps) if values.get("strategy") else None
+    return raising.rollback_plan(values.get("strategy"), steps) if values.get("strategy") else None
 
 
 def times(visit: Visit, start: datetime | None = None, end: datetime | None = None) -> Iterator[Field]:

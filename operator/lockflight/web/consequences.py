@@ -3,9 +3,9 @@
 from collections.abc import Iterator
 
 from lockflight.api.consequences import ConsequenceKind
-from lockflight.insight.stack_objects import StackObjects
-from lockflight.operations.consequences import consequences_in
-from lockflight.policy.account.consequences import Order
+from lockflight.insight.steps.stack_objects import StackObjects
+from lockflight.operations.changes.consequences import consequences_in
+from lockflight.policy.changes.account.consequences import Order
 from lockflight.web.forms import Line
 from lockflight.web.session import PageSession
 from lockflight.web.visit import Visit

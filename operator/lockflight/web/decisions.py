@@ -14,12 +14,20 @@ from lockflight.api.common import Decision, Meta
 from lockflight.api.environment import Environment
 from lockflight.api.kinds import Kind
 from lockflight.api.release import Release
-from lockflight.insight.decisions import DEFERRED
-from lockflight.operations.decisions import Decider, Vote, is_repeated, require_unchanged
-from lockflight.operations.errors import InputError
-from lockflight.operations.matters import APPROVALS, APPROVED, REJECTED, WITHDRAWN, Decidable, Matter, release_name
-from lockflight.operations.vote_effects import warnings_for
-from lockflight.policy.changes.decision_request import DecisionRequest
+from lockflight.insight.approvals.decisions import DEFERRED
+from lockflight.operations.approvals.decisions import Decider, Vote, is_repeated, require_unchanged
+from lockflight.operations.approvals.subjects import (
+    APPROVALS,
+    APPROVED,
+    REJECTED,
+    WITHDRAWN,
+    Decidable,
+    Matter,
+    release_name,
+)
+from lockflight.operations.approvals.vote_effects import warnings_for
+from lockflight.operations.common.errors import InputError
+from lockflight.policy.approvals.asked_roles import DecisionRequest
 from lockflight.ports.errors import GoneError, RefusedError
 from lockflight.web.session import PageSession
 from lockflight.web.visit import Visit

@@ -5,7 +5,7 @@ from typing import Final
 
 from lockflight.api.promotion import Promotion
 from lockflight.api.release import Release
-from lockflight.policy.terms.past_labels import PRESENT_OR_NOTABLE
+from lockflight.policy.releases.past_labels import PRESENT_OR_NOTABLE
 from lockflight.web.person import Person
 from lockflight.web.readable import ReadableObjects
 

@@ -2,7 +2,7 @@
 
 from collections.abc import Iterable
 
-from lockflight.operations.discovery import DEFAULT_ROOT, RulesReview, root_in, stacks_in
+from lockflight.operations.common.discovery import DEFAULT_ROOT, RulesReview, root_in, stacks_in
 from lockflight.ports.errors import RefusedError
 from lockflight.web.person import Person, Right
 

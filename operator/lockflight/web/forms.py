@@ -13,7 +13,7 @@ from typing import Final, Literal
 from aiohttp import web
 
 from lockflight.adapters.api_client import UnauthenticatedError
-from lockflight.policy.terms.placeholders import placeholder_error
+from lockflight.policy.common.placeholders import placeholder_error
 from lockflight.ports.errors import PortError, RefusedError
 from lockflight.web.decisions import plain
 from lockflight.web.visit import Visit, printable

@@ -22,9 +22,9 @@ from lockflight.api.promotion import Phase, Promotion
 from lockflight.api.release import Boarded, Obstacle, Release, Source
 from lockflight.api.schema import TOO_DEEP
 from lockflight.api.unreadable import advice
-from lockflight.insight.views.board import Stack, stacks
+from lockflight.insight.promotions.board import Stack, stacks
 from lockflight.memory.sharing import Sharing
-from lockflight.policy.terms.persons import Persons, persons_of
+from lockflight.policy.approvals.persons import Persons, persons_of
 
 log = structlog.get_logger()
 

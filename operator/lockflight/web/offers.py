@@ -20,24 +20,24 @@ from lockflight.api.kinds import CHANGE_REQUEST, FREEZE_WINDOW, PROMOTION, RELEA
 from lockflight.api.next_steps import StepAction
 from lockflight.api.promotion import Action, Promotion
 from lockflight.api.release import Release
-from lockflight.insight.displaced import find_displaced, has_displaced
-from lockflight.insight.views.board import ordered
-from lockflight.insight.views.next_steps import current
-from lockflight.operations.change_states import (
+from lockflight.insight.promotions.board import ordered
+from lockflight.insight.releases.displaced import find_displaced, has_displaced
+from lockflight.insight.steps.wording import current
+from lockflight.operations.calendar.freezes import requested_lift
+from lockflight.operations.changes.states import (
     why_no_hold_to_end,
     why_not_answerable,
     why_not_cancelable,
     why_not_editable,
 )
-from lockflight.operations.freezes import requested_lift
-from lockflight.policy.changes.following import followed_destination
-from lockflight.policy.changes.route_status import successor_of, takes_train
-from lockflight.policy.environments.effective import merge_baseline
-from lockflight.policy.environments.migrations import may_follow
-from lockflight.policy.promotion.canaries.requests import paused_canaries
-from lockflight.policy.snapshot import EffectiveEnvironment
-from lockflight.policy.terms.rights import APPROVAL_ROLES, ATTEST, EVIDENCE_TYPES
-from lockflight.policy.terms.versions import version_order
+from lockflight.policy.approvals.rights import APPROVAL_ROLES, ATTEST, EVIDENCE_TYPES
+from lockflight.policy.history.migrations import may_follow
+from lockflight.policy.promotions.canaries.progress import paused_canaries
+from lockflight.policy.promotions.gate_input import EffectiveEnvironment
+from lockflight.policy.releases.routes.automatic import followed_destination
+from lockflight.policy.releases.routes.status import successor_of, takes_train
+from lockflight.policy.releases.versions import version_order
+from lockflight.policy.rules.effective import merge_baseline
 from lockflight.ports.errors import RefusedError
 from lockflight.web.buttons import Offer, button_for
 from lockflight.web.person import Right

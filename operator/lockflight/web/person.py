@@ -20,9 +20,9 @@ from lockflight.api.kinds import AUDIT_RECORD, BY_NAME, ENVIRONMENT, LIVING, PRO
 from lockflight.api.models import AnyObject
 from lockflight.api.schema import METADATA_LIST, TOO_DEEP
 from lockflight.api.unreadable import advice, stack_of_record
-from lockflight.operations.manifests import edit_patch, trial_promotion
+from lockflight.operations.common.manifests import edit_patch, trial_promotion
+from lockflight.policy.approvals.rights import APPROVAL_ROLES
 from lockflight.policy.history.deliveries import DELIVERY_ACTIONS, DeliveryRecords
-from lockflight.policy.terms.rights import APPROVAL_ROLES
 from lockflight.ports.errors import GoneError, RefusedError
 
 _RIGHTS_FOR: Final = timedelta(seconds=60)

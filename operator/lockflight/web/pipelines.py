@@ -10,12 +10,12 @@ from lockflight.api.environment import Environment
 from lockflight.api.freezewindow import FreezeWindow, versions_in_force
 from lockflight.api.in_force import has_edit
 from lockflight.api.releasecalendar import ReleaseCalendar
-from lockflight.insight.views.board import PromotionOverview, archive_problems
-from lockflight.insight.views.pipeline import Freeze, Pipeline
+from lockflight.insight.promotions.board import PromotionOverview, archive_problems
+from lockflight.insight.promotions.pipeline import Freeze, Pipeline
 from lockflight.policy.calendar.freezes import freezes_for_target
 from lockflight.policy.calendar.times import InvalidTime
 from lockflight.policy.calendar.windows import Target, critical_freezes
-from lockflight.policy.terms.migration_text import describe_failure, way_on
+from lockflight.policy.history.migration_text import describe_failure, way_on
 from lockflight.web import offers
 from lockflight.web.buttons import Offer
 from lockflight.web.readable import ReadableObjects

@@ -15,21 +15,21 @@ from lockflight.api.next_steps import NextStep, StepAction
 from lockflight.api.promotion import Promotion
 from lockflight.api.release import Release
 from lockflight.api.releasecalendar import ReleaseCalendar
-from lockflight.insight.roles import required_roles
-from lockflight.insight.stack_objects import StackObjects
-from lockflight.insight.views.board import Stack, stacks
+from lockflight.insight.approvals.roles import required_roles
+from lockflight.insight.promotions.board import Stack, stacks
+from lockflight.insight.steps.stack_objects import StackObjects
+from lockflight.policy.approvals.persons import Persons
 from lockflight.policy.calendar.windows import calendars_for_tier
-from lockflight.policy.environments.effective import merge_baseline
 from lockflight.policy.history.outcomes import Outcomes
-from lockflight.policy.snapshot import EffectiveEnvironment
+from lockflight.policy.promotions.gate_input import EffectiveEnvironment
+from lockflight.policy.releases.groups import has_ended, is_open
+from lockflight.policy.rules.baselines import baseline_for_tier
+from lockflight.policy.rules.effective import merge_baseline
 from lockflight.policy.steps.changes import steps_to_authorize
 from lockflight.policy.steps.order import in_order
-from lockflight.policy.terms.baselines import baseline_for_tier
-from lockflight.policy.terms.companions import has_ended, is_open
-from lockflight.policy.terms.persons import Persons
 from lockflight.web.objects import WATCHED, Objects, Omitted
 from lockflight.web.person import Rights
-from lockflight.workflow.gather.steps import next_steps_of, stored_steps
+from lockflight.workflow.steps.objects import next_steps_of, stored_steps
 
 
 class ReadableObjects:

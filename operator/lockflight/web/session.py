@@ -11,8 +11,8 @@ from lockflight.adapters import api_client
 from lockflight.adapters.api_client import MERGE_PATCH, InvalidError, items_of, path_of
 from lockflight.api.common import API_VERSION, GROUP, VERSION
 from lockflight.api.kinds import Kind
-from lockflight.operations.errors import AlreadyExistsError, CliError, ForbiddenError, InputError, NotFoundError
-from lockflight.operations.manifests import Manifest
+from lockflight.operations.common.errors import AlreadyExistsError, CliError, ForbiddenError, InputError, NotFoundError
+from lockflight.operations.common.manifests import Manifest
 from lockflight.ports.errors import ConflictError, GoneError, NotPermittedError, PortError, RefusedError
 from lockflight.web.objects import WATCHED
 from lockflight.web.person import Right

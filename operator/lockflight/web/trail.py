@@ -11,9 +11,9 @@ from aiohttp import web
 
 from lockflight.api.auditrecord import AuditRecord
 from lockflight.api.common import Tier
-from lockflight.insight.views.audit import Scope
-from lockflight.operations.errors import ForbiddenError, InputError
-from lockflight.operations.reports import AuditReport, audit_report, quarter_period
+from lockflight.insight.audit.queries import Scope
+from lockflight.operations.audit.reports import AuditReport, audit_report, quarter_period
+from lockflight.operations.common.errors import ForbiddenError, InputError
 from lockflight.policy.calendar.times import read_day
 from lockflight.ports.errors import RefusedError
 from lockflight.web.session import PageSession

@@ -25,9 +25,7 @@ from lockflight.api.promotion import Action, Promotion
 from lockflight.api.release import Release, ReleaseType
 from lockflight.api.releasecalendar import ReleaseCalendar, TrainStatus
 from lockflight.api.standardchange import StandardChange
-from lockflight.insight.stack_objects import StackObjects
-from lockflight.insight.trains import by_calendar
-from lockflight.insight.views.train import (
+from lockflight.insight.calendar.train import (
     NoSuchTrain,
     Passenger,
     StackContent,
@@ -36,15 +34,17 @@ from lockflight.insight.views.train import (
     possible_passengers,
     train_view,
 )
-from lockflight.insight.views.train_dates import milestones
-from lockflight.insight.views.train_meeting import Meeting, Row, meeting_on, rows_of
-from lockflight.insight.views.train_steps import whole_steps
+from lockflight.insight.calendar.train_dates import milestones
+from lockflight.insight.calendar.train_meeting import Meeting, Row, meeting_on, rows_of
+from lockflight.insight.calendar.train_steps import whole_steps
+from lockflight.insight.calendar.trains import by_calendar
+from lockflight.insight.steps.stack_objects import StackObjects
 from lockflight.policy.calendar.times import InvalidTime
-from lockflight.policy.changes.past_builds import last_deployments, with_origins
-from lockflight.policy.forecast.outlook import Outlook
-from lockflight.policy.terms.past_labels import PAST_LABEL, Past, needed_releases
-from lockflight.policy.terms.request import Request
-from lockflight.policy.terms.versions import version_order
+from lockflight.policy.common.request import Request
+from lockflight.policy.gates.forecast.forecast_input import Outlook
+from lockflight.policy.releases.past_builds import last_deployments, with_origins
+from lockflight.policy.releases.past_labels import PAST_LABEL, Past, needed_releases
+from lockflight.policy.releases.versions import version_order
 from lockflight.web.details import with_details
 from lockflight.web.readable import ReadableObjects
 from lockflight.web.visit import Visit

@@ -20,9 +20,9 @@ from lockflight.api.common import GROUP
 from lockflight.api.environment import Environment
 from lockflight.api.kinds import AUDIT_RECORD, BY_NAME, CHANGE_REQUEST, ENVIRONMENT
 from lockflight.api.releasecalendar import ReleaseCalendar
-from lockflight.insight.views import wording
-from lockflight.policy.environments.outage import Outage, outages
-from lockflight.policy.terms.persons import Persons
+from lockflight.insight.common import wording
+from lockflight.policy.approvals.persons import Persons
+from lockflight.policy.targets.clusters.outage import Outage, outages
 from lockflight.ports.errors import RefusedError
 from lockflight.web.calendar_links import CalendarLinks
 from lockflight.web.objects import Objects

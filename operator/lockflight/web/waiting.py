@@ -12,13 +12,20 @@ from lockflight.api.models import Rule
 from lockflight.api.next_steps import DELIVERY_TEAM, PLATFORM_TEAM, REQUESTER, NextStep, StepAction
 from lockflight.api.promotion import Promotion
 from lockflight.api.release import Release
-from lockflight.insight.views.next_steps import current, is_due, who_is_next
-from lockflight.insight.views.rule import rule_title
-from lockflight.operations.agenda import rules_of
-from lockflight.operations.matters import APPROVALS, Matter, asked_to_approve_rule
-from lockflight.policy.account.request import subject
-from lockflight.policy.changes.decision_request import DecisionRequest
-from lockflight.policy.terms.rights import APPROVAL_ROLES, APPROVE, ATTEST, EVIDENCE_TYPES, RELEASE_MANAGER, SIGN_OFF
+from lockflight.insight.rules.rule import rule_title
+from lockflight.insight.steps.wording import current, is_due, who_is_next
+from lockflight.operations.approvals.agenda import rules_of
+from lockflight.operations.approvals.subjects import APPROVALS, Matter, asked_to_approve_rule
+from lockflight.policy.approvals.asked_roles import DecisionRequest
+from lockflight.policy.approvals.rights import (
+    APPROVAL_ROLES,
+    APPROVE,
+    ATTEST,
+    EVIDENCE_TYPES,
+    RELEASE_MANAGER,
+    SIGN_OFF,
+)
+from lockflight.policy.changes.account.request import subject
 from lockflight.web.buttons import Offer, button_for
 from lockflight.web.offers import may_lift
 from lockflight.web.person import Right

@@ -3,7 +3,7 @@
 from collections.abc import Iterable, Iterator
 from html import escape
 
-from lockflight.insight.documents.model import (
+from lockflight.insight.common.document import (
     BREACH,
     BREACH_COLORS,
     MARK_COLORS,

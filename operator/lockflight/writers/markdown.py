@@ -6,7 +6,7 @@ from itertools import zip_longest
 from textwrap import wrap
 from typing import Final
 
-from lockflight.insight.documents.model import Block, Document, Facts, Flow, Heading, Listed, Paragraph, Planner, Table
+from lockflight.insight.common.document import Block, Document, Facts, Flow, Heading, Listed, Paragraph, Planner, Table
 
 # Every ASCII mark that can mean something; < and & become entities, for HTML inside Markdown is HTML.
 # A parenthesis only means something behind a bracket.

@@ -17,8 +17,8 @@ from fpdf.enums import DocumentCompliance, MethodReturnValue, TableBordersLayout
 from fpdf.fonts import FontFace, TTFFont
 from fpdf.outline import OutlineSection
 
-from lockflight.insight.documents.cover import SIGNATURE
-from lockflight.insight.documents.model import (
+from lockflight.insight.common.cover import SIGNATURE
+from lockflight.insight.common.document import (
     BREACH,
     BREACH_COLORS,
     MARK_COLORS,

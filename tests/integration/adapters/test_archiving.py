@@ -12,9 +12,9 @@ from lockflight.adapters.clock import SystemClock
 from lockflight.adapters.kube import KubeCluster
 from lockflight.api.auditrecord import AuditAction, AuditRecord, AuditSubject
 from lockflight.devcluster.external import ClusterLike
+from lockflight.policy.approvals.persons import BUILT_IN
 from lockflight.policy.audit.archive import RESTORE_PREFIX, read_record, restore_order, stack_folder, start_of
 from lockflight.policy.audit.chain import AuditEntry, head_of
-from lockflight.policy.terms.persons import BUILT_IN
 from lockflight.ports.errors import ConflictError, UnreachableError
 from lockflight.workflow.audit.archive import Archiver
 from lockflight.workflow.audit.trail import AuditTrail

@@ -6,15 +6,15 @@ from typing import Any
 import pytest
 
 from lockflight.devcluster.external import ClusterLike
-from lockflight.policy.access.profiles import WORKLOAD_IDENTITY
-from lockflight.policy.live.facts import ref_of
-from lockflight.policy.live.manifest_comparison import (
+from lockflight.policy.common.digests import IgnoredFields
+from lockflight.policy.targets.access.profiles import WORKLOAD_IDENTITY
+from lockflight.policy.targets.drift.facts import ref_of
+from lockflight.policy.targets.drift.manifest_comparison import (
     affects_pods,
     compare_with_manifests,
     confirmed_drift,
     possible_drift,
 )
-from lockflight.policy.terms.digests import IgnoredFields
 from tests.real import new_namespace
 
 CONTAINER: dict[str, Any] = {

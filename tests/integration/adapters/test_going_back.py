@@ -10,9 +10,9 @@ import pytest
 from lockflight.adapters.api_client import KubeClient
 from lockflight.adapters.clock import SystemClock
 from lockflight.adapters.kube import KubeCluster
-from lockflight.policy.live.manifest_comparison import NOTHING_IGNORED, as_helm_applies, possible_drift
+from lockflight.policy.targets.drift.manifest_comparison import NOTHING_IGNORED, as_helm_applies, possible_drift
 from lockflight.ports.helm import ApplyOptions, HelmOutcome
-from lockflight.workflow.plans.one_way import find_kept_values
+from lockflight.workflow.plans.immutable import find_kept_values
 from lockflight.workflow.runtime.deps import Deps
 from tests.apiserver import connected
 from tests.integration.adapters.test_helm_everyday import (

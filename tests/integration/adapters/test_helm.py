@@ -16,7 +16,7 @@ import pytest
 
 from lockflight.adapters.api_client import KubeClient
 from lockflight.devcluster.external import ClusterLike
-from lockflight.policy.terms.plan import deployer_user
+from lockflight.policy.plans.model import deployer_user
 from lockflight.ports.charts import ChartError
 from lockflight.ports.errors import RefusedError
 from lockflight.ports.helm import HelmOutcome

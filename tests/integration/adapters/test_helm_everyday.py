@@ -16,13 +16,13 @@ from lockflight.adapters.helm import HelmCli
 from lockflight.adapters.target import LiveObjects
 from lockflight.api.release import Chart
 from lockflight.devcluster.external import ClusterLike
-from lockflight.policy.access.profiles import WORKLOAD_IDENTITY
-from lockflight.policy.live.facts import autoscaled, ref_of
-from lockflight.policy.live.manifest_comparison import compare_with_manifests
 from lockflight.policy.plans.definitions import DIGEST_LABEL, as_manifest
+from lockflight.policy.plans.model import deployer_user
 from lockflight.policy.plans.one_way import KeptValue
 from lockflight.policy.plans.repair import Repair
-from lockflight.policy.terms.plan import deployer_user
+from lockflight.policy.targets.access.profiles import WORKLOAD_IDENTITY
+from lockflight.policy.targets.drift.facts import autoscaled, ref_of
+from lockflight.policy.targets.drift.manifest_comparison import compare_with_manifests
 from lockflight.ports.charts import PulledChart
 from lockflight.ports.helm import ApplyOptions, HelmJob, HelmOutcome, HelmResult
 from tests.apiserver import connected

@@ -5,8 +5,8 @@ from pathlib import Path
 
 from lockflight.adapters.api_client import KubeClient
 from lockflight.adapters.target import LiveObjects
-from lockflight.policy.environments.pruning import metadata_to_spare
-from lockflight.policy.live.ownership import metadata_to_leave_behind
+from lockflight.policy.promotions.pruning import metadata_to_spare
+from lockflight.policy.targets.drift.ownership import metadata_to_leave_behind
 from lockflight.ports.helm import ApplyOptions, HelmOutcome
 from tests.apiserver import connected
 from tests.integration.adapters.test_helm_everyday import App, Manifest, app, chart, config_map

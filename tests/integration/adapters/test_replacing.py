@@ -8,7 +8,7 @@ from lockflight.adapters.api_client import KubeClient
 from lockflight.adapters.clock import SystemClock
 from lockflight.adapters.kube import KubeCluster
 from lockflight.devcluster.external import ClusterLike
-from lockflight.policy.terms.plan import deployer_user
+from lockflight.policy.plans.model import deployer_user
 from tests.apiserver import connected
 from tests.real import apply, new_namespace
 from tests.waiting import eventually

@@ -7,7 +7,7 @@ from pathlib import Path
 import pytest
 
 from lockflight.adapters.api_client import KubeClient
-from lockflight.policy.terms.plan import HelmStatus
+from lockflight.policy.plans.model import HelmStatus
 from lockflight.ports.helm import ApplyOptions, HelmOutcome
 from tests.apiserver import connected
 from tests.integration.adapters.test_helm_everyday import (

@@ -10,8 +10,8 @@ from lockflight.adapters.clock import SystemClock
 from lockflight.adapters.kube import KubeCluster
 from lockflight.api.auditrecord import AuditAction, AuditRecord, AuditSubject
 from lockflight.devcluster.external import ClusterLike
+from lockflight.policy.approvals.persons import BUILT_IN
 from lockflight.policy.audit.chain import AuditEntry
-from lockflight.policy.terms.persons import BUILT_IN
 from lockflight.ports.errors import RefusedError
 from lockflight.workflow.audit.trail import AuditTrail
 from tests.real import install_crds, new_namespace

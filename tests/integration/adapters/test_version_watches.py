@@ -12,7 +12,7 @@ from lockflight.adapters.api_client import KubeClient
 from lockflight.adapters.helm_storage import HelmStorage
 from lockflight.adapters.target import LiveObjects
 from lockflight.adapters.version_watches import VersionWatches
-from lockflight.policy.terms.plan import Ref, deployer_user
+from lockflight.policy.plans.model import Ref, deployer_user
 from lockflight.ports.errors import RefusedError
 from tests.fakes.clock import FakeClock
 from tests.real import new_namespace

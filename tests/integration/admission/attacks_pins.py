@@ -8,7 +8,7 @@ from uuid import uuid4
 import yaml
 
 from lockflight.api.deployer import CONSENT_ANNOTATION, PIN_ANNOTATION, TARGET_CLUSTER_LABEL, TARGET_LABEL, tool_account
-from lockflight.policy.terms.plan import pin_user
+from lockflight.policy.plans.model import pin_user
 
 from .attacks_guard import DRY, Act, Tries
 from .world import MERGE_PATCH, World, digest

@@ -10,7 +10,7 @@ import pytest
 
 from lockflight.devcluster.external import ClusterLike
 from lockflight.devcluster.state import CommandFailedError
-from lockflight.policy.access.guard import closed_sessions, guard_change_lines, with_closed_session
+from lockflight.policy.targets.access.guard import closed_sessions, guard_change_lines, with_closed_session
 
 from .attacks_guard import (
     DELETE_POD,

@@ -11,7 +11,7 @@ from lockflight.admission.manifest import Check, Match, validating
 from lockflight.admission.shipped import dump
 from lockflight.api.identities import NO_IDENTITIES, Identities
 from lockflight.devcluster.external import ClusterLike
-from lockflight.policy.terms.persons import BUILT_IN, Persons
+from lockflight.policy.approvals.persons import BUILT_IN, Persons
 from tests import names
 
 from .attacks_governance import rule

@@ -7,9 +7,9 @@ import pytest
 
 from lockflight.api.deployer import DeployerType, Tool, tool_account
 from lockflight.devcluster.external import ClusterLike
-from lockflight.policy.terms.plan import pin_user
-from lockflight.policy.tools.argocd import Application
-from lockflight.policy.tools.objects import Patch, Request, Site
+from lockflight.policy.plans.model import pin_user
+from lockflight.policy.targets.deployers.argocd import Application
+from lockflight.policy.targets.deployers.objects import Patch, Request, Site
 
 from .attacks_guard import DRY, configmap
 from .attacks_pins import (

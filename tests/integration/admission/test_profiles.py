@@ -10,7 +10,7 @@ from urllib3 import HTTPHeaderDict
 from lockflight.admission.shipped import policies
 from lockflight.admission.writers import Guard, by_subject
 from lockflight.devcluster.external import ClusterLike
-from lockflight.policy.access.profiles import PROFILES
+from lockflight.policy.targets.access.profiles import PROFILES
 from tests.apiserver import ApiServer, RequestRefusedError, connected
 from tests.documents import parsed
 

@@ -8,7 +8,7 @@ import yaml
 
 from lockflight.assets import asset
 from lockflight.devcluster.external import ClusterLike
-from lockflight.policy.terms.plan import deployer_user
+from lockflight.policy.plans.model import deployer_user
 
 from .world import API, MERGE_PATCH, STACK, TARGET, RefusedError, World, entry
 

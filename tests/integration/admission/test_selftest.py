@@ -16,13 +16,13 @@ from lockflight.api.changerequest import ChangeRequest
 from lockflight.api.common import ENVIRONMENT_LABEL, STACK_LABEL
 from lockflight.api.promotion import Promotion
 from lockflight.devcluster.external import ClusterLike
-from lockflight.policy.access.guard import TargetNamespace
-from lockflight.policy.access.selftest import PolicyComparison, compare_policies, policy_digests
-from lockflight.policy.snapshot import PartialInput
+from lockflight.policy.promotions.gate_input import PartialInput
+from lockflight.policy.targets.access.guard import TargetNamespace
+from lockflight.policy.targets.access.selftest import PolicyComparison, compare_policies, policy_digests
 from lockflight.ports.errors import RefusedError
 from lockflight.ports.kubernetes import Forgery
-from lockflight.workflow.gather import selftest
 from lockflight.workflow.runtime.store import Store
+from lockflight.workflow.targets.access import selftest
 from tests.unit.policy import builders
 from tests.unit.workflow.deps import make_deps
 

@@ -16,9 +16,9 @@ from lockflight.api.common import STATIC_SUFFIX
 from lockflight.assets import asset
 from lockflight.devcluster.cluster import Cluster
 from lockflight.devcluster.state import private_folder
-from lockflight.policy.access.selftest import AdmissionStatus
-from lockflight.workflow.gather import selftest
+from lockflight.policy.targets.access.selftest import AdmissionStatus
 from lockflight.workflow.runtime.context import Options
+from lockflight.workflow.targets.access import selftest
 from tests.apiserver import connected
 from tests.unit.workflow.deps import make_deps
 

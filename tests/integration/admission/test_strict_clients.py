@@ -6,7 +6,7 @@ from dataclasses import dataclass, replace
 import pytest
 
 from lockflight.devcluster.external import ClusterLike
-from lockflight.policy.access.guard import with_closed_session
+from lockflight.policy.targets.access.guard import with_closed_session
 from tests.printed import commands_in, problem_of
 from tests.scans import SCAN_REPORT
 

@@ -5,8 +5,8 @@ from hypothesis import example, given, settings
 from hypothesis import strategies as st
 
 from lockflight.devcluster.external import ClusterLike
+from lockflight.policy.common.yaml import YamlError, read_document
 from lockflight.policy.plans.manifests import ManifestError, read_manifest
-from lockflight.policy.plans.yaml import YamlError, read_document
 
 from .server import NAMESPACE, RefusedError, Server
 

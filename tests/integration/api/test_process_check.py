@@ -10,7 +10,7 @@ import pytest
 import yaml
 
 from lockflight.api.kinds import KINDS
-from lockflight.cli.process_sources import InvalidFileError, parse_source, read_texts
+from lockflight.cli.rules.process_sources import InvalidFileError, parse_source, read_texts
 from lockflight.crdgen import structural
 from lockflight.devcluster.external import ClusterLike
 

@@ -14,7 +14,7 @@ from pydantic import ValidationError
 from lockflight.api.common import CREATOR_ANNOTATION, EDITORS_ANNOTATION
 from lockflight.api.kinds import BY_NAME
 from lockflight.cli.client import Identity
-from lockflight.operations.errors import CliError
+from lockflight.operations.common.errors import CliError
 from tests.simulation.process.stage import ProcessStage
 from tests.unit.cli.fakes import Clock, FakeApi, lease, run
 

@@ -4,7 +4,7 @@ import json
 from datetime import datetime, timedelta
 
 from lockflight.api.release import Release
-from lockflight.policy.retention.needs import rollback_releases
+from lockflight.policy.audit.retention.needs import rollback_releases
 from lockflight.workflow.audit.helm_comparison import RecordComparer
 from tests.simulation.judge.model import PRODUCTION, UAT
 from tests.simulation.judge.process import checks

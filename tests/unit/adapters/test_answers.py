@@ -19,9 +19,9 @@ from lockflight.adapters.prometheus import PrometheusServers
 from lockflight.adapters.registry_client import RegistryClient
 from lockflight.adapters.signatures import SignedWebhook
 from lockflight.adapters.tickets.http import Http
-from lockflight.policy.analysis.servers import MetricsServer
 from lockflight.policy.notifications.addresses import HTTP, parse_address
 from lockflight.policy.notifications.payloads import Post
+from lockflight.policy.promotions.analysis.servers import MetricsServer
 from lockflight.ports.errors import BusyError, GoneError, NotSentError, PortError, RefusedError, UnreachableError
 from tests.fakes.clock import START, FakeClock
 

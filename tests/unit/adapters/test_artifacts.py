@@ -15,7 +15,7 @@ from lockflight.adapters.logins import Logins
 from lockflight.adapters.registry_client import RegistryClient
 from lockflight.adapters.tools import AnyTools
 from lockflight.api.deployer import CONSENT_ANNOTATION, TARGET_LABEL
-from lockflight.policy.tools.artifact import blob_digest, build_artifact
+from lockflight.policy.targets.deployers.artifact import blob_digest, build_artifact
 from lockflight.ports.errors import GoneError, RefusedError
 from tests.fakes import FakeClock
 from tests.unit.policy.test_tools import ARGO_CD, FLUX, obj

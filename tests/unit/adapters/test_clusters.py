@@ -14,7 +14,7 @@ from lockflight.adapters.helm import HelmCli
 from lockflight.adapters.kube import KubeCluster
 from lockflight.adapters.routing import AnyHelm, AnyTarget
 from lockflight.adapters.tunnel import Tunnels
-from lockflight.policy.access.kubeconfig import ClusterAccess
+from lockflight.policy.targets.clusters.kubeconfig import ClusterAccess
 from lockflight.ports.errors import NotLeaderError, PortError, UnreachableError
 from lockflight.ports.helm import HelmOutcome, HelmResult
 from tests.contenders import HandClock

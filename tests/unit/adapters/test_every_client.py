@@ -24,8 +24,8 @@ from lockflight.adapters.signatures import SignedWebhook
 from lockflight.agent import Agent, AgentSettings
 from lockflight.cli.client import Server as CommandLine
 from lockflight.handlers.kopf_runtime import log_in
-from lockflight.operations.errors import CliError
-from lockflight.policy.access.kubeconfig import ClusterAccess, read_kubeconfig
+from lockflight.operations.common.errors import CliError
+from lockflight.policy.targets.clusters.kubeconfig import ClusterAccess, read_kubeconfig
 from lockflight.ports.errors import PortError, UnreachableError
 from lockflight.web import local
 from tests.company_network import HOST, PAGE, OldAuthority, Proxy, Server

@@ -4,8 +4,8 @@ import pytest
 
 from lockflight.api.reviews import Reviews, SourceRequest
 from lockflight.connector.source_reading import read_source
-from lockflight.policy.source.chain import History
-from lockflight.policy.source.commits import judge_commits
+from lockflight.policy.supply_chain.reviews.chain import History
+from lockflight.policy.supply_chain.reviews.commits import judge_commits
 from tests.git_stand_ins import GitHubStandIn
 
 

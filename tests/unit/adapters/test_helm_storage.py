@@ -12,7 +12,7 @@ import pytest
 from lockflight.adapters import helm_storage
 from lockflight.adapters.api_client import KubeClient
 from lockflight.adapters.helm_storage import HelmStorage, stored
-from lockflight.policy.terms.plan import HelmStatus
+from lockflight.policy.plans.model import HelmStatus
 from lockflight.ports.errors import UnreachableError
 
 

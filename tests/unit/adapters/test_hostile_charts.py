@@ -16,9 +16,10 @@ from lockflight.adapters.api_client import KubeClient
 from lockflight.adapters.clock import SystemClock
 from lockflight.adapters.helm import HelmCli
 from lockflight.adapters.helm_program import Capabilities, HelmEnvironment, HelmMemory
-from lockflight.policy.plans import manifests, yaml
-from lockflight.policy.plans.plan import component_plan
-from lockflight.policy.terms.plan import PlannedComponent, PlanProblem
+from lockflight.policy.common import yaml
+from lockflight.policy.plans import manifests
+from lockflight.policy.plans.building import component_plan
+from lockflight.policy.plans.model import PlannedComponent, PlanProblem
 from lockflight.ports.charts import ChartError, PulledChart
 from lockflight.ports.helm import HelmJob, RenderError
 from tests.fakes.charts import describe

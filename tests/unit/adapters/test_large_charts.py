@@ -8,7 +8,7 @@ from lockflight.adapters.helm_program import split
 from lockflight.adapters.target import LiveObjects
 from lockflight.memory import MIB
 from lockflight.memory.large_work import LargeWork
-from lockflight.policy.terms.plan import Ref
+from lockflight.policy.plans.model import Ref
 from lockflight.ports.errors import GoneError
 
 API = "apiextensions.k8s.io/v1"

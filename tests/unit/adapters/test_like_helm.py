@@ -18,9 +18,9 @@ from lockflight.adapters.helm_engine import HelmCommands
 from lockflight.adapters.helm_program import Capabilities, HelmEnvironment
 from lockflight.adapters.helm_render import HelmRenderer
 from lockflight.api.release import Chart
-from lockflight.policy.plans.values import parse_values
-from lockflight.policy.terms.digests import canonical_digest
-from lockflight.policy.terms.versions import is_same_chart_version
+from lockflight.policy.common.digests import canonical_digest
+from lockflight.policy.plans.values.merging import parse_values
+from lockflight.policy.releases.versions import is_same_chart_version
 from lockflight.ports.charts import PulledChart
 from lockflight.ports.helm import HelmJob
 from tests.exploring import examples

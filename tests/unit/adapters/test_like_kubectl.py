@@ -20,8 +20,8 @@ from lockflight.adapters.helm_program import HelmEnvironment
 from lockflight.cli import connection
 from lockflight.cli.client import Server as CommandLine
 from lockflight.handlers import kopf_runtime
-from lockflight.operations.errors import CliError
-from lockflight.policy.access.kube_context import read_context
+from lockflight.operations.common.errors import CliError
+from lockflight.policy.targets.clusters.kube_context import read_context
 from lockflight.ports.errors import PortError, UnreachableError
 from lockflight.web import local
 from tests.company_network import HOST, PAGE, OldAuthority, Proxy

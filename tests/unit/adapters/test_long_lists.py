@@ -12,7 +12,7 @@ from aiohttp.test_utils import TestServer
 from lockflight.adapters.api_client import KubeClient
 from lockflight.api.kinds import AUDIT_RECORD, BY_NAME, Kind
 from lockflight.cli.client import Server
-from lockflight.operations.errors import CliError
+from lockflight.operations.common.errors import CliError
 from lockflight.ports.errors import UnreachableError
 
 TIMEOUT = 0.05

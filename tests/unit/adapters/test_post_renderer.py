@@ -16,7 +16,7 @@ from lockflight.policy.plans import images
 from lockflight.policy.plans.approved_objects import ApprovedObjects
 from lockflight.policy.plans.footprint import build_footprint
 from lockflight.policy.plans.manifests import read_manifest
-from lockflight.policy.terms.plan import Footprint
+from lockflight.policy.plans.model import Footprint
 from tests.unit.adapters.test_hostile_charts import packed
 from tests.unit.charts.helm import HELM, ROOT
 

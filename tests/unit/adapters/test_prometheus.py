@@ -8,7 +8,7 @@ from aiohttp import web
 from aiohttp.test_utils import TestServer
 
 from lockflight.adapters.prometheus import MAX_ANSWER_BYTES, PrometheusServers
-from lockflight.policy.analysis.servers import MetricsServer
+from lockflight.policy.promotions.analysis.servers import MetricsServer
 from lockflight.ports.errors import PortError
 from lockflight.ports.metrics_servers import InvalidQueryError, notes_of
 

@@ -20,7 +20,7 @@ from pydantic import ValidationError
 from lockflight.adapters import network
 from lockflight.adapters.prometheus import PrometheusServers
 from lockflight.adapters.prometheus_logins import _audience
-from lockflight.policy.analysis.servers import MetricsServer
+from lockflight.policy.promotions.analysis.servers import MetricsServer
 from lockflight.ports.errors import PortError
 from tests.clouds import REGION, Aws, Azure, Google, Response, Service, as_json, certificates, moto
 from tests.unit.adapters.test_prometheus import NOW, ONE

@@ -15,7 +15,7 @@ from lockflight.adapters.logins import Logins
 from lockflight.adapters.registry_client import RegistryClient
 from lockflight.adapters.registry_signatures import RegistrySignatures
 from lockflight.api.signatures import SIGNATURE, SLSA_V1
-from lockflight.policy.signatures.trust import Anchors, content_digest
+from lockflight.policy.supply_chain.trusted_signers import Anchors, content_digest
 from lockflight.ports.errors import BusyError, PortError
 from lockflight.ports.signatures import SignedDocuments
 from tests.fakes import FakeClock

@@ -14,7 +14,7 @@ from cryptography.hazmat.primitives.asymmetric import ec, ed25519, rsa
 from lockflight.adapters import sigstore_verifier
 from lockflight.adapters.signatures import SignatureVerifier
 from lockflight.api.environment_rules import Trust
-from lockflight.policy.terms.rights import Signer, TrustedSignature, UntrustedSignature
+from lockflight.policy.approvals.rights import Signer, TrustedSignature, UntrustedSignature
 from tests.signing import ISSUER, SUBJECT, Private, Sigstore, b64, envelope, p256, pem, statement
 
 CHART = "sha256:" + "c" * 64

@@ -14,7 +14,7 @@ from lockflight.adapters import sigstore_verifier
 from lockflight.adapters.cosign_layers import ATTESTATION_LAYER, SIGNATURE_LAYER, layer_document
 from lockflight.adapters.signed_documents import verify_document
 from lockflight.api.signatures import SIGNATURE, SLSA_V1, VerifiedSignature
-from lockflight.policy.signatures.trust import Anchors, content_digest, fingerprint
+from lockflight.policy.supply_chain.trusted_signers import Anchors, content_digest, fingerprint
 from lockflight.ports.signatures import Verification, VerifierError
 from tests.signing import ISSUER, SUBJECT, Sigstore, about, b64, envelope, p256, pem, sign, simple_signing
 

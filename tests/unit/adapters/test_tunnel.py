@@ -17,7 +17,7 @@ from yarl import URL
 from lockflight.adapters import tunnel
 from lockflight.adapters.tunnel import LARGEST_ANSWER, LARGEST_REQUEST, Tunnels, may_connect, pack_message
 from lockflight.agent import Agent, AgentSettings, local_url
-from lockflight.policy.access.kubeconfig import ClusterAccess
+from lockflight.policy.targets.clusters.kubeconfig import ClusterAccess
 from lockflight.ports.errors import UnreachableError
 from tests.waiting import until
 

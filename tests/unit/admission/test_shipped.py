@@ -8,7 +8,7 @@ import json
 from lockflight.admission.manifest import OPERATOR
 from lockflight.admission.shipped import KUSTOMIZATION, earlier_target_policies, policies
 from lockflight.admission.writers import Guard
-from lockflight.policy.environments.clusters import OLDEST_TARGET_VERSION
+from lockflight.policy.targets.clusters.readiness import OLDEST_TARGET_VERSION
 from tests.documents import ROOT
 from tests.upgrade.releases import LATEST, VERSIONS, commit_of
 

@@ -11,7 +11,7 @@ from lockflight.admission.manifest import OPERATOR
 from lockflight.admission.stamps import MARK, STAMPS, Installation, Request
 from lockflight.api.deployer import TOOL_NAMESPACE_ANNOTATION
 from lockflight.api.identities import Identities
-from lockflight.policy.terms.persons import Persons
+from lockflight.policy.approvals.persons import Persons
 
 Object = dict[str, Any]
 GROUP = "lockflight-break-glass"

@@ -8,11 +8,11 @@ from pydantic import ValidationError
 from lockflight.api import reasons
 from lockflight.api.common import API_VERSION
 from lockflight.api.environment import EnvironmentSpec, EnvironmentStatus
-from lockflight.cli.process_schema import validate
 from lockflight.formats import spellings
 from lockflight.policy.changes.unauthorized import Finding, continued_finding, finding_of
-from lockflight.policy.live.manifest_comparison import Difference
-from lockflight.policy.terms.plan import Ref
+from lockflight.policy.plans.model import Ref
+from lockflight.policy.targets.drift.manifest_comparison import Difference
+from lockflight.readers.crd_schema import validate
 from tests.documents import ROOT
 
 RENAMED = (*spellings.FIELDS, *spellings.VALUES)

@@ -11,7 +11,7 @@ from click.testing import CliRunner, Result
 from lockflight.admission.__main__ import main
 from lockflight.api.environment import Environment
 from lockflight.api.kinds import BY_NAME
-from lockflight.policy.environments.effective import merge_baseline
+from lockflight.policy.rules.effective import merge_baseline
 from tests.documents import parsed
 
 from .helm import ROOT, template

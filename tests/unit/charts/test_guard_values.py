@@ -8,7 +8,7 @@ import pytest
 
 from lockflight.admission.shipped import KUSTOMIZATION, installed
 from lockflight.admission.writers import LINE, PLATFORMS
-from lockflight.policy.access.selftest import policy_digests
+from lockflight.policy.targets.access.selftest import policy_digests
 from tests.documents import parsed
 
 from .helm import ROOT, ChartError, find, names, template

@@ -4,7 +4,7 @@ from typing import Any
 
 import pytest
 
-from lockflight.policy.terms.plan import deployer_user
+from lockflight.policy.plans.model import deployer_user
 
 from .helm import KEY, find, rights, template
 

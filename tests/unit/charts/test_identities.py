@@ -5,7 +5,7 @@ from pydantic import ValidationError
 
 from lockflight.admission.shipped import installed
 from lockflight.api.identities import Identities
-from lockflight.policy.access.selftest import policy_digests
+from lockflight.policy.targets.access.selftest import policy_digests
 from lockflight.settings import Settings
 from tests.names import VALUES
 

@@ -6,7 +6,7 @@ from typing import Any
 import pytest
 import yaml
 
-from lockflight.policy.limits.outlook import WARNING_PERIOD
+from lockflight.policy.audit.limits.report import WARNING_PERIOD
 from lockflight.settings import Settings
 
 from .helm import KEY, ROOT, ChartError, find, names, template

@@ -6,7 +6,7 @@ from typing import Any
 import pytest
 
 from lockflight.api.kinds import KINDS, LIVING
-from lockflight.operations.discovery import root_in
+from lockflight.operations.common.discovery import root_in
 from lockflight.settings import Settings
 
 from .helm import KEY, ROOT, ChartError, find, names, rights, run, template

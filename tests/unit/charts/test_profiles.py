@@ -9,9 +9,9 @@ from lockflight.admission import shipped
 from lockflight.admission.shipped import earlier_target_policies, installed
 from lockflight.admission.writers import Guard
 from lockflight.api.profiles import PROFILE_LINE, STATELESS_KIND, Writers
-from lockflight.policy.access.profiles import PROFILES
-from lockflight.policy.access.selftest import policy_digests
-from lockflight.policy.live.facts import pod_specs
+from lockflight.policy.targets.access.profiles import PROFILES
+from lockflight.policy.targets.access.selftest import policy_digests
+from lockflight.policy.targets.drift.facts import pod_specs
 
 from .helm import ROOT, ChartError, find, template
 

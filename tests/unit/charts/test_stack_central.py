@@ -4,10 +4,10 @@ import pytest
 
 from lockflight.api.address import address_of
 from lockflight.api.deployer import TOOL_NAMESPACE_ANNOTATION, Deployer, ToolStatus, deployer_in_plan, tool_in
-from lockflight.policy.access.rbac import access_level
-from lockflight.policy.terms.plan import tool_of
-from lockflight.policy.tools.artifact import tool_labels
-from lockflight.policy.tools.objects import Site
+from lockflight.policy.plans.model import tool_of
+from lockflight.policy.targets.access.rbac import access_level
+from lockflight.policy.targets.deployers.artifact import tool_labels
+from lockflight.policy.targets.deployers.objects import Site
 
 from .helm import ChartError, find, names
 from .test_stack_tools import REPOSITORY, TARGET, stack

@@ -6,8 +6,8 @@ import pytest
 
 from lockflight.api.environment import Environment
 from lockflight.api.environment_rules import LADDER_ROLES
-from lockflight.policy.retention.prune_guard import ARGO_CD, FLUX
-from lockflight.policy.terms.plan import access_user, deployer_user
+from lockflight.policy.audit.retention.prune_guard import ARGO_CD, FLUX
+from lockflight.policy.plans.model import access_user, deployer_user
 
 from .helm import ROOT, ChartError, find, names, rights, run, template
 

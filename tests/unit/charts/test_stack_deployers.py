@@ -12,8 +12,8 @@ import yaml
 from click.testing import CliRunner
 
 from lockflight.api.deployer import DEFAULT_NAMESPACES, Tool
-from lockflight.cli.stack import stack
-from lockflight.insight.deployers.objects import Placement, tool_objects
+from lockflight.cli.rules.stack import stack
+from lockflight.insight.targets.deployers.objects import Placement, tool_objects
 from tests.documents import ROOT
 
 from .helm import find, names, template

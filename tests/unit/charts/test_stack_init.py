@@ -9,9 +9,9 @@ from click.testing import CliRunner, Result
 from lockflight.api.common import Tier
 from lockflight.api.environment import Environment
 from lockflight.cli.main import cli
-from lockflight.cli.stack import stack
-from lockflight.operations.discovery import DEFAULT_ROOT
-from lockflight.policy.environments.effective import merge_baseline
+from lockflight.cli.rules.stack import stack
+from lockflight.operations.common.discovery import DEFAULT_ROOT
+from lockflight.policy.rules.effective import merge_baseline
 from tests.unit.cli import fakes
 from tests.unit.cli.test_whereabouts import Company
 

@@ -10,7 +10,7 @@ import yaml
 from click.testing import CliRunner, Result
 
 from lockflight.api.environment import Environment
-from lockflight.cli.stack import stack
+from lockflight.cli.rules.stack import stack
 
 from .helm import HELM, ROOT, ChartError, find, names, rights, template
 

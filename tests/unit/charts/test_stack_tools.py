@@ -5,7 +5,7 @@ from typing import Any
 import pytest
 
 from lockflight.api.deployer import DEFAULT_NAMESPACES, TOOL_NAMESPACE_ANNOTATION, DeployerType, tool_account
-from lockflight.policy.terms.plan import pin_user
+from lockflight.policy.plans.model import pin_user
 
 from .helm import ChartError, find, names, rights, template
 

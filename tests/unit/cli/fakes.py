@@ -13,7 +13,7 @@ from lockflight.api.kinds import Kind
 from lockflight.cli.app import App
 from lockflight.cli.client import Identity, Manifest
 from lockflight.cli.main import cli
-from lockflight.operations.errors import AlreadyExistsError, CliError, NotFoundError
+from lockflight.operations.common.errors import AlreadyExistsError, CliError, NotFoundError
 
 NOW = datetime(2026, 11, 24, 12, 0, tzinfo=UTC)
 STACK = "payments"

@@ -5,12 +5,12 @@ from datetime import UTC, date, datetime, timedelta
 from lockflight.api.common import Tier
 from lockflight.api.release import Release
 from lockflight.api.releasecalendar import ReleaseCalendar
-from lockflight.cli.process import manifest_of
-from lockflight.cli.process_template import Company, Freeze, default_first_release, write_setup
-from lockflight.insight.process.conflicts import find_conflicts
-from lockflight.insight.process.rehearsal import rehearse
-from lockflight.insight.process.rules import Process
-from lockflight.operations.discovery import DEFAULT_ROOT
+from lockflight.builders.process_template import Company, Freeze, default_first_release, write_setup
+from lockflight.cli.rules.process import manifest_of
+from lockflight.insight.rules.process.conflicts import find_conflicts
+from lockflight.insight.rules.process.rehearsal import rehearse
+from lockflight.insight.rules.process.rules import Process
+from lockflight.operations.common.discovery import DEFAULT_ROOT
 from lockflight.policy.calendar.boarding import assign_train
 from lockflight.policy.calendar.freezes import freezes_for_target, frozen_trains
 from lockflight.policy.calendar.trains import calendar_state, past_trains, trains

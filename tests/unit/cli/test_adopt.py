@@ -10,9 +10,9 @@ import yaml
 
 from lockflight.api.environment import Environment
 from lockflight.api.release import WITHHELD, Release
-from lockflight.cli.adoption.build import Builder
-from lockflight.operations.errors import CliError
-from lockflight.policy.environments.effective import merge_baseline
+from lockflight.builders.adoption.build import Builder
+from lockflight.operations.common.errors import CliError
+from lockflight.policy.rules.effective import merge_baseline
 from tests.unit.cli.fakes import FakeApi, run
 
 LIST = "secrets?labelSelector=owner%3Dhelm%2Cstatus%3Ddeployed"

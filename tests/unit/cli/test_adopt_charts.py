@@ -9,11 +9,11 @@ from typing import Any
 import pytest
 import yaml
 
-from lockflight.cli.adoption.build import Builder, Built
-from lockflight.cli.adoption.helm_record import HelmRecord
-from lockflight.cli.adoption.origin import Parameter, Part
-from lockflight.cli.manifests.chart import GeneratedChart
-from lockflight.operations.errors import CliError
+from lockflight.builders.adoption.build import Builder, Built
+from lockflight.builders.adoption.helm_record import HelmRecord
+from lockflight.builders.adoption.origin import Parameter, Part
+from lockflight.builders.manifests.chart import GeneratedChart
+from lockflight.operations.common.errors import CliError
 from tests.unit.charts.helm import HELM
 
 PUBLISHED = {"oci": "oci://registry.example/shop", "version": "1.0.0"}

@@ -6,11 +6,11 @@ from typing import Any
 
 import pytest
 
-from lockflight.cli.adoption.comparison import Comparison, drafted_values
-from lockflight.cli.adoption.helm_record import HelmRecord
-from lockflight.cli.adoption.withheld import Secrecy
-from lockflight.cli.local_chart import LocalChart
-from lockflight.operations.errors import CliError
+from lockflight.builders.adoption.comparison import Comparison, drafted_values
+from lockflight.builders.adoption.helm_record import HelmRecord
+from lockflight.builders.adoption.withheld import Secrecy
+from lockflight.builders.local_chart import LocalChart
+from lockflight.operations.common.errors import CliError
 from tests.unit.charts.helm import HELM
 
 TEMPLATE = "apiVersion: v1\nkind: ConfigMap\nmetadata: {name: web}\ndata:\n  file: {{ %s | quote }}\n"

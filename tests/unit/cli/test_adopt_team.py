@@ -12,11 +12,11 @@ import pytest
 import yaml
 
 from lockflight.api.release import WITHHELD
-from lockflight.cli.adoption.build import Builder
-from lockflight.cli.adoption.withheld import Secrecy, text_paths
-from lockflight.cli.adoption.yaml_edit import edited
-from lockflight.cli.local_chart import LocalChart
-from lockflight.operations.errors import CliError, ForbiddenError, NotFoundError
+from lockflight.builders.adoption.build import Builder
+from lockflight.builders.adoption.withheld import Secrecy, text_paths
+from lockflight.builders.adoption.yaml_edit import edited
+from lockflight.builders.local_chart import LocalChart
+from lockflight.operations.common.errors import CliError, ForbiddenError, NotFoundError
 from tests.unit.cli.fakes import DIGEST, FakeApi, run
 
 TEAM = """\
@@ -99,7 +99,7 @@ def api(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Cluster:
 
     monkeypatch.setattr(Builder, "pull", pull)
     monkeypatch.setattr(LocalChart, "manifest", manifest)
-    monkeypatch.setattr("lockflight.cli.adoption.team.render_stack", lambda *_: "")
+    monkeypatch.setattr("lockflight.cli.targets.adoption.team.render_stack", lambda *_: "")
     monkeypatch.chdir(tmp_path)
     Path("team.yaml").write_text(TEAM)
     return Cluster()

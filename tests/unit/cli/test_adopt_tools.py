@@ -14,18 +14,18 @@ import yaml
 from lockflight.api.deployer import DeployerType
 from lockflight.api.environment import EnvironmentSpec
 from lockflight.api.release import WITHHELD
-from lockflight.cli.adoption.argocd import read_application
-from lockflight.cli.adoption.build import Builder, Built
-from lockflight.cli.adoption.command import _notes_on_secrets
-from lockflight.cli.adoption.draft import Draft, Goal, draft_components, images_by_tag
-from lockflight.cli.adoption.flux import read_helm_release, read_kustomization
-from lockflight.cli.adoption.origin import GitPath, Parameter, ValuesFile
-from lockflight.cli.adoption.projects import OldProject
-from lockflight.cli.adoption.reader import Reader
-from lockflight.cli.adoption.stack import Stack
-from lockflight.cli.adoption.steps import steps_of
-from lockflight.cli.adoption.texts import substitute, with_parameter
-from lockflight.operations.errors import CliError
+from lockflight.builders.adoption.argocd import read_application
+from lockflight.builders.adoption.build import Builder, Built
+from lockflight.builders.adoption.draft import Draft, Goal, draft_components, images_by_tag
+from lockflight.builders.adoption.flux import read_helm_release, read_kustomization
+from lockflight.builders.adoption.origin import GitPath, Parameter, ValuesFile
+from lockflight.builders.adoption.projects import OldProject
+from lockflight.builders.adoption.steps import steps_of
+from lockflight.builders.adoption.texts import substitute, with_parameter
+from lockflight.cli.targets.adoption.command import _notes_on_secrets
+from lockflight.cli.targets.adoption.reader import Reader
+from lockflight.cli.targets.adoption.stack import Stack
+from lockflight.operations.common.errors import CliError
 
 APPLICATION = """
 kind: Application

@@ -9,15 +9,15 @@ import pytest
 import yaml
 from click.testing import CliRunner
 
-from lockflight.cli.adoption.build import Builder, Built
-from lockflight.cli.adoption.command import _tool_objects
-from lockflight.cli.adoption.draft import Draft, DraftedComponent, Goal
+from lockflight.builders.adoption.build import Builder, Built
+from lockflight.builders.adoption.draft import Draft, DraftedComponent, Goal
 from lockflight.cli.app import App
 from lockflight.cli.main import cli
-from lockflight.insight.deployers.application_sets import application_sets
-from lockflight.insight.deployers.objects import tool_objects
+from lockflight.cli.targets.adoption.command import _tool_objects
 from lockflight.insight.doctor.installations import installation_findings
-from lockflight.policy.tools.argocd import APPLICATION
+from lockflight.insight.targets.deployers.application_sets import application_sets
+from lockflight.insight.targets.deployers.objects import tool_objects
+from lockflight.policy.targets.deployers.argocd import APPLICATION
 from tests.unit.charts.helm import HELM
 from tests.unit.cli.test_adopt_tools import PROJECT
 from tests.unit.cli.test_doctor import Cluster, may

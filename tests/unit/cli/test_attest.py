@@ -4,7 +4,7 @@ from typing import Any
 
 import pytest
 
-from lockflight.operations.errors import ForbiddenError
+from lockflight.operations.common.errors import ForbiddenError
 from tests.unit.cli.fakes import DIGEST, STACK, FakeApi, obj, run
 
 NAME = "payments-2.4.0-production"

@@ -6,9 +6,9 @@ from typing import Any
 
 import pytest
 
-from lockflight.cli.readers.files import MAX_BYTES
-from lockflight.cli.readers.text import ReportError
-from lockflight.operations.errors import ForbiddenError
+from lockflight.operations.common.errors import ForbiddenError
+from lockflight.readers.reports.files import MAX_BYTES
+from lockflight.readers.reports.text import ReportError
 from tests.signing import envelope, p256, statement
 from tests.unit.cli.fakes import DIGEST, STACK, FakeApi, obj, run
 from tests.unit.cli.readers import parse_sarif

@@ -10,7 +10,7 @@ from cryptography.hazmat.primitives.serialization import Encoding, NoEncryption,
 
 from lockflight.api.auditrecord import AuditAction
 from lockflight.cli.audit.pack import read
-from lockflight.operations import packs
+from lockflight.operations.audit import packs
 from tests.unit.cli.fakes import FakeApi, change, data, promotion, run
 from tests.unit.cli.test_audit import ROOT, bulk, manifests, sealed
 

@@ -3,8 +3,8 @@
 import pytest
 
 from lockflight.api.changerequest import ChangeRequest
-from lockflight.insight.views.agenda import to_discuss
-from lockflight.operations.errors import ForbiddenError
+from lockflight.insight.approvals.agenda import to_discuss
+from lockflight.operations.common.errors import ForbiddenError
 from tests.asking import requests_of
 from tests.unit.cli.fakes import OTHER, STACK, Clock, FakeApi, change, environment, obj, release, run
 

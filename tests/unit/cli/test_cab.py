@@ -10,7 +10,7 @@ from urllib.parse import parse_qs, urlsplit
 from lockflight.api.changerequest import ChangeRequest
 from lockflight.api.kinds import CHANGE_REQUEST
 from lockflight.cli.client import Server
-from lockflight.policy.changes.past import Past
+from lockflight.policy.changes.background.collecting import Past
 from tests.scans import SUMMARIES
 from tests.unit.cli.fakes import DIGEST, OTHER, STACK, FakeApi, change, data, environment, obj, release, run
 

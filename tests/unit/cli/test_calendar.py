@@ -5,7 +5,7 @@ from typing import Any
 
 import pytest
 
-from lockflight.operations.errors import ForbiddenError
+from lockflight.operations.common.errors import ForbiddenError
 from tests.unit.cli.fakes import DIGEST, FakeApi, data, environment, obj, run
 from tests.unit.cli.icalendar import plain, read
 

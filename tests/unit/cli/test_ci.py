@@ -12,10 +12,10 @@ import yaml
 from click.testing import Result
 
 from lockflight.adapters.kube_logins import RenewedLogin, run_plugin
-from lockflight.cli.ci_run import CiRun, read_ci_run
 from lockflight.cli.client import Server
-from lockflight.operations.errors import UNREACHABLE, CliError
+from lockflight.operations.common.errors import UNREACHABLE, CliError
 from lockflight.ports.errors import PortError
+from lockflight.readers.ci_run import CiRun, read_ci_run
 from tests.background import Background
 from tests.ci_services import SECRET, CiServices
 from tests.documents import ROOT

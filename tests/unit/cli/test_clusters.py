@@ -6,7 +6,7 @@ from typing import Any
 import yaml
 
 from lockflight.agent import AgentSettings
-from lockflight.policy.access.kubeconfig import read_kubeconfig
+from lockflight.policy.targets.clusters.kubeconfig import read_kubeconfig
 from tests.kubeconfigs import certificates
 from tests.unit.cli.fakes import FakeApi, run
 

@@ -5,7 +5,7 @@ from click.shell_completion import ShellComplete
 
 from lockflight.cli.app import App
 from lockflight.cli.main import cli
-from lockflight.operations.errors import UnreachableError
+from lockflight.operations.common.errors import UnreachableError
 from tests.unit.cli.fakes import FakeApi, change, environment, promotion, release
 
 

@@ -9,7 +9,7 @@ import pytest
 
 from lockflight.cli import connection
 from lockflight.cli.client import Server as CommandLine
-from lockflight.operations.errors import UnreachableError
+from lockflight.operations.common.errors import UnreachableError
 from tests.company_network import HOST, OldAuthority, Server
 
 

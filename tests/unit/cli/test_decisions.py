@@ -5,7 +5,7 @@ from typing import Any
 import pytest
 
 from lockflight.cli.client import Identity
-from lockflight.operations.errors import CliError
+from lockflight.operations.common.errors import CliError
 from tests.unit.cli.fakes import DIGEST, OTHER, STACK, FakeApi, change, data, environment, promotion, release, run
 
 PLAN = {"digest": DIGEST, "namespace": "payments-production", "components": []}

@@ -13,11 +13,11 @@ from lockflight.api.deployer import DeployerType, Tool
 from lockflight.cli.app import App
 from lockflight.cli.client import Identity
 from lockflight.cli.main import cli
-from lockflight.operations.errors import CliError, ForbiddenError, NotFoundError
-from lockflight.policy.backup.format import backup_name
-from lockflight.policy.backup.orders import BACKUP_ANSWER, Answer, State
-from lockflight.policy.tools.objects import Site
-from lockflight.policy.tools.settings.installation import config_path, project_path
+from lockflight.operations.common.errors import CliError, ForbiddenError, NotFoundError
+from lockflight.policy.audit.backup.format import backup_name
+from lockflight.policy.audit.backup.orders import BACKUP_ANSWER, Answer, State
+from lockflight.policy.targets.deployers.objects import Site
+from lockflight.policy.targets.deployers.settings.installation import config_path, project_path
 from tests.company_network import OldAuthority, Server
 from tests.fakes.tool_settings import argo_settings, window
 from tests.unit.cli.fakes import DIGEST, NOW, FakeApi, environment, release

@@ -205,7 +205,7 @@ def test_a_freeze_is_named_at_once_with_a_command_that_asks_to_override_it() -> 
 
 
 def test_a_promotion_that_the_command_has_just_created_is_not_advised(monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr("lockflight.cli.emergency.environments_to_pass", lambda *_: ("system-test",))
+    monkeypatch.setattr("lockflight.cli.changes.emergency.environments_to_pass", lambda *_: ("system-test",))
     fix = release("2.4.1")
     fix["spec"]["source"] = {"branch": "main", "tag": "v2.4.1"}
     server = api(fix, environment("system-test", "SystemTest", "2.4.0"))

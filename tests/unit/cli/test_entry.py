@@ -14,7 +14,7 @@ import pytest
 from lockflight.api.kinds import KINDS
 from lockflight.cli.commands import EXIT_CODES, Entry, LazyGroup
 from lockflight.cli.main import ENTRIES, cli
-from lockflight.operations.errors import CliError
+from lockflight.operations.common.errors import CliError
 from tests.unit.cli.fakes import FakeApi, change, environment, release, run
 from tests.workflow.world import PRODUCTION, FakeWorld
 
@@ -35,12 +35,12 @@ def test_help_imports_no_command_and_no_heavy_library() -> None:
 
 def test_commands_that_read_or_patch_load_no_gates_and_build_few_models() -> None:
     script = (
-        "import sys, lockflight.cli.views, lockflight.cli.decide, lockflight.cli.connection\n"
+        "import sys, lockflight.cli.promotions.status, lockflight.cli.approvals.decide, lockflight.cli.connection\n"
         "from lockflight.api.kinds import LIVING\n"
         "print(*sys.modules, *(kind.name for kind in LIVING if kind.model.__pydantic_complete__))"
     )
     loaded = subprocess.run([sys.executable, "-c", script], capture_output=True, text=True, check=True).stdout.split()
-    own = ("policy.gates", "policy.tools", "policy.forecast", "workflow", "insight.documents", "writers")
+    own = ("policy.gates", "policy.targets.deployers", "workflow", "insight.common.document", "writers.html")
     needless = {
         "kubernetes",
         "aiohttp",
@@ -49,7 +49,7 @@ def test_commands_that_read_or_patch_load_no_gates_and_build_few_models() -> Non
         "Promotion",
         *(f"lockflight.{each}" for each in own),
     }
-    assert "lockflight.cli.decide" in loaded
+    assert "lockflight.cli.approvals.decide" in loaded
     assert needless & set(loaded) == set()
 
 
@@ -58,8 +58,8 @@ def test_board_and_why_do_not_load_what_computes_a_status(name):
     """import-linter cannot tell whether the exceptions of its contract are loaded at the start."""
     script = f"import sys, {ENTRIES[name].module}; print(*sys.modules)"
     loaded = subprocess.run([sys.executable, "-c", script], capture_output=True, text=True, check=True).stdout.split()
-    assert "lockflight.insight.views.next_steps" in loaded
-    needless = ("policy.snapshot", "policy.changes.lifecycle", "insight.views.change")
+    assert "lockflight.insight.steps.wording" in loaded
+    needless = ("policy.promotions.gate_input", "policy.changes.lifecycle", "insight.changes.view")
     assert {f"lockflight.{each}" for each in needless}.isdisjoint(loaded)
 
 

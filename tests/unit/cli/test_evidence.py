@@ -7,10 +7,10 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
-from lockflight.cli import evidence
-from lockflight.cli.readers import files
-from lockflight.cli.readers.text import ReportError
-from lockflight.cli.readers.totals import Totals
+from lockflight.cli.releases import evidence
+from lockflight.readers.reports import files
+from lockflight.readers.reports.text import ReportError
+from lockflight.readers.reports.totals import Totals
 from tests.unit.cli.readers import parse_junit
 
 REPORT = b"""<?xml version="1.0"?><testsuites><testsuite tests="99" failures="0">

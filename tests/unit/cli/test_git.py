@@ -5,8 +5,8 @@ from pathlib import Path
 
 import pytest
 
-from lockflight.cli.from_git import read_scope, read_source, without_credentials
-from lockflight.operations.errors import CliError
+from lockflight.builders.release_source import read_scope, read_source, without_credentials
+from lockflight.operations.common.errors import CliError
 
 
 def _git(folder: Path, *arguments: str, author: str = "jo@example.com") -> None:

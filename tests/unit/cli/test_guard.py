@@ -6,7 +6,7 @@ from typing import Any
 
 import pytest
 
-from lockflight.operations.errors import CliError
+from lockflight.operations.common.errors import CliError
 
 from .fakes import FakeApi, data, environment, run
 

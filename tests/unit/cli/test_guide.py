@@ -5,9 +5,9 @@ from pathlib import Path
 
 import pytest
 
-from lockflight.cli.evidence import parse_evidence
 from lockflight.cli.guide import AUDIENCES, LISTS, MEANT_COMMANDS
 from lockflight.cli.main import ENTRIES, cli
+from lockflight.cli.releases.evidence import parse_evidence
 from tests.documents import ROOT
 from tests.printed import problem_of
 from tests.unit.cli.fakes import FakeApi, change, data, environment, run

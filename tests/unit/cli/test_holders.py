@@ -2,7 +2,7 @@
 
 from typing import Any
 
-from lockflight.cli.rights import Right, Subject, SubjectRights, findings
+from lockflight.cli.approvals.rights import Right, Subject, SubjectRights, findings
 from tests.unit.cli.fakes import promotion, run
 from tests.unit.cli.test_plan import stack
 

@@ -9,7 +9,7 @@ import pytest
 
 from lockflight.cli.commands import GlobalOption
 from lockflight.cli.main import cli
-from lockflight.policy.terms.placeholders import PLACEHOLDERS
+from lockflight.policy.common.placeholders import PLACEHOLDERS
 from tests.documents import ROOT as REPOSITORY
 from tests.unit.cli import test_attest, test_attest_release, test_emergency
 from tests.unit.cli.fakes import (

@@ -15,7 +15,7 @@ from lockflight.cli.audit.pack import sign
 from lockflight.cli.main import cli
 from lockflight.cli.reference import _commands
 from lockflight.memory import MIB, files
-from lockflight.operations.errors import CliError
+from lockflight.operations.common.errors import CliError
 from lockflight.policy.audit.chain import FORMAT
 from tests.unit.cli import fakes
 from tests.unit.cli.fakes import FakeApi

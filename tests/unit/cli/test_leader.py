@@ -5,7 +5,7 @@ from datetime import timedelta
 import pytest
 
 from lockflight.cli.client import Manifest
-from lockflight.operations.errors import CliError, NotFoundError
+from lockflight.operations.common.errors import CliError, NotFoundError
 from tests.unit.cli.fakes import NOW, Clock, FakeApi, environment, lease, promotion, run
 
 WAITING = promotion("2.4.0", "uat")

@@ -9,9 +9,9 @@ from pathlib import Path
 import pytest
 
 from lockflight.api.auditrecord import AuditRecord, AuditRecordSpec
-from lockflight.insight import record_choice
+from lockflight.insight.audit import record_choice
 from lockflight.memory import spool
-from lockflight.operations import shelf
+from lockflight.operations.audit import record_spool as shelf
 from tests.fakes.kube_api import Manifest
 from tests.fakes.labels import is_selected
 from tests.trails import tar_archive

@@ -14,10 +14,10 @@ import pytest
 import yaml
 from click.testing import Result
 
-from lockflight.cli.manifests.chart import generate_chart
-from lockflight.cli.manifests.checks import releasable
-from lockflight.cli.manifests.sources import read_objects
-from lockflight.cli.releasespec import read_values
+from lockflight.builders.manifests.chart import generate_chart
+from lockflight.builders.manifests.checks import releasable
+from lockflight.builders.manifests.sources import read_objects
+from lockflight.builders.release_spec import read_values
 from tests.unit.cli.fakes import DIGEST, STACK, FakeApi, environment, run
 
 CREATE = ("release", "create", "--application", "payments", "--version", "2.4.0")

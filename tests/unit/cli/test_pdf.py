@@ -14,10 +14,10 @@ from hypothesis import strategies as st
 from pypdf import PdfReader
 
 from lockflight import writers
-from lockflight.cli.writers import files
-from lockflight.insight.documents.cover import SIGNATURE
-from lockflight.insight.documents.model import Document, Facts, Listed, Paragraph, Section, Table, clean, table
-from lockflight.operations.errors import CliError
+from lockflight.cli.audit import document_files
+from lockflight.insight.common.cover import SIGNATURE
+from lockflight.insight.common.document import Document, Facts, Listed, Paragraph, Section, Table, clean, table
+from lockflight.operations.common.errors import CliError
 from lockflight.writers import pdf
 from tests.exploring import examples
 from tests.unit.cli.reading import pdf_text, squeezed
@@ -73,14 +73,16 @@ def test_east_asian_text_is_set_in_the_font_that_the_user_names(tmp_path: Path) 
     font.setupOS2(fsType=0)
     font.setupPost()
     font.save(tmp_path / "font.ttf")
-    text = pdf_text(files.content(_document(Facts((("漢 bold", "a 漢 b"),))), "pdf", AT, tmp_path / "font.ttf"))
+    text = pdf_text(
+        document_files.content(_document(Facts((("漢 bold", "a 漢 b"),))), "pdf", AT, tmp_path / "font.ttf")
+    )
     assert text.endswith("漢bolda漢b")
 
 
 def test_a_file_that_is_no_font_is_named(tmp_path: Path) -> None:
     (tmp_path / "font.ttf").write_text("<html>Not found")
     with pytest.raises(CliError, match=r"cannot use the font .*font.ttf .* --font"):
-        files.content(_document(), "pdf", AT, tmp_path / "font.ttf")
+        document_files.content(_document(), "pdf", AT, tmp_path / "font.ttf")
 
 
 def _glyphs(text: str) -> list[bytes]:
@@ -143,7 +145,7 @@ def test_a_missing_pdf_library_is_reported_with_the_package_to_install(monkeypat
     monkeypatch.delitem(sys.modules, "lockflight.writers.pdf")
     monkeypatch.delattr(writers, "pdf")
     with pytest.raises(CliError, match=r"PDF needs the Python package fpdf: pip install fpdf2"):
-        files.content(_document(), "pdf", AT)
+        document_files.content(_document(), "pdf", AT)
 
 
 @examples(10)

@@ -1,8 +1,8 @@
 """``plan``: when a release can start, who has to act next, and the path to the environment."""
 
 from lockflight.api.changerequest import ChangePlan
+from lockflight.policy.common.digests import change_digest
 from lockflight.policy.gates import GATES
-from lockflight.policy.terms.digests import change_digest
 from tests.unit.cli.fakes import DIGEST, FakeApi, change, data, environment, obj, promotion, release, run, target
 
 EVIDENCE = [{"type": kind, "result": "Passed"} for kind in ("unit-tests", "static-analysis", "integration-tests")]

@@ -9,12 +9,12 @@ import pytest
 import yaml
 from click.testing import CliRunner
 
-from lockflight.cli import process_options, process_sources
+from lockflight.builders.process_template import write_setup
 from lockflight.cli.main import cli
-from lockflight.cli.process_options import company_from
-from lockflight.cli.process_template import write_setup
+from lockflight.cli.rules import process_options, process_sources
+from lockflight.cli.rules.process_options import company_from
 from lockflight.devcluster import DEMO_PEOPLE
-from lockflight.operations.errors import ForbiddenError, UnreachableError
+from lockflight.operations.common.errors import ForbiddenError, UnreachableError
 from lockflight.settings import Settings
 from tests.documents import ROOT as REPOSITORY
 from tests.documents import parsed

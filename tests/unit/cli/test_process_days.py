@@ -4,7 +4,7 @@ from datetime import UTC, date, datetime, timedelta
 
 import pytest
 
-from lockflight.cli.process_template import default_first_release
+from lockflight.builders.process_template import default_first_release
 from tests.unit.cli.process_days import PLACES, check_rehearsal, check_trains_run, instants, new_calendar
 
 

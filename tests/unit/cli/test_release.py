@@ -5,9 +5,9 @@ from typing import Any
 
 import pytest
 
-from lockflight.cli.adopt import adopt
-from lockflight.cli.emergency import deploy
-from lockflight.cli.releasespec import differences
+from lockflight.builders.release_spec import differences
+from lockflight.cli.changes.emergency import deploy
+from lockflight.cli.targets.adoption.adopt import adopt
 from tests.unit.cli.fakes import DIGEST, NOW, OTHER, STACK, Clock, FakeApi, data, promotion, release, run
 
 CREATE = ("release", "create", "--application", "payments", "--version", "2.4.0")

@@ -9,9 +9,9 @@ import click
 import pytest
 
 from lockflight.api.release import ReleaseSpec
-from lockflight.cli.release_settings import with_settings
-from lockflight.policy.plans.release_values import values_in
-from lockflight.policy.plans.values_file import write_values_file
+from lockflight.builders.release_settings import with_settings
+from lockflight.policy.plans.values.file import write_values_file
+from lockflight.policy.plans.values.of_release import values_in
 from tests.workflow.company import HELM
 
 TEMPLATE = """kind: ConfigMap

@@ -7,7 +7,7 @@ import pytest
 
 from lockflight.cli.commands import GlobalOption
 from lockflight.cli.main import cli
-from lockflight.cli.release_source import scope
+from lockflight.cli.releases.builder import scope
 from tests.unit.cli.fakes import FakeApi, data, environment, run
 
 

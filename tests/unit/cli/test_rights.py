@@ -2,7 +2,7 @@
 
 from typing import Any
 
-from lockflight.cli.rights import rights
+from lockflight.cli.approvals.rights import rights
 from tests.unit.cli.fakes import FakeApi, data, environment, run
 
 NAMED = ("lockflight-approve-cab", "approvalroles", "cab", "approve")

@@ -8,8 +8,8 @@ from pathlib import Path
 import pytest
 
 from lockflight.api.deployer import DeployerType, Tool
-from lockflight.operations.errors import ForbiddenError, NotFoundError
-from lockflight.policy.tools.objects import Site
+from lockflight.operations.common.errors import ForbiddenError, NotFoundError
+from lockflight.policy.targets.deployers.objects import Site
 from tests.fakes.tool_settings import argo_settings
 from tests.printed import problem_of
 from tests.unit.cli.fakes import FakeApi, data, obj, run

@@ -7,7 +7,7 @@ from unittest.mock import Mock
 import pytest
 
 from lockflight.api.environment import Environment
-from lockflight.insight.views.board import ordered
+from lockflight.insight.promotions.board import ordered
 from tests.unit.cli.fakes import DIGEST, OTHER, FakeApi, change, data, environment, obj, promotion, release, run
 
 CHAIN = (

@@ -7,7 +7,7 @@ from lockflight.api.common import (
     EDITORS_ANNOTATION,
     LAST_EDIT_ANNOTATION,
 )
-from lockflight.operations.manifests import SIGNED
+from lockflight.operations.common.manifests import SIGNED
 from tests.unit.cli.fakes import STACK, FakeApi, environment, release, run
 
 

@@ -8,7 +8,7 @@ from click.testing import CliRunner
 from lockflight.api.changesystem import ChangeSystem
 from lockflight.api.tickets import ChangeSystemUse, TicketRecord
 from lockflight.cli.main import cli
-from lockflight.insight.upgrade import Installation, Level, findings
+from lockflight.insight.upgrade.findings import Installation, Level, findings
 from tests.fakes.clock import START
 from tests.unit.policy.builders import PLAN_DIGEST, approval, change
 

@@ -7,12 +7,12 @@ import yaml
 
 from lockflight.api.freezewindow import FreezeWindow
 from lockflight.api.releasecalendar import ReleaseCalendar
-from lockflight.cli.process import init
-from lockflight.cli.process_options import company_from
-from lockflight.cli.process_template import write_setup
+from lockflight.builders.process_template import write_setup
+from lockflight.cli.rules.process import init
+from lockflight.cli.rules.process_options import company_from
 from lockflight.demo.bank import company
-from lockflight.insight.process.rehearsal import rehearse
-from lockflight.insight.views.train import find_train
+from lockflight.insight.calendar.train import find_train
+from lockflight.insight.rules.process.rehearsal import rehearse
 from lockflight.policy.calendar.freezes import freeze_times
 from lockflight.policy.calendar.recurrence import Span
 from lockflight.policy.calendar.trains import calendar_state, trains

@@ -6,7 +6,7 @@ import pytest
 
 from lockflight.demo.bank import opening
 from lockflight.devcluster import DevClusterError, state
-from lockflight.operations.errors import CliError
+from lockflight.operations.common.errors import CliError
 
 
 @pytest.fixture(autouse=True)

@@ -8,7 +8,7 @@ import pytest
 from lockflight.api.changerequest import ChangeRequestSpec
 from lockflight.api.common import ChangeType
 from lockflight.api.kinds import BY_NAME, KINDS, Kind
-from lockflight.cli.process_schema import validate
+from lockflight.readers.crd_schema import validate
 from tests.documents import ROOT, Example, examples, links, pages, resolves
 
 

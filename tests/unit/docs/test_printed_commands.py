@@ -8,7 +8,7 @@ from pathlib import Path
 
 import pytest
 
-from lockflight.policy.terms import commands
+from lockflight.policy.common import commands
 from tests.documents import ROOT
 from tests.printed import VALUE, commands_in, problem_of
 
@@ -25,9 +25,9 @@ MENTIONS = {
     "admission/null_values.py": ("kubectl apply drops", "use kubectl apply --server-side"),
     "admission/people.py": ("(WHY to|to one) lockflight attest", "without it: kubectl lockflight -n x1"),
     "admission/protection.py": ("^'kubectl -n x1 patch '$",),
-    "insight/documents/cover.py": (r"\(lockflight audit [a-z-]+\)",),
-    "insight/views/agenda.py": ("which lockflight rule approve shows",),
-    "workflow/gather/surroundings.py": ("^lockflight -n x1 x1$",),
+    "insight/common/cover.py": (r"\(lockflight audit [a-z-]+\)",),
+    "insight/approvals/agenda.py": ("which lockflight rule approve shows",),
+    "workflow/changes/surroundings.py": ("^lockflight -n x1 x1$",),
     "web/entrance.py": ("^lockflight ui$",),
 }
 """Patterns of words that name a command, or begin one, and are not printed for the reader to run."""

@@ -8,7 +8,7 @@ import pytest
 from lockflight.api.common import Schema, Tier
 from lockflight.api.environment import ChangeControl, Entry, EnvironmentSpec, Exit
 from lockflight.api.environment_rules import DriftRules
-from lockflight.policy.environments.effective import TIER_DEFAULTS
+from lockflight.policy.rules.effective import TIER_DEFAULTS
 from tests.documents import ROOT
 
 FIELDS = (

@@ -3,7 +3,7 @@ from zoneinfo import ZoneInfo
 
 import pytest
 
-from lockflight.insight.views.calendar import row
+from lockflight.insight.calendar.month import row
 from lockflight.policy.calendar.schedule import Entry, EntryKind
 
 BERLIN = ZoneInfo("Europe/Berlin")

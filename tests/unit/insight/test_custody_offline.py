@@ -8,11 +8,11 @@ import pytest
 from lockflight.api.artifacts import ArtifactSignature, CheckedArtifact
 from lockflight.api.reviews import Merge, MergedPullRequest, ReviewState
 from lockflight.api.signatures import SLSA_V1
-from lockflight.insight.custody.deployments import Commit, Deployment
-from lockflight.insight.custody.offline import GitCommit, recheck_commits, recheck_signatures
-from lockflight.insight.population import RecordedKind
-from lockflight.policy.artifacts.facts import document_path
-from lockflight.policy.signatures.trust import content_digest
+from lockflight.insight.audit.population import RecordedKind
+from lockflight.insight.supply_chain.deployments import Commit, Deployment
+from lockflight.insight.supply_chain.offline import GitCommit, recheck_commits, recheck_signatures
+from lockflight.policy.supply_chain.artifacts.facts import document_path
+from lockflight.policy.supply_chain.trusted_signers import content_digest
 from tests.unit.insight.chains import chain
 from tests.unit.policy.builders import NOW, STACK, digest
 

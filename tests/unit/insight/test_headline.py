@@ -9,7 +9,7 @@ import pytest
 from lockflight.api import reasons
 from lockflight.api.changerequest import ChangeRequest
 from lockflight.api.promotion import Promotion
-from lockflight.insight.views.headline import Headline, Tone, headline
+from lockflight.insight.promotions.headline import Headline, Tone, headline
 from tests.documents import ROOT
 from tests.gates import OWN_REASONS
 from tests.unit.web.bank import NOW, at, change, promotion

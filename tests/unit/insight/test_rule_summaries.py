@@ -8,12 +8,12 @@ from functools import cache
 import pytest
 
 from lockflight.api.environment import EnvironmentSpec
-from lockflight.insight.documents.environment import environment_history
-from lockflight.insight.documents.model import Material
-from lockflight.insight.process.rules import Process
-from lockflight.insight.strategy.rules import is_left_out
-from lockflight.insight.strategy.stages import flow_of
-from lockflight.policy.promotion.stage import entry_requirements, exit_requirements
+from lockflight.insight.common.document import Material
+from lockflight.insight.rules.environment_history import environment_history
+from lockflight.insight.rules.process.rules import Process
+from lockflight.insight.rules.strategy.rules import is_left_out
+from lockflight.insight.rules.strategy.stages import flow_of
+from lockflight.policy.gates.demands import entry_requirements, exit_requirements
 from tests.unit.insight.every_field import MODELS, edits_of, fields
 
 NOW = datetime(2027, 1, 11, tzinfo=UTC)
@@ -132,7 +132,7 @@ def test_each_summary_shows_every_field_or_omits_it_for_a_reason():
         if not is_left_out(EnvironmentSpec, path)
         for summary in set(SUMMARIES) - _shown_in(path, annotation)
     }
-    assert sorted(unshown - omitted) == [], "add it to policy/promotion/stage.py, or to OMITTED"
+    assert sorted(unshown - omitted) == [], "add it to policy/gates/demands.py, or to OMITTED"
     assert sorted(omitted - unshown) == [], "remove it from OMITTED"
 
 

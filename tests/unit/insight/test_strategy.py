@@ -10,12 +10,12 @@ from itertools import islice
 import pytest
 from pypdf import PdfReader
 
-from lockflight.insight.documents.model import clean
-from lockflight.insight.process.rules import Process
-from lockflight.insight.strategy.document import strategy_document
-from lockflight.insight.strategy.rules import LEFT_OUT, describe, is_left_out
-from lockflight.insight.strategy.words import duration, offset, recurrence
-from lockflight.insight.views.rule import changed_settings, describe_settings
+from lockflight.insight.common.document import clean
+from lockflight.insight.rules.process.rules import Process
+from lockflight.insight.rules.rule import changed_settings, describe_settings
+from lockflight.insight.rules.strategy.document import strategy_document
+from lockflight.insight.rules.strategy.rules import LEFT_OUT, describe, is_left_out
+from lockflight.insight.rules.strategy.words import duration, offset, recurrence
 from lockflight.writers import html, markdown, pdf
 from tests.unit.cli.reading import html_tags, pdf_text, squeezed
 from tests.unit.insight.every_field import MODELS, SPECS, choices, edits_of, examples, fields, spec_model
@@ -41,7 +41,7 @@ def test_every_field_is_described_or_left_out_on_purpose(kind):
         specs = [edits[0][0], *(edited for _, edited in edits)]
         said = {describe(model.model_validate(spec)) for spec in specs}
         if len(said) != (1 if is_left_out(model, path) else len(specs)):
-            problems.append(f"{'.'.join(path)}: either describe it in insight/strategy, or add it to LEFT_OUT")
+            problems.append(f"{'.'.join(path)}: either describe it in insight/rules/strategy, or add it to LEFT_OUT")
     assert problems == []
 
 

@@ -9,7 +9,7 @@ from zoneinfo import ZoneInfo
 import pytest
 
 from lockflight.api.common import ChangeType
-from lockflight.insight.strategy.rules import describe
+from lockflight.insight.rules.strategy.rules import describe
 from lockflight.policy.calendar.meetings import meetings
 from lockflight.policy.calendar.times import add_time_span
 from lockflight.policy.calendar.trains import trains

@@ -5,7 +5,7 @@ from typing import Any
 import pytest
 
 from lockflight.api import reasons
-from lockflight.insight.upgrade import Finding, Installation, Level, findings
+from lockflight.insight.upgrade.findings import Finding, Installation, Level, findings
 from lockflight.policy.calendar.boarding import assign_train
 from tests.unit.policy import builders as b
 

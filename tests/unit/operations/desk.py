@@ -11,7 +11,7 @@ import pytest
 from lockflight.api.common import CREATOR_ANNOTATION
 from lockflight.api.kinds import BY_NAME
 from lockflight.cli.client import Identity, Manifest
-from lockflight.operations.errors import ForbiddenError
+from lockflight.operations.common.errors import ForbiddenError
 from tests.unit.cli import fakes
 from tests.unit.cli.fakes import DIGEST, NOW, STACK, Clock, FakeApi, obj
 

@@ -2,10 +2,10 @@
 
 import pytest
 
-from lockflight.insight.displaced import Displaced
-from lockflight.operations import canaries
-from lockflight.operations.bring_back import Comeback, bring_back, missing_hotfixes
-from lockflight.operations.errors import ForbiddenError, UnreachableError
+from lockflight.insight.releases.displaced import Displaced
+from lockflight.operations.common.errors import ForbiddenError, UnreachableError
+from lockflight.operations.promotions import canaries
+from lockflight.operations.releases.bring_back import Comeback, bring_back, missing_hotfixes
 from tests.unit.cli.fakes import DIGEST
 from tests.unit.operations.desk import (
     Desk,

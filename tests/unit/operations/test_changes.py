@@ -1,8 +1,8 @@
 """Naming, editing, answering, and canceling a change."""
 
 from lockflight.api.changerequest import Strategy
-from lockflight.operations import changes
-from lockflight.policy.changes.leaving import can_become_normal
+from lockflight.operations.changes import raising
+from lockflight.policy.changes.dead_end_steps import can_become_normal
 from tests.unit.cli.fakes import DIGEST
 from tests.unit.operations.desk import (
     BY_HAND,
@@ -55,13 +55,13 @@ EXCEEDED = {
     },
 )
 def test_the_default_name(existing, standard, name):
-    assert changes.default_name(Desk(*STACK, *existing), "payments-2.0.0", "production", standard) == name
+    assert raising.default_name(Desk(*STACK, *existing), "payments-2.0.0", "production", standard) == name
 
 
 @cases("standard name", {"a normal change": (None, f"{USUAL}-2"), "the same pattern": ("patches", USUAL)})
 def test_the_default_name_after_a_change_that_only_the_operator_finds_to_exceed_its_pattern(standard, name):
     existing = change(USUAL, spec=STANDARD, conditions=[EXCEEDED], observedGeneration=3)
-    assert changes.default_name(Desk(existing), "payments-2.0.0", "production", standard) == name
+    assert raising.default_name(Desk(existing), "payments-2.0.0", "production", standard) == name
 
 
 @cases(
@@ -80,7 +80,7 @@ def test_the_default_name_after_a_change_that_only_the_operator_finds_to_exceed_
 )
 def test_a_change_that_could_never_be_used_is_refused(spec, refusal, note):
     desk = Desk(*STACK, PATTERN, edited(environment(), metadata={"name": "asia"}))
-    expect(refusal, lambda: changes.check_fit(desk, model(change(spec=spec)).spec, "chg"))
+    expect(refusal, lambda: raising.check_fit(desk, model(change(spec=spec)).spec, "chg"))
     assert says(desk.notes, note)
 
 
@@ -101,9 +101,9 @@ HALF_EMPTY = environment(
 )
 def test_how_helm_would_undo_a_deployment(target, made, is_first, strategy):
     desk = Desk(target, made, release("1.0.0", passage("1.0.0", 2)))
-    assert changes.is_first_deployment(model(made), model(target)) is is_first
-    assert changes.strategy_of_helm(desk, model(made), model(target)) == strategy
-    assert changes.possible_draft(desk, model(made), model(target)).get("rollbackPlan", {}).get("strategy") == strategy
+    assert raising.is_first_deployment(model(made), model(target)) is is_first
+    assert raising.strategy_of_helm(desk, model(made), model(target)) == strategy
+    assert raising.possible_draft(desk, model(made), model(target)).get("rollbackPlan", {}).get("strategy") == strategy
 
 
 @cases(
@@ -118,11 +118,11 @@ def test_how_helm_would_undo_a_deployment(target, made, is_first, strategy):
     },
 )
 def test_people_need_steps(strategy, steps, expected):
-    expect(expected, lambda: changes.rollback_plan(strategy, steps)["steps"])
+    expect(expected, lambda: raising.rollback_plan(strategy, steps)["steps"])
 
 
 def test_empty_statements_leave_the_draft_as_it_is():
-    spec = changes.completed(change()["spec"], {"title": "", "reason": "new limits"})
+    spec = raising.completed(change()["spec"], {"title": "", "reason": "new limits"})
     assert (spec.title, spec.reason) == (change()["spec"]["title"], "new limits")
 
 
@@ -144,7 +144,7 @@ def ticket(**given):
     },
 )
 def test_what_an_edit_voids(status, voided):
-    found = changes.voided_by_edit(model(change(**status)))
+    found = raising.voided_by_edit(model(change(**status)))
     assert all(phrase in text for phrase, text in zip(voided, found, strict=True))
 
 
@@ -165,12 +165,12 @@ def test_what_an_edit_voids(status, voided):
     },
 )
 def test_only_what_differs_is_patched(statements, patch):
-    expect(patch, lambda: changes.edited_fields(model(change()), statements))
+    expect(patch, lambda: raising.edited_fields(model(change()), statements))
 
 
 def test_a_new_section_is_patched_without_its_defaults():
     statements = {"rollbackPlan": {"strategy": "Uninstall"}}
-    assert changes.edited_fields(model(change(spec={"rollbackPlan": None})), statements) == statements
+    assert raising.edited_fields(model(change(spec={"rollbackPlan": None})), statements) == statements
 
 
 @cases(
@@ -185,7 +185,7 @@ def test_a_new_section_is_patched_without_its_defaults():
 )
 def test_which_change_becomes_normal(made, can_become, expected):
     assert can_become_normal(model(made)) is can_become
-    expect(expected, lambda: changes.as_normal(model(made))["type"])
+    expect(expected, lambda: raising.as_normal(model(made))["type"])
 
 
 def written(desk, result):
@@ -215,7 +215,7 @@ def until(hours):
 )
 def test_editing(shown, stored, statements, expected):
     desk = Desk(stored)
-    expect(expected, lambda: written(desk, changes.edit_change(desk, model(shown), statements)))
+    expect(expected, lambda: written(desk, raising.edit_change(desk, model(shown), statements)))
 
 
 DEFERRAL = entry("bob", "Deferred")
@@ -250,7 +250,7 @@ def answers(*texts, index=0):
 )
 def test_answering(status, text, expected):
     desk = Desk(change(**{"approvals": [DEFERRAL], **status}))
-    expect(expected, lambda: written(desk, changes.answer_deferrals(desk, "chg", text)))
+    expect(expected, lambda: written(desk, raising.answer_deferrals(desk, "chg", text)))
 
 
 @cases(
@@ -264,4 +264,4 @@ def test_answering(status, text, expected):
 )
 def test_canceling(made, expected):
     desk = Desk(made)
-    expect(expected, lambda: written(desk, changes.cancel_change(desk, "chg", "not needed")))
+    expect(expected, lambda: written(desk, raising.cancel_change(desk, "chg", "not needed")))

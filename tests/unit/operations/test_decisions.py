@@ -5,9 +5,9 @@ import pytest
 from lockflight.api.change_records import ReviewOutcome
 from lockflight.api.common import CANARY
 from lockflight.api.kinds import BY_NAME
-from lockflight.operations import decisions
-from lockflight.operations.decisions import Assessment, Decider, Vote
-from lockflight.operations.errors import CliError
+from lockflight.operations.approvals import decisions
+from lockflight.operations.approvals.decisions import Assessment, Decider, Vote
+from lockflight.operations.common.errors import CliError
 from lockflight.policy.changes.review import NOT_ASSESSED
 from tests.unit.cli.fakes import DIGEST, OTHER
 from tests.unit.operations.desk import (

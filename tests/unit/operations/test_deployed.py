@@ -1,8 +1,8 @@
 """Whether what a promotion has deployed still runs, and why it has to be deployed again."""
 
 from lockflight.api.configuration import CHECK_CONFIGURATION_ANNOTATION
-from lockflight.operations import deployed
-from lockflight.operations.errors import ForbiddenError
+from lockflight.operations.common.errors import ForbiddenError
+from lockflight.operations.promotions import deployed
 from tests.unit.cli.fakes import DIGEST, NOW, lease
 from tests.unit.operations.desk import (
     Desk,

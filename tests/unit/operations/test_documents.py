@@ -4,8 +4,8 @@ from datetime import datetime
 
 import pytest
 
-from lockflight.operations.documents import Sources, _first_created
-from lockflight.operations.errors import CliError, ForbiddenError, NotFoundError, UnreachableError
+from lockflight.operations.audit.documents import Sources, _first_created
+from lockflight.operations.common.errors import CliError, ForbiddenError, NotFoundError, UnreachableError
 from lockflight.ports.errors import PortError
 from tests.unit.cli.fakes import NOW, STACK
 from tests.unit.operations.desk import (

@@ -3,8 +3,8 @@
 from dataclasses import replace
 
 from lockflight.api.promotion import Action
-from lockflight.operations import emergencies
-from lockflight.operations.emergencies import Emergency
+from lockflight.operations.changes import emergencies
+from lockflight.operations.changes.emergencies import Emergency
 from tests.unit.operations.desk import (
     CAB,
     INCIDENT,

@@ -1,6 +1,6 @@
 """Which freezes say the same, or overlap; and how freezes and holds end."""
 
-from lockflight.operations import freezes
+from lockflight.operations.calendar import freezes
 from tests.unit.cli.fakes import DIGEST
 from tests.unit.operations.desk import (
     CAB,

@@ -2,8 +2,8 @@
 
 from datetime import UTC, datetime
 
-from lockflight.operations import matters
-from lockflight.operations.matters import APPROVALS, REVIEW, SIGN_OFFS, Matter
+from lockflight.operations.approvals import subjects as matters
+from lockflight.operations.approvals.subjects import APPROVALS, REVIEW, SIGN_OFFS, Matter
 from lockflight.policy.history.outcome import Outcome, State
 from tests.unit.cli.fakes import DIGEST, OTHER
 from tests.unit.operations.desk import (

@@ -15,8 +15,8 @@ from lockflight.api.kinds import RELEASE
 from lockflight.api.promotion import Promotion
 from lockflight.api.release import Release
 from lockflight.api.schema import TOO_DEEP
-from lockflight.operations import objects
-from lockflight.operations.errors import ForbiddenError, NotFoundError, TimedOutError, UnreachableError
+from lockflight.operations.common import objects
+from lockflight.operations.common.errors import ForbiddenError, NotFoundError, TimedOutError, UnreachableError
 from tests.unit.cli.fakes import NOW, STACK, lease
 from tests.unit.operations.desk import (
     ROOT,

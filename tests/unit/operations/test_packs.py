@@ -7,10 +7,10 @@ import json
 import tarfile
 from datetime import datetime
 
-from lockflight.insight.views.audit import Scope
-from lockflight.operations import packs
-from lockflight.policy.artifacts.facts import document_path
-from lockflight.policy.signatures.trust import content_digest
+from lockflight.insight.audit.queries import Scope
+from lockflight.operations.audit import packs
+from lockflight.policy.supply_chain.artifacts.facts import document_path
+from lockflight.policy.supply_chain.trusted_signers import content_digest
 from tests.trails import files_of, tar_archive
 from tests.unit.cli.fakes import DIGEST, STACK
 from tests.unit.operations.desk import (

@@ -4,10 +4,10 @@ import pytest
 
 from lockflight.api.promotion import Action
 from lockflight.api.removals import RemovalOptions
-from lockflight.operations import promotions
-from lockflight.operations.consequences import read_consequences
-from lockflight.operations.errors import AlreadyExistsError, CliError, ForbiddenError
-from lockflight.policy.account.consequences import Order
+from lockflight.operations.changes.consequences import read_consequences
+from lockflight.operations.common.errors import AlreadyExistsError, CliError, ForbiddenError
+from lockflight.operations.promotions import promoting
+from lockflight.policy.changes.account.consequences import Order
 from tests.unit.operations.desk import (
     CAB,
     ROOT,
@@ -52,7 +52,7 @@ KEEP = {**REMOVE, "removal": RemovalOptions(keep_running=True)}
 
 
 def promote(desk, change=None, action=Action.DEPLOY, **options):
-    manifest, result = promotions.ensure_promotion(desk, "payments-2.0.0", "production", change, action, **options)
+    manifest, result = promoting.ensure_promotion(desk, "payments-2.0.0", "production", change, action, **options)
     return f"{manifest['metadata']['name']} {result}"
 
 
@@ -256,7 +256,7 @@ def test_production_and_change_control_require_a_change():
         environment("uat", changeControl=control),
         environment("local", tier="Local"),
     )
-    assert [promotions.requires_change(model(each)) for each in stages] == [True, True, False]
+    assert [promoting.requires_change(model(each)) for each in stages] == [True, True, False]
 
 
 def test_who_deploys_a_release_again_hears_that_it_was_removed():
@@ -284,7 +284,7 @@ def test_who_deploys_a_release_again_hears_that_it_was_removed():
 def test_looking_for_an_existing_promotion(objects, change, expected):
     desk = Desk(*objects)
     wanted = desk.read("Release", "payments-2.0.0"), desk.read("Environment", "production"), Action.DEPLOY, change
-    expect(expected, lambda: (found := promotions.check_existing_promotion(desk, *wanted)) and found.metadata.name)
+    expect(expected, lambda: (found := promoting.check_existing_promotion(desk, *wanted)) and found.metadata.name)
 
 
 @cases(
@@ -299,7 +299,7 @@ def test_looking_for_an_existing_promotion(objects, change, expected):
 )
 def test_aborting(stored, expected):
     desk = Desk(stored)
-    expect(expected, lambda: promotions.abort_promotion(desk, NAME)[1])
+    expect(expected, lambda: promoting.abort_promotion(desk, NAME)[1])
     assert bool(desk.api.writes) is (expected == "aborted")
     assert isinstance(expected, Refused) or desk.read("Promotion", NAME).spec.abort is True
 
@@ -307,4 +307,4 @@ def test_aborting(stored, expected):
 def test_an_abort_that_came_too_late_is_no_success():
     desk = Desk(promotion("2.0.0"))
     desk.api.merge = lambda *_: promotion("2.0.0", 1, spec={"abort": True})
-    expect(Refused("has ended already"), lambda: promotions.abort_promotion(desk, NAME))
+    expect(Refused("has ended already"), lambda: promoting.abort_promotion(desk, NAME))

@@ -1,6 +1,6 @@
 """Which release may ask for the place of a train's candidate, and what is left to do then."""
 
-from lockflight.operations import replacements
+from lockflight.operations.releases import replacements
 from tests.unit.operations.desk import (
     CAB,
     TRAIN,

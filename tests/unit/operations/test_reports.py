@@ -3,8 +3,8 @@
 from datetime import datetime
 from zoneinfo import ZoneInfo
 
-from lockflight.insight.views.audit import Scope
-from lockflight.operations import reports
+from lockflight.insight.audit.queries import Scope
+from lockflight.operations.audit import reports
 from tests.fakes.archive import FakeArchive
 from tests.unit.cli.fakes import STACK
 from tests.unit.operations.desk import (

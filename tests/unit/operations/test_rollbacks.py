@@ -5,10 +5,10 @@ from dataclasses import replace
 from lockflight.api.environment import TargetStatus
 from lockflight.api.promotion import Action
 from lockflight.api.release import Release
-from lockflight.operations import rollbacks
-from lockflight.operations.consequences import read_consequences
-from lockflight.operations.objects import get
-from lockflight.operations.rollbacks import Retreat
+from lockflight.operations.changes.consequences import read_consequences
+from lockflight.operations.common.objects import get
+from lockflight.operations.promotions import rollbacks
+from lockflight.operations.promotions.rollbacks import Retreat
 from tests.unit.operations.desk import (
     ROOT,
     Desk,

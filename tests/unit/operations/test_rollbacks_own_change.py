@@ -6,9 +6,9 @@ import pytest
 
 from lockflight.api.promotion import Action
 from lockflight.api.removals import RemovalOptions
-from lockflight.operations import rollbacks
-from lockflight.operations.errors import AlreadyExistsError, CliError
-from lockflight.operations.rollbacks import RollbackRequest
+from lockflight.operations.common.errors import AlreadyExistsError, CliError
+from lockflight.operations.promotions import rollbacks
+from lockflight.operations.promotions.rollbacks import RollbackRequest
 from tests.unit.operations.desk import (
     Desk,
     Refused,

@@ -2,9 +2,9 @@
 
 import pytest
 
-from lockflight.operations import stacks
-from lockflight.operations.errors import ForbiddenError, NotFoundError, UnreachableError
-from lockflight.operations.strategy import process_document
+from lockflight.operations.common import stacks
+from lockflight.operations.common.errors import ForbiddenError, NotFoundError, UnreachableError
+from lockflight.operations.rules.strategy import process_document
 from tests.unit.cli.fakes import STACK
 from tests.unit.operations.desk import (
     ROOT,

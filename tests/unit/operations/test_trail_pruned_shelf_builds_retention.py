@@ -10,17 +10,19 @@ from lockflight.api.auditrecord import AuditRecord
 from lockflight.api.promotion import Phase, Promotion
 from lockflight.api.release import Release
 from lockflight.cli.client import Identity
-from lockflight.insight.chain_survey import ChainSurvey
-from lockflight.insight.record_choice import everything
-from lockflight.operations import builds, pruned, retention, shelf, trail
-from lockflight.operations.errors import CliError, ForbiddenError, NotFoundError, TimedOutError, UnreachableError
+from lockflight.insight.audit.chain_survey import ChainSurvey
+from lockflight.insight.audit.record_choice import everything
+from lockflight.operations.audit import pruned, retention, trail
+from lockflight.operations.audit import record_spool as shelf
+from lockflight.operations.common.errors import CliError, ForbiddenError, NotFoundError, TimedOutError, UnreachableError
+from lockflight.operations.releases import builds
 from lockflight.policy.audit.archive import record_line, record_path
 from lockflight.policy.audit.chain import Finding, Flaw
-from lockflight.policy.records import promotion_entries
-from lockflight.policy.retention.archived import ArchivedObjects, archived_file, archived_path, pruned_record
-from lockflight.policy.retention.plan import Leaving
-from lockflight.policy.signatures.trust import content_digest
-from lockflight.policy.terms.past_labels import PAST_LABEL, PAST_OF_LABEL
+from lockflight.policy.audit.due_entries import promotion_entries
+from lockflight.policy.audit.retention.archived import ArchivedObjects, archived_file, archived_path, pruned_record
+from lockflight.policy.audit.retention.plan import Leaving
+from lockflight.policy.releases.past_labels import PAST_LABEL, PAST_OF_LABEL
+from lockflight.policy.supply_chain.trusted_signers import content_digest
 from tests.fakes.archive import FakeArchive
 from tests.fakes.labels import is_selected
 from tests.trails import check_chain

@@ -29,16 +29,13 @@ from lockflight.api.promotion import (
 )
 from lockflight.api.release import Passage, Release
 from lockflight.api.releasecalendar import ReleaseCalendar
-from lockflight.policy.access.guard import TargetNamespace
-from lockflight.policy.access.ladder import Ladder
-from lockflight.policy.access.selftest import AdmissionStatus
-from lockflight.policy.approvals.ballot import Authority, Ballot
-from lockflight.policy.environments.effective import merge_baseline
+from lockflight.policy.approvals.counting import Authority, Ballot
+from lockflight.policy.approvals.rights import ASSUMED_RIGHTS
+from lockflight.policy.common.digests import change_digest
+from lockflight.policy.common.request import Request
+from lockflight.policy.common.verdicts import Verdict
 from lockflight.policy.gates import evaluate_all
-from lockflight.policy.live.manifest_comparison import Drift
-from lockflight.policy.snapshot import EffectiveEnvironment, GateInput, PartialInput, with_observed
-from lockflight.policy.terms.digests import change_digest
-from lockflight.policy.terms.plan import (
+from lockflight.policy.plans.model import (
     Footprint,
     HelmStatus,
     Plan,
@@ -47,9 +44,12 @@ from lockflight.policy.terms.plan import (
     Revision,
     short_digest,
 )
-from lockflight.policy.terms.request import Request
-from lockflight.policy.terms.rights import ASSUMED_RIGHTS
-from lockflight.policy.terms.verdicts import Verdict
+from lockflight.policy.promotions.gate_input import EffectiveEnvironment, GateInput, PartialInput, with_observed
+from lockflight.policy.rules.effective import merge_baseline
+from lockflight.policy.targets.access.guard import TargetNamespace
+from lockflight.policy.targets.access.ladder import Ladder
+from lockflight.policy.targets.access.selftest import AdmissionStatus
+from lockflight.policy.targets.drift.manifest_comparison import Drift
 
 NOW = datetime(2026, 12, 1, 12, 0, tzinfo=UTC)
 ONE_HOUR_AGO = NOW - timedelta(hours=1)

@@ -8,10 +8,10 @@ from typing import Any
 from lockflight.api.changerequest import Approval, ChangeRequest
 from lockflight.api.standardchange import StandardChange, StandardUse
 from lockflight.policy.approvals.decisions import spec_digest
+from lockflight.policy.common.request import Request
 from lockflight.policy.plans import footprint
-from lockflight.policy.snapshot import PartialInput
-from lockflight.policy.terms.plan import Footprint
-from lockflight.policy.terms.request import Request
+from lockflight.policy.plans.model import Footprint
+from lockflight.policy.promotions.gate_input import PartialInput
 from tests.unit.policy.builders import (
     FIVE,
     NOW,

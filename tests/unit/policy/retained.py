@@ -10,9 +10,9 @@ from lockflight.api.environment import Environment, TargetStatus
 from lockflight.api.promotion import Phase, Promotion
 from lockflight.api.release import Passage, Release
 from lockflight.api.standardchange import StandardChange
-from lockflight.policy.environments.effective import merge_baseline
-from lockflight.policy.retention.needs import Need
-from lockflight.policy.retention.reasons import Stack
+from lockflight.policy.audit.retention.needs import Need
+from lockflight.policy.audit.retention.reasons import Stack
+from lockflight.policy.rules.effective import merge_baseline
 from tests.unit.policy import builders
 from tests.unit.policy.builders import NOW, PLAN_DIGEST, digest
 

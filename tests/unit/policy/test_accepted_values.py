@@ -10,12 +10,12 @@ from hypothesis import strategies as st
 from lockflight.api.canaries import CanaryState, CanaryStatus
 from lockflight.api.common import MAX_DURATION, duration_field, parse_duration
 from lockflight.api.environment import EnvironmentSpec
-from lockflight.cli.manifests.chart import generate_chart
+from lockflight.builders.manifests.chart import generate_chart
 from lockflight.policy.plans.difference import VersionStep, running_version, version_step
-from lockflight.policy.promotion.canaries.following import with_progress
-from lockflight.policy.promotion.canaries.progress import Progress
-from lockflight.policy.terms.plan import HelmStatus, Revision
-from lockflight.policy.terms.versions import in_version_range, parse_chart_version, parse_version, version_order
+from lockflight.policy.plans.model import HelmStatus, Revision
+from lockflight.policy.promotions.canaries.following import with_progress
+from lockflight.policy.promotions.canaries.progress import Progress
+from lockflight.policy.releases.versions import in_version_range, parse_chart_version, parse_version, version_order
 from tests.accepted import accepts, edges, fields_of, values
 from tests.exploring import examples
 

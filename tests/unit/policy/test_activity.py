@@ -8,14 +8,14 @@ import pytest
 from lockflight.api.changerequest import ChangePhase, ChangePlan, ChangeRequest
 from lockflight.api.common import RiskLevel, RoleCount, Tier
 from lockflight.policy.approvals.decisions import change_approvals
+from lockflight.policy.approvals.persons import BUILT_IN
+from lockflight.policy.approvals.rights import ASSUMED_RIGHTS
 from lockflight.policy.changes import risk as policy
 from lockflight.policy.changes.bulk import schedule_conflicts
 from lockflight.policy.changes.lifecycle import change_state, reachable_phases
-from lockflight.policy.environments.effective import merge_baseline
-from lockflight.policy.terms.persons import BUILT_IN
-from lockflight.policy.terms.request import Request
-from lockflight.policy.terms.rights import ASSUMED_RIGHTS
-from lockflight.policy.terms.verdicts import Verdict, passed, waiting
+from lockflight.policy.common.request import Request
+from lockflight.policy.common.verdicts import Verdict, passed, waiting
+from lockflight.policy.rules.effective import merge_baseline
 from tests.unit.policy.builders import (
     FIVE,
     NOW,

@@ -9,18 +9,18 @@ from lockflight.admission.writers import Guard
 from lockflight.api.environment import EnvironmentSpec
 from lockflight.api.environment_rules import DriftRules
 from lockflight.api.profiles import PodAdditions
-from lockflight.policy.access.profiles import PROFILES, WORKLOAD_IDENTITY
-from lockflight.policy.environments.settings import accepted_additions, drift_rules_in_plan, merge_drift_rules
-from lockflight.policy.live.admitted import judge_admission
-from lockflight.policy.live.facts import ref_of
-from lockflight.policy.live.manifest_comparison import (
+from lockflight.policy.rules.tightening import accepted_additions, drift_rules_in_plan, merge_drift_rules
+from lockflight.policy.targets.access.profiles import PROFILES, WORKLOAD_IDENTITY
+from lockflight.policy.targets.drift.admitted import judge_admission
+from lockflight.policy.targets.drift.facts import ref_of
+from lockflight.policy.targets.drift.manifest_comparison import (
     NOTHING_IGNORED,
     added,
     compare_with_manifests,
     confirmed_drift,
     possible_drift,
 )
-from lockflight.workflow.gather.workloads import describe_with_remedy
+from lockflight.workflow.targets.drift.workloads import describe_with_remedy
 
 SPEC: dict[str, Any] = {
     "securityContext": {"runAsGroup": 1000},

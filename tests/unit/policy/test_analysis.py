@@ -6,10 +6,16 @@ from itertools import pairwise
 import pytest
 
 from lockflight.api.analysis import MAX_MEASUREMENTS, MetricRule
-from lockflight.policy.analysis.measuring import Subject, first_measurement, start_analysis, with_answer, with_reference
-from lockflight.policy.analysis.queries import Placeholders, QueryError, expand
-from lockflight.policy.analysis.reach import reach_of
-from lockflight.policy.analysis.servers import MetricsServer, describe_servers, find_server, mixed_clusters
+from lockflight.policy.promotions.analysis.measuring import (
+    Subject,
+    first_measurement,
+    start_analysis,
+    with_answer,
+    with_reference,
+)
+from lockflight.policy.promotions.analysis.queries import Placeholders, QueryError, expand
+from lockflight.policy.promotions.analysis.reach import reach_of
+from lockflight.policy.promotions.analysis.servers import MetricsServer, describe_servers, find_server, mixed_clusters
 
 NOW = datetime(2026, 12, 1, tzinfo=UTC)
 VALUES = Placeholders("shop-uat", "shop", "1.2.0+3", "uat", "a\"'\\")

@@ -9,9 +9,9 @@ from lockflight.api.changerequest import ChangePhase
 from lockflight.api.common import Tier
 from lockflight.api.promotion import Outcome
 from lockflight.policy.gates import GATES, evaluate_one
-from lockflight.policy.observed import RelatedApplication
-from lockflight.policy.snapshot import PartialInput
-from lockflight.policy.terms.plan import HelmStatus
+from lockflight.policy.plans.model import HelmStatus
+from lockflight.policy.promotions.gate_input import PartialInput
+from lockflight.policy.promotions.observed import RelatedApplication
 from tests.gates import examples, with_all_gates
 from tests.unit.policy.builders import (
     FIVE,

@@ -6,11 +6,11 @@ import pytest
 import yaml
 
 from lockflight.api.deployer import DeployerType, Tool
-from lockflight.insight.deployers.application_sets import application_sets
-from lockflight.insight.deployers.objects import Placement, tool_objects
-from lockflight.policy.plans.values_file import merge_values
-from lockflight.policy.tools.application_sets import lines_for_pins, set_fix
-from lockflight.policy.tools.objects import Site
+from lockflight.insight.targets.deployers.application_sets import application_sets
+from lockflight.insight.targets.deployers.objects import Placement, tool_objects
+from lockflight.policy.plans.values.file import merge_values
+from lockflight.policy.targets.deployers.application_sets import lines_for_pins, set_fix
+from lockflight.policy.targets.deployers.objects import Site
 
 TOOL = Tool(DeployerType.ARGO_CD, "argocd", "oci://registry.example/deployments")
 PLACEMENT = Placement("shop", "uat", "shop", "shop-uat", "shop-web")

@@ -9,7 +9,7 @@ from hypothesis import strategies as st
 
 from lockflight.api.auditrecord import AuditAction, AuditRecord, AuditSubject, record_name
 from lockflight.api.common import Meta
-from lockflight.insight.audit import MANIFEST, InvalidPack, chains_of, check, records_file
+from lockflight.insight.audit.packs import MANIFEST, InvalidPack, chains_of, check, records_file
 from lockflight.policy.audit.chain import AuditEntry, Flaw, genesis, head_of, next_record
 from tests.trails import pack
 

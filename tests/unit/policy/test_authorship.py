@@ -4,8 +4,8 @@ import pytest
 
 from lockflight.api.environment import TargetStatus
 from lockflight.api.promotion import ComponentStatus, Promotion
-from lockflight.policy.environments.targets import revision_ledger, without_foreign_labels
-from lockflight.policy.terms.plan import HelmStatus, Revision
+from lockflight.policy.history.target_status import revision_ledger, without_foreign_labels
+from lockflight.policy.plans.model import HelmStatus, Revision
 from tests.unit.policy.builders import promotion
 
 API = "payments-api"

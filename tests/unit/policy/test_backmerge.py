@@ -7,7 +7,7 @@ import pytest
 
 from lockflight.api import reasons
 from lockflight.api.release import BackMerge, Passage, Release
-from lockflight.policy.changes.hotfix import back_merge, back_merged_condition, count_hotfixes
+from lockflight.policy.releases.routes.hotfix import back_merge, back_merged_condition, count_hotfixes
 from tests.unit.policy.builders import NOW, calendar, hours, passage, release
 
 RULE = {"hotfix": {"tiers": ["UAT", "Production"], "approvals": [{"role": "cab"}], "backMergeWithin": "72h"}}

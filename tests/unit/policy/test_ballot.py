@@ -8,9 +8,9 @@ from hypothesis import strategies as st
 
 from lockflight.api.changerequest import Approval
 from lockflight.api.common import RoleCount
-from lockflight.policy.approvals.ballot import Authority
-from lockflight.policy.terms.persons import BUILT_IN
-from lockflight.policy.terms.rights import Question, Rights
+from lockflight.policy.approvals.counting import Authority
+from lockflight.policy.approvals.persons import BUILT_IN
+from lockflight.policy.approvals.rights import Question, Rights
 from tests.unit.policy.builders import EVERYBODY, NOW, STACK, approval, ballot, digest
 from tests.unit.policy.test_delegation import RELAY, delegation
 

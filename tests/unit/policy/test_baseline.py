@@ -2,8 +2,8 @@
 
 import pytest
 
-from lockflight.policy.environments.targets import baselines, revisions_fingerprint
-from lockflight.policy.terms.plan import HelmStatus, Revision
+from lockflight.policy.history.target_status import baselines, revisions_fingerprint
+from lockflight.policy.plans.model import HelmStatus, Revision
 from tests.unit.policy.builders import promotion
 
 API = "payments-api"

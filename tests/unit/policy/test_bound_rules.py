@@ -13,7 +13,7 @@ from lockflight.api.releasecalendar import ReleaseCalendarSpec
 from lockflight.api.standardchange import StandardChangeSpec
 from lockflight.policy.approvals.context import context_digest
 from lockflight.policy.changes.bound_rules import rules_of
-from lockflight.policy.environments.effective import merge_baseline
+from lockflight.policy.rules.effective import merge_baseline
 from tests.unit.policy.builders import environment
 
 CHECK = {"name": "errors", "server": "main", "query": "errors", "threshold": {"max": 1}}

@@ -2,7 +2,7 @@
 
 from datetime import UTC, datetime, timedelta
 
-from lockflight.policy.access.guard import break_glass_session
+from lockflight.policy.targets.access.guard import break_glass_session
 
 UNTIL = datetime(2026, 3, 3, 12, tzinfo=UTC)
 ANNOTATIONS = {

@@ -7,11 +7,11 @@ from lockflight.api.evidence import EvidenceWord
 from lockflight.api.promotion import PlannedComponentStatus, PlanStatus
 from lockflight.api.release import Release, ResolvedImage
 from lockflight.api.release_record import RecordedPromotion
-from lockflight.policy.approvals import lasting
 from lockflight.policy.changes.risk import failed_watch_in
-from lockflight.policy.snapshot import ApplicationReleases
-from lockflight.policy.terms.builds import build_of, is_other_build
-from lockflight.policy.terms.plan import HelmStatus, Revision, short_digest
+from lockflight.policy.plans.model import HelmStatus, Revision, short_digest
+from lockflight.policy.promotions.gate_input import ApplicationReleases
+from lockflight.policy.releases import lasting_record
+from lockflight.policy.releases.builds import build_of, is_other_build
 from tests.unit.policy.builders import change, digest, promotion, release
 from tests.unit.policy.tables.cases import watch, with_spec, with_status
 from tests.unit.policy.tables.test_adverse import record
@@ -44,22 +44,22 @@ def test_another_build_has_another_version_and_another_image_behind_a_tag(other,
 
 
 def test_a_rejection_that_names_no_images_counts_for_every_build():
-    facts = dict(lasting.rejection_entry(FIRST, "production", change()).facts)
+    facts = dict(lasting_record.rejection_entry(FIRST, "production", change()).facts)
     other = built("1.1.0", app="second")
-    assert lasting.rejects_other_build(record(AuditAction.RELEASE_REJECTED, **facts), other)
+    assert lasting_record.rejects_other_build(record(AuditAction.RELEASE_REJECTED, **facts), other)
     del facts["build"]
-    assert not lasting.rejects_other_build(record(AuditAction.RELEASE_REJECTED, **facts), other)
+    assert not lasting_record.rejects_other_build(record(AuditAction.RELEASE_REJECTED, **facts), other)
 
 
 def test_a_failure_gets_its_images_on_record_once_and_no_copy_takes_them_away():
     evidence = (EvidenceWord(type="load", result="Failed", by="ci", release_digest=DIGEST),)
-    early = lasting.failures_entry(with_status(built("1.0.0"), evidence=evidence), None)
+    early = lasting_record.failures_entry(with_status(built("1.0.0"), evidence=evidence), None)
     first = record(AuditAction.EVIDENCE_FAILED, **early.facts)
-    later = lasting.failures_entry(with_status(FIRST, evidence=evidence), first)
+    later = lasting_record.failures_entry(with_status(FIRST, evidence=evidence), first)
     second = record(AuditAction.EVIDENCE_FAILED, **later.facts)
-    assert [each.build for each in lasting.recorded_failures(second)] == [build_of(FIRST)]
-    heir = lasting.with_earlier_failures(built("1.1.0", app="second"), lasting.recorded_failures(first))
-    assert lasting.failures_entry(heir, second) is None
+    assert [each.build for each in lasting_record.recorded_failures(second)] == [build_of(FIRST)]
+    heir = lasting_record.with_earlier_failures(built("1.1.0", app="second"), lasting_record.recorded_failures(first))
+    assert lasting_record.failures_entry(heir, second) is None
 
 
 @pytest.mark.parametrize(("content", "counts"), [("first", True), ("second", False)])

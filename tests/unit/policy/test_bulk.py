@@ -6,7 +6,7 @@ from lockflight.api.common import condition
 from lockflight.api.promotion import Outcome
 from lockflight.policy.approvals.required import barred_from_approving
 from lockflight.policy.changes import bulk
-from lockflight.policy.terms.digests import change_digest
+from lockflight.policy.common.digests import change_digest
 from tests.unit.policy.builders import (
     NOW,
     PLAN_DIGEST,

@@ -5,11 +5,16 @@ from typing import Any
 
 import pytest
 
-from lockflight.insight.needs.rules import missing_rules
-from lockflight.policy.access.profiles import WORKLOAD_IDENTITY
-from lockflight.policy.live.facts import ref_of
-from lockflight.policy.live.manifest_comparison import NOTHING_IGNORED, added, compare_with_manifests, possible_drift
+from lockflight.insight.plans.needs.rules import missing_rules
 from lockflight.policy.plans.canaries import planned_canaries
+from lockflight.policy.targets.access.profiles import WORKLOAD_IDENTITY
+from lockflight.policy.targets.drift.facts import ref_of
+from lockflight.policy.targets.drift.manifest_comparison import (
+    NOTHING_IGNORED,
+    added,
+    compare_with_manifests,
+    possible_drift,
+)
 from tests.canaries import canary, deployment, pod, rollout, template
 
 

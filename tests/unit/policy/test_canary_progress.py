@@ -7,10 +7,10 @@ import pytest
 
 from lockflight.api.canaries import CanaryState, CanaryStatus
 from lockflight.api.environment import EnvironmentSpec
-from lockflight.policy.live.facts import ref_of
-from lockflight.policy.promotion.canaries.flagger import SKIPPED_ANNOTATION
-from lockflight.policy.promotion.canaries.following import judge, with_progress
-from lockflight.policy.promotion.canaries.progress import Goal, Progress
+from lockflight.policy.promotions.canaries.flagger import SKIPPED_ANNOTATION
+from lockflight.policy.promotions.canaries.following import judge, with_progress
+from lockflight.policy.promotions.canaries.progress import Goal, Progress
+from lockflight.policy.targets.drift.facts import ref_of
 from tests.canaries import at_step, canary, deployment, rollout
 
 STARTED = datetime(2026, 12, 1, 9, tzinfo=UTC)

@@ -11,8 +11,8 @@ from lockflight.api import reasons
 from lockflight.api.changerequest import ChangePhase, ChangeRequest
 from lockflight.api.common import find
 from lockflight.api.promotion import Phase, Promotion
-from lockflight.policy.changes.change import Assessment, change_status
-from lockflight.policy.environments.effective import merge_baseline
+from lockflight.policy.changes.status import Assessment, change_status
+from lockflight.policy.rules.effective import merge_baseline
 from tests.unit.policy.builders import (
     EVERYBODY,
     FIVE,

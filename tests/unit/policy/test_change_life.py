@@ -15,13 +15,13 @@ from lockflight.api.common import RoleCount
 from lockflight.api.environment_rules import Debt
 from lockflight.api.promotion import Phase
 from lockflight.policy.approvals.decisions import change_approvals
+from lockflight.policy.approvals.persons import BUILT_IN
 from lockflight.policy.approvals.required import Count
-from lockflight.policy.changes.change import change_status
 from lockflight.policy.changes.emergency import check_emergency
 from lockflight.policy.changes.lifecycle import TRANSITIONS, change_state, reachable_phases
-from lockflight.policy.environments.effective import merge_baseline
-from lockflight.policy.snapshot import EffectiveEnvironment
-from lockflight.policy.terms.persons import BUILT_IN
+from lockflight.policy.changes.status import change_status
+from lockflight.policy.promotions.gate_input import EffectiveEnvironment
+from lockflight.policy.rules.effective import merge_baseline
 from tests.unit.policy.builders import (
     EVERYBODY,
     FIVE,

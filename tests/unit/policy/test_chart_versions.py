@@ -7,7 +7,7 @@ from pydantic import ValidationError
 
 from lockflight.api.release import Chart
 from lockflight.policy.plans.difference import VersionStep, compare_with_plan
-from lockflight.policy.terms.versions import is_same_chart_version, parse_chart_version
+from lockflight.policy.releases.versions import is_same_chart_version, parse_chart_version
 from tests.unit.policy.catalog import part
 from tests.unit.policy.test_plan import whole
 

@@ -8,10 +8,10 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
-from lockflight.policy.access.profiles import WORKLOAD_IDENTITY
-from lockflight.policy.live.facts import pod_specs
-from lockflight.policy.live.manifest_comparison import affects_pods, break_glass_writes, compare_with_manifests
-from lockflight.policy.terms.plan import Ref
+from lockflight.policy.plans.model import Ref
+from lockflight.policy.targets.access.profiles import WORKLOAD_IDENTITY
+from lockflight.policy.targets.drift.facts import pod_specs
+from lockflight.policy.targets.drift.manifest_comparison import affects_pods, break_glass_writes, compare_with_manifests
 
 IMAGE = "registry.example/app@sha256:" + "a" * 64
 OTHER = "registry.example/evil:latest"

@@ -8,8 +8,8 @@ import pytest
 from lockflight.api import reasons
 from lockflight.api.promotion import Outcome
 from lockflight.api.release import Release
-from lockflight.policy.snapshot import PartialInput
-from lockflight.policy.terms.versions import version_order, without_config
+from lockflight.policy.promotions.gate_input import PartialInput
+from lockflight.policy.releases.versions import version_order, without_config
 from tests.unit.policy.builders import (
     IMAGE,
     OTHER_IMAGE,

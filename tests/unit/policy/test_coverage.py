@@ -14,7 +14,7 @@ from lockflight.policy.approvals.coverage import (
     coverage_of_target,
     describe_work_items,
 )
-from lockflight.policy.terms.status_text import describe_versions
+from lockflight.policy.promotions.status_text import describe_versions
 from tests.unit.policy import builders
 
 

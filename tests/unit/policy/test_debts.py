@@ -13,6 +13,9 @@ from lockflight.api.changerequest import ChangeRequest
 from lockflight.api.environment_rules import RATIFICATION, REVIEW, Debt
 from lockflight.api.promotion import GateStatus, Outcome, Phase
 from lockflight.policy.approvals.decisions import change_approvals
+from lockflight.policy.approvals.persons import BUILT_IN
+from lockflight.policy.approvals.rights import ASSUMED_RIGHTS, Rights
+from lockflight.policy.changes.debts import open_debts
 from lockflight.policy.changes.emergency import (
     Ratification,
     add_debts,
@@ -25,13 +28,10 @@ from lockflight.policy.changes.emergency import (
     settle_debts,
     unauthorized_change_debts,
 )
-from lockflight.policy.environments.effective import merge_baseline
-from lockflight.policy.environments.settings import EmergencyTerms, emergency_terms
+from lockflight.policy.common.verdicts import NamedVerdict, SkippedGate, Verdict
 from lockflight.policy.gates import evaluate_all
-from lockflight.policy.terms.debts import open_debts
-from lockflight.policy.terms.persons import BUILT_IN
-from lockflight.policy.terms.rights import ASSUMED_RIGHTS, Rights
-from lockflight.policy.terms.verdicts import NamedVerdict, SkippedGate, Verdict
+from lockflight.policy.rules.effective import merge_baseline
+from lockflight.policy.rules.tightening import EmergencyTerms, emergency_terms
 from tests.unit.policy.builders import (
     FIVE,
     NOW,

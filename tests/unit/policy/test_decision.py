@@ -12,10 +12,10 @@ from lockflight.api import reasons
 from lockflight.api.changerequest import ChangeRequest
 from lockflight.api.next_steps import StepAction
 from lockflight.api.promotion import ComponentStatus, Outcome, Phase, SignOff
+from lockflight.policy.common.steps import step
+from lockflight.policy.common.verdicts import NamedVerdict, Verdict
 from lockflight.policy.gates import GATES, evaluate_all
-from lockflight.policy.promotion.decision import Finish, Start, Wait, decide, remediation, sign_offs
-from lockflight.policy.terms.steps import step
-from lockflight.policy.terms.verdicts import NamedVerdict, Verdict
+from lockflight.policy.gates.start_decision import Finish, Start, Wait, decide, remediation, sign_offs
 from tests.unit.policy.builders import (
     EVERYBODY,
     FIVE,

@@ -9,9 +9,9 @@ from hypothesis import strategies as st
 from lockflight.api.changerequest import Approval
 from lockflight.api.common import RoleCount
 from lockflight.api.delegation import Delegation
-from lockflight.policy.approvals.ballot import Authority
+from lockflight.policy.approvals.counting import Authority
 from lockflight.policy.approvals.required import Count
-from lockflight.policy.terms.rights import ASSUMED_RIGHTS
+from lockflight.policy.approvals.rights import ASSUMED_RIGHTS
 from tests.unit.policy.builders import NOW, STACK, approval, ballot, digest, meta
 
 PLAN = digest("p")

@@ -6,7 +6,7 @@ import pytest
 
 from lockflight.api.promotion import Phase, Promotion
 from lockflight.api.release import Source
-from lockflight.policy.delivery import DeliveryFigures, deliveries, recent_figures, recoveries
+from lockflight.policy.history.delivery_figures import DeliveryFigures, deliveries, recent_figures, recoveries
 from tests.unit.policy.builders import NOW, change, hours
 from tests.unit.policy.test_maturity import made, of_objects, went
 

@@ -8,8 +8,8 @@ import yaml
 
 from lockflight.admission.writers import LINE
 from lockflight.assets import asset
-from lockflight.insight.needs.accounts import guard_writers
-from lockflight.insight.needs.rules import missing_rules
+from lockflight.insight.plans.needs.accounts import guard_writers
+from lockflight.insight.plans.needs.rules import missing_rules
 from lockflight.policy.plans.cluster_scoped import resource_of
 
 USUAL = yaml.safe_load((asset("charts/lockflight-stack") / "values.yaml").read_text())["deployer"]["rules"]

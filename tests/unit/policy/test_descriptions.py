@@ -9,7 +9,7 @@ from lockflight.api.changerequest import ChangePhase, FieldChange
 from lockflight.api.release import Release
 from lockflight.policy.audit.chain import genesis, next_record
 from lockflight.policy.audit.facts import UnreadableRecordError
-from lockflight.policy.retention.descriptions import (
+from lockflight.policy.audit.retention.descriptions import (
     MAX_DESCRIPTION_BYTES,
     description_entry,
     is_worth_describing,

@@ -11,7 +11,7 @@ from hypothesis import example, given
 from hypothesis import strategies as st
 
 from lockflight.api.changerequest import ChangePlan
-from lockflight.policy.terms.digests import canonical_digest, change_digest, release_digest
+from lockflight.policy.common.digests import canonical_digest, change_digest, release_digest
 from tests.unit.policy.builders import component, digest, release
 
 leaves = st.one_of(

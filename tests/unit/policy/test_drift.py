@@ -8,9 +8,12 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
-from lockflight.policy.access.profiles import WORKLOAD_IDENTITY
-from lockflight.policy.live.facts import is_temporary
-from lockflight.policy.live.manifest_comparison import (
+from lockflight.policy.common.digests import IgnoredFields
+from lockflight.policy.plans.repair import spared_values
+from lockflight.policy.plans.writers import Writers
+from lockflight.policy.targets.access.profiles import WORKLOAD_IDENTITY
+from lockflight.policy.targets.drift.facts import is_temporary
+from lockflight.policy.targets.drift.manifest_comparison import (
     as_helm_applies,
     confirmed_drift,
     describe_differences,
@@ -18,9 +21,6 @@ from lockflight.policy.live.manifest_comparison import (
     drift_status,
     possible_drift,
 )
-from lockflight.policy.plans.repair import spared_values
-from lockflight.policy.plans.writers import Writers
-from lockflight.policy.terms.digests import IgnoredFields
 
 NONE = IgnoredFields(())
 CONTAINER = {

@@ -9,14 +9,14 @@ import pytest
 from lockflight.api.changerequest import ChangeRequest
 from lockflight.api.environment import TargetStatus
 from lockflight.api.environment_rules import DriftMode, DriftStatus
-from lockflight.policy.live.manifest_comparison import Drift
-from lockflight.policy.promotion.revert_decision import (
+from lockflight.policy.gates.revert_decision import (
     MAX_TRIES,
     QUIET_INTERVALS,
     revert_is_requested,
     tries_may_reset,
     why_not_reverted,
 )
+from lockflight.policy.targets.drift.manifest_comparison import Drift
 from tests.unit.policy.builders import NOW, change, environment
 
 DIGEST, OTHER = "sha256:" + "a" * 64, "sha256:" + "b" * 64

@@ -8,11 +8,11 @@ import pytest
 from lockflight.api import reasons
 from lockflight.api.environment_rules import AcceptedDrift, DriftRules
 from lockflight.api.promotion import Outcome
-from lockflight.policy.environments.effective import merge_baseline
-from lockflight.policy.environments.settings import drift_rules_in_plan, merge_drift_rules
-from lockflight.policy.live.manifest_comparison import Difference, Drift, drift_of
-from lockflight.policy.snapshot import PartialInput
-from lockflight.policy.terms.plan import PlanProblem, Ref, short_digest
+from lockflight.policy.plans.model import PlanProblem, Ref, short_digest
+from lockflight.policy.promotions.gate_input import PartialInput
+from lockflight.policy.rules.effective import merge_baseline
+from lockflight.policy.rules.tightening import drift_rules_in_plan, merge_drift_rules
+from lockflight.policy.targets.drift.manifest_comparison import Difference, Drift, drift_of
 from tests.unit.policy.builders import altered, change, environment, verdict, world
 from tests.unit.policy.test_gate_freeze import back_out_world
 

@@ -6,12 +6,12 @@ from hypothesis import strategies as st
 
 from lockflight.api.auditrecord import AuditAction, AuditSubject
 from lockflight.api.common import RoleCount
-from lockflight.insight.population import approvers
-from lockflight.policy.approvals.ballot import Authority
+from lockflight.insight.audit.population import approvers
+from lockflight.policy.approvals.asked_roles import DecisionRequest
+from lockflight.policy.approvals.counting import Authority
+from lockflight.policy.approvals.persons import BUILT_IN, Persons
+from lockflight.policy.approvals.rights import AssumedRights, Rights
 from lockflight.policy.audit.chain import AuditEntry, attributed, genesis, hash_of, next_record
-from lockflight.policy.changes.decision_request import DecisionRequest
-from lockflight.policy.terms.persons import BUILT_IN, Persons
-from lockflight.policy.terms.rights import AssumedRights, Rights
 from tests.names import CAB, DEVELOPER, SAM, SETTINGS, STS
 from tests.unit.policy.builders import NOW, STACK, approval, ballot, digest
 from tests.unit.policy.test_delegation import RELAY, delegation

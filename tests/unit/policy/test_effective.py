@@ -9,9 +9,9 @@ from hypothesis import strategies as st
 
 from lockflight.api.common import Tier, parse_duration
 from lockflight.api.environment import Environment, ImagePolicy
-from lockflight.policy.environments.effective import TIER_DEFAULTS, baseline_problems, merge_baseline
-from lockflight.policy.environments.upstream import upstream_environments
-from lockflight.policy.snapshot import EffectiveEnvironment
+from lockflight.policy.promotions.gate_input import EffectiveEnvironment
+from lockflight.policy.rules.effective import TIER_DEFAULTS, baseline_problems, merge_baseline
+from lockflight.policy.rules.upstream_environments import upstream_environments
 from tests.unit.policy.builders import FIVE, ROOT, environment
 
 

@@ -15,11 +15,11 @@ from lockflight.api.common import condition
 from lockflight.api.environment import Environment
 from lockflight.api.promotion import Outcome, Phase
 from lockflight.policy.changes.emergency import grants_access
-from lockflight.policy.environments.effective import merge_baseline
+from lockflight.policy.common.verdicts import Verdict, denied, waiting
 from lockflight.policy.gates import GATES, evaluate_all, evaluate_one
-from lockflight.policy.promotion.decision import Finish, Start, Wait, decide
-from lockflight.policy.snapshot import PartialInput
-from lockflight.policy.terms.verdicts import Verdict, denied, waiting
+from lockflight.policy.gates.start_decision import Finish, Start, Wait, decide
+from lockflight.policy.promotions.gate_input import PartialInput
+from lockflight.policy.rules.effective import merge_baseline
 from tests.unit.policy.builders import (
     FIVE,
     IMAGE,

@@ -10,17 +10,17 @@ from lockflight.api.common import CREATOR_GROUPS_ANNOTATION
 from lockflight.api.evidence import EvidenceWord
 from lockflight.api.promotion import Action, Outcome
 from lockflight.api.release import Release
-from lockflight.policy.approvals.evidence import (
+from lockflight.policy.approvals.persons import BUILT_IN
+from lockflight.policy.approvals.rights import Question, Rights
+from lockflight.policy.common.request import Request
+from lockflight.policy.common.verdicts import Verdict
+from lockflight.policy.promotions.gate_input import PartialInput
+from lockflight.policy.releases.evidence import (
     attestations_to_verify,
     evidence_failed_by,
     pull_request_objection,
     questions,
 )
-from lockflight.policy.snapshot import PartialInput
-from lockflight.policy.terms.persons import BUILT_IN
-from lockflight.policy.terms.request import Request
-from lockflight.policy.terms.rights import Question, Rights
-from lockflight.policy.terms.verdicts import Verdict
 from tests.unit.policy.builders import digest, environment, release, verdict, world
 
 KIND = "integration-tests"

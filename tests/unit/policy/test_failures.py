@@ -7,7 +7,7 @@ import pytest
 from lockflight.api import reasons
 from lockflight.api.evidence import EvidenceWord
 from lockflight.api.promotion import Attestation, Promotion, VerificationStatus
-from lockflight.policy.approvals.failures import deciding_result, earlier_failure
+from lockflight.policy.releases.failed_evidence import deciding_result, earlier_failure
 from tests.unit.policy.builders import NOW, digest, environment, hours, promotion
 from tests.unit.policy.test_evidence import CLAIM, KIND, judged, word
 

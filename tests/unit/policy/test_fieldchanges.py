@@ -15,9 +15,9 @@ from hypothesis import strategies as st
 from lockflight.api.changerequest import FieldChange
 from lockflight.policy.plans.comparison import changed_objects, compare_objects, fields_of
 from lockflight.policy.plans.footprint import build_footprint
+from lockflight.policy.plans.model import Footprint
+from lockflight.policy.plans.values.secrecy import MASKED
 from lockflight.policy.plans.whole_difference import RANDOM, limit_changes, shortened, whole_changes
-from lockflight.policy.terms.plan import Footprint
-from lockflight.policy.terms.secrecy import MASKED
 
 
 def deployment(image: str = "app:1", **env: str) -> dict[str, Any]:

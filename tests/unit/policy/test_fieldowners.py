@@ -2,9 +2,9 @@
 
 from typing import Any
 
-from lockflight.policy.live.facts import assign_to_helm, autoscaled
-from lockflight.policy.live.manifest_comparison import added
-from lockflight.policy.terms.digests import IgnoredFields
+from lockflight.policy.common.digests import IgnoredFields
+from lockflight.policy.targets.drift.facts import assign_to_helm, autoscaled
+from lockflight.policy.targets.drift.manifest_comparison import added
 
 NOTHING = IgnoredFields(())
 APP = 'k:{"name":"app"}'

@@ -8,10 +8,10 @@ import pytest
 
 from lockflight.api.common import Tier
 from lockflight.policy.plans import footprint
+from lockflight.policy.plans.building import build_plan
 from lockflight.policy.plans.comparison import fields_of
 from lockflight.policy.plans.difference import PlanDifference, compare_with_plan
-from lockflight.policy.plans.plan import build_plan
-from lockflight.policy.terms.plan import Plan
+from lockflight.policy.plans.model import Plan
 
 
 def part(*objects: dict[str, Any]) -> Any:

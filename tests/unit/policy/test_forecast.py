@@ -9,10 +9,10 @@ from hypothesis import strategies as st
 
 from lockflight.api import reasons
 from lockflight.api.common import MAX_ROLE_COUNT
-from lockflight.policy.forecast.forecast import HORIZON, StartForecast, forecast_start, promotion_forecast
 from lockflight.policy.gates import evaluate_all
-from lockflight.policy.snapshot import PartialInput
-from lockflight.policy.terms.plan import PlanProblem
+from lockflight.policy.gates.forecast.forecast import HORIZON, StartForecast, forecast_start, promotion_forecast
+from lockflight.policy.plans.model import PlanProblem
+from lockflight.policy.promotions.gate_input import PartialInput
 from tests.exploring import examples
 from tests.unit.policy.builders import (
     FIVE,
@@ -297,7 +297,7 @@ def test_a_failed_forecast_does_not_hide_the_status(monkeypatch: pytest.MonkeyPa
         msg = "surprise"
         raise RuntimeError(msg)
 
-    monkeypatch.setattr("lockflight.policy.forecast.forecast.forecast_start", broken)
+    monkeypatch.setattr("lockflight.policy.gates.forecast.forecast.forecast_start", broken)
     s = soaking()
     said = promotion_forecast(s, evaluate_all(s, NOW), NOW)
     assert (said.earliest_start, [row.who for row in said.waiting_for]) == (None, ["clock"])

@@ -8,11 +8,11 @@ from lockflight.api import reasons
 from lockflight.api.common import Tier
 from lockflight.api.environment_rules import AccessLevel
 from lockflight.api.promotion import Outcome
-from lockflight.policy.access.ladder import HIGHEST_LEVEL, Ladder
-from lockflight.policy.access.rbac import Holding, RbacSubject, access_level, holdings
-from lockflight.policy.environments.effective import merge_baseline
-from lockflight.policy.terms.plan import PlanProblem
-from lockflight.policy.terms.verdicts import Verdict
+from lockflight.policy.common.verdicts import Verdict
+from lockflight.policy.plans.model import PlanProblem
+from lockflight.policy.rules.effective import merge_baseline
+from lockflight.policy.targets.access.ladder import HIGHEST_LEVEL, Ladder
+from lockflight.policy.targets.access.rbac import Holding, RbacSubject, access_level, holdings
 from tests.unit.policy.builders import FIVE, ROOT, environment, verdict, world
 
 VIEW, OPERATE, EDIT, ADMIN = AccessLevel

@@ -7,9 +7,9 @@ import pytest
 from lockflight.api import reasons
 from lockflight.api.common import ENVIRONMENT_LABEL, STACK_LABEL, TIER_LABEL
 from lockflight.api.promotion import Outcome
-from lockflight.policy.access.guard import TargetNamespace
-from lockflight.policy.terms.plan import HelmStatus, PlannedCanary, PlanProblem, Revision
-from lockflight.policy.terms.request import Request
+from lockflight.policy.common.request import Request
+from lockflight.policy.plans.model import HelmStatus, PlannedCanary, PlanProblem, Revision
+from lockflight.policy.targets.access.guard import TargetNamespace
 from tests.unit.policy.builders import NOW, altered, environment, hours, planned, promotion, revision, verdict, world
 from tests.unit.policy.test_health import TARGET
 

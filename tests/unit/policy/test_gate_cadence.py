@@ -15,10 +15,10 @@ from lockflight.api.promotion import Outcome
 from lockflight.api.release import EarlierPassage
 from lockflight.api.releasecalendar import ReleaseCalendar
 from lockflight.policy.calendar.boarding import assign_train
-from lockflight.policy.environments.effective import merge_baseline
-from lockflight.policy.snapshot import PartialInput
-from lockflight.policy.terms.plan import HelmStatus
-from lockflight.policy.terms.verdicts import Verdict
+from lockflight.policy.common.verdicts import Verdict
+from lockflight.policy.plans.model import HelmStatus
+from lockflight.policy.promotions.gate_input import PartialInput
+from lockflight.policy.rules.effective import merge_baseline
 from tests.unit.policy.builders import (
     BEFORE,
     FIVE,

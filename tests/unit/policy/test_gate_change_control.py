@@ -8,11 +8,11 @@ from lockflight.api import reasons
 from lockflight.api.change_records import Submission
 from lockflight.api.changerequest import Approval, ChangePhase
 from lockflight.api.promotion import Outcome
-from lockflight.policy.changes.decision_request import DecisionRequest
-from lockflight.policy.terms.persons import BUILT_IN
-from lockflight.policy.terms.plan import HelmStatus, PlanProblem
-from lockflight.policy.terms.request import Request
-from lockflight.policy.terms.rights import APPROVE
+from lockflight.policy.approvals.asked_roles import DecisionRequest
+from lockflight.policy.approvals.persons import BUILT_IN
+from lockflight.policy.approvals.rights import APPROVE
+from lockflight.policy.common.request import Request
+from lockflight.policy.plans.model import HelmStatus, PlanProblem
 from tests.unit.policy.builders import (
     FIVE,
     NOW,

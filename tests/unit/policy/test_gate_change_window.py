@@ -10,7 +10,7 @@ from lockflight.api.promotion import Outcome
 from lockflight.api.releasecalendar import ReleaseCalendar
 from lockflight.policy.calendar.times import InvalidTime
 from lockflight.policy.calendar.windows import critical_freezes, windows_for
-from lockflight.policy.snapshot import PartialInput
+from lockflight.policy.promotions.gate_input import PartialInput
 from tests.unit.policy.builders import FIVE, NOW, approval, calendar, change, environment, freeze, verdict, world
 
 # NOW is Tuesday 1 December 2026, 13:00 in Berlin.

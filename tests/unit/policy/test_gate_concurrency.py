@@ -9,9 +9,9 @@ from lockflight.api import reasons
 from lockflight.api.changerequest import ChangeRequest
 from lockflight.api.promotion import Outcome, Phase, Promotion, WaveStatus
 from lockflight.policy.gates import GATES, evaluate_all
-from lockflight.policy.promotion.decision import Decision, Finish, Start, Wait, decide
-from lockflight.policy.snapshot import PartialInput
-from lockflight.policy.terms.plan import HelmStatus
+from lockflight.policy.gates.start_decision import Decision, Finish, Start, Wait, decide
+from lockflight.policy.plans.model import HelmStatus
+from lockflight.policy.promotions.gate_input import PartialInput
 from tests.unit.policy.builders import (
     BEFORE,
     FIVE,

@@ -8,7 +8,7 @@ from lockflight.api import reasons
 from lockflight.api.environment import ImagePolicy
 from lockflight.api.promotion import Outcome
 from lockflight.policy.gates.artifacts import satisfies_policy
-from lockflight.policy.terms.plan import HelmStatus, PlanProblem
+from lockflight.policy.plans.model import HelmStatus, PlanProblem
 from tests.unit.policy.builders import (
     IMAGE,
     OTHER_IMAGE,

@@ -11,9 +11,9 @@ from lockflight.api.common import Tier
 from lockflight.api.environment import Environment
 from lockflight.api.environment_rules import DataClass
 from lockflight.api.promotion import Outcome
-from lockflight.policy.environments.effective import merge_baseline
-from lockflight.policy.terms.plan import DataUse, Plan, PlanProblem, Ref
-from lockflight.policy.terms.verdicts import Verdict
+from lockflight.policy.common.verdicts import Verdict
+from lockflight.policy.plans.model import DataUse, Plan, PlanProblem, Ref
+from lockflight.policy.rules.effective import merge_baseline
 from tests.unit.policy.builders import FIVE, ROOT, altered, component, environment, release, verdict, world
 
 SYNTHETIC, ANONYMIZED, PRODUCTION = DataClass

@@ -9,11 +9,16 @@ import pytest
 from lockflight.api import reasons
 from lockflight.api.changerequest import ChangePhase
 from lockflight.api.promotion import Outcome, Phase, Promotion
+from lockflight.policy.calendar.freeze_overrides import (
+    aborting_freeze,
+    change_is_exempt,
+    freeze_permits,
+    overridden_freezes,
+)
 from lockflight.policy.changes import authorization
-from lockflight.policy.changes.override import aborting_freeze, change_is_exempt, freeze_permits, overridden_freezes
 from lockflight.policy.gates import evaluate_all
-from lockflight.policy.snapshot import PartialInput
-from lockflight.policy.terms.plan import Footprint, HelmStatus, Plan, RenderedObject
+from lockflight.policy.plans.model import Footprint, HelmStatus, Plan, RenderedObject
+from lockflight.policy.promotions.gate_input import PartialInput
 from tests.unit.policy.builders import (
     BEFORE,
     FIVE,

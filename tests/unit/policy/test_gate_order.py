@@ -8,7 +8,7 @@ from lockflight.api import reasons
 from lockflight.api.environment import Environment
 from lockflight.api.promotion import Outcome, Phase
 from lockflight.api.release import Passage
-from lockflight.policy.snapshot import PartialInput
+from lockflight.policy.promotions.gate_input import PartialInput
 from tests.unit.policy.builders import (
     FIVE,
     NOW,

@@ -10,26 +10,23 @@ import pytest
 
 from lockflight.api import reasons
 from lockflight.api.promotion import Outcome
-from lockflight.policy import upstream
-from lockflight.policy.changes import emergency, giving_way, standard, strategies
-from lockflight.policy.environments import clusters, revisions, starting_point, waves
-from lockflight.policy.gates import (
-    GATES,
-    crashes,
-    dependents_first,
-    fixes,
-    rejections,
-    reviews,
-    scans,
-    together,
-    unplaced,
-    values_order,
-    without_change,
-)
-from lockflight.policy.plans import add_ons, adoption, plan
-from lockflight.policy.provenance import judgment
-from lockflight.policy.source import claims
-from lockflight.workflow.gather.adoption import read_adopted
+from lockflight.policy.changes import emergency, standard
+from lockflight.policy.changes import rollback_strategies as strategies
+from lockflight.policy.gates import GATES, dependents_first, rejections, together, unplaced, values_order
+from lockflight.policy.gates import evidence as reviews
+from lockflight.policy.gates import evidence as scans
+from lockflight.policy.gates import soak as crashes
+from lockflight.policy.gates import unknown as without_change
+from lockflight.policy.gates import version as fixes
+from lockflight.policy.history import passed_environments as upstream
+from lockflight.policy.history import revisions, starting_point
+from lockflight.policy.plans import add_ons, adoption
+from lockflight.policy.plans import building as plan
+from lockflight.policy.promotions import giving_way, waves
+from lockflight.policy.supply_chain import provenance as judgment
+from lockflight.policy.supply_chain.reviews import claims
+from lockflight.policy.targets.clusters import readiness as clusters
+from lockflight.workflow.plans.adoption import read_adopted
 from tests.documents import ROOT
 
 PAGES = ROOT / "docs" / "gates"

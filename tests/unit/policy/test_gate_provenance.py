@@ -12,14 +12,14 @@ from lockflight.api.artifacts import Artifact, ArtifactFacts, ArtifactSignature
 from lockflight.api.promotion import Outcome
 from lockflight.api.release import Release, ResolvedImage
 from lockflight.api.signatures import SIGNATURE, SLSA_V02, SLSA_V1
-from lockflight.policy.artifacts import facts
-from lockflight.policy.artifacts.listing import image_artifact, original_names, snapshot_artifacts
-from lockflight.policy.artifacts.rules import requirements
-from lockflight.policy.environments.effective import merge_baseline
+from lockflight.policy.common.verdicts import Verdict
 from lockflight.policy.gates import evaluate_one
-from lockflight.policy.signatures.trust import content_digest, fingerprint
-from lockflight.policy.snapshot import PartialInput, with_observed
-from lockflight.policy.terms.verdicts import Verdict
+from lockflight.policy.promotions.gate_input import PartialInput, with_observed
+from lockflight.policy.rules.effective import merge_baseline
+from lockflight.policy.supply_chain.artifacts import facts
+from lockflight.policy.supply_chain.artifacts.listing import image_artifact, original_names, snapshot_artifacts
+from lockflight.policy.supply_chain.artifacts.rules import requirements
+from lockflight.policy.supply_chain.trusted_signers import content_digest, fingerprint
 from tests.unit.policy.builders import (
     IMAGE,
     NOW,

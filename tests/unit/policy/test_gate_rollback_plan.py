@@ -8,10 +8,10 @@ import pytest
 from lockflight.api import reasons
 from lockflight.api.changerequest import RollbackPlan, Strategy
 from lockflight.api.promotion import Outcome, Promotion, WaveStatus
-from lockflight.policy.environments.revisions import rollback_revisions
-from lockflight.policy.environments.way_back import way_back
 from lockflight.policy.history.helm import target_history
-from lockflight.policy.terms.plan import HelmStatus, Revision
+from lockflight.policy.history.revisions import rollback_revisions
+from lockflight.policy.history.way_back import way_back
+from lockflight.policy.plans.model import HelmStatus, Revision
 from tests.unit.policy.builders import (
     BEFORE,
     FIVE,

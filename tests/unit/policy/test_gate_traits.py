@@ -7,12 +7,12 @@ import pytest
 from lockflight.api import reasons
 from lockflight.api.change_records import Bypass
 from lockflight.api.reasons import Reason
-from lockflight.policy.forecast.forecast import TIMED
-from lockflight.policy.gates import GATES
-from lockflight.policy.promotion import refusals, revert_decision
-from lockflight.policy.promotion.change_decision import ACTIVITY_GATES
-from lockflight.policy.promotion.obstacles import AUTHORIZED_GATES
-from lockflight.policy.terms.debts import SETTLED_BY_REVIEW
+from lockflight.policy.changes.debts import SETTLED_BY_REVIEW
+from lockflight.policy.gates import GATES, revert_decision
+from lockflight.policy.gates.forecast.forecast import TIMED
+from lockflight.policy.gates.in_advance import refusals
+from lockflight.policy.gates.in_advance.change_decision import ACTIVITY_GATES
+from lockflight.policy.gates.in_advance.obstacles import AUTHORIZED_GATES
 from tests.documents import ROOT
 from tests.gates import OWN_REASONS, examples
 
@@ -45,7 +45,7 @@ def test_each_list_of_gates_has_these_in_this_order(constant, gates):
 
 @pytest.mark.parametrize(
     "path",
-    [*sorted(SOURCES.glob("policy/steps/*.py")), SOURCES / "insight/views/headline.py"],
+    [*sorted(SOURCES.glob("policy/steps/*.py")), SOURCES / "insight/promotions/headline.py"],
     ids=lambda path: path.stem,
 )
 def test_the_walk_and_the_headlines_name_no_gate_and_ask_for_none_of_their_reasons(path):

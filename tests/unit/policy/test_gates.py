@@ -10,12 +10,12 @@ from hypothesis import strategies as st
 from lockflight.api import reasons
 from lockflight.api.promotion import Outcome
 from lockflight.policy import gates
+from lockflight.policy.common.request import Request
+from lockflight.policy.common.verdicts import NamedVerdict, Verdict
 from lockflight.policy.gates import GATES, evaluate_all
-from lockflight.policy.promotion.decision import Start, decide
-from lockflight.policy.snapshot import PartialInput, once_per_snapshot
-from lockflight.policy.terms.plan import PlanProblem
-from lockflight.policy.terms.request import Request
-from lockflight.policy.terms.verdicts import NamedVerdict, Verdict
+from lockflight.policy.gates.start_decision import Start, decide
+from lockflight.policy.plans.model import PlanProblem
+from lockflight.policy.promotions.gate_input import PartialInput, once_per_snapshot
 from tests.unit.policy.builders import (
     FIVE,
     NOW,

@@ -2,7 +2,7 @@
 
 import pytest
 
-from lockflight.policy.terms.git_links import comparison_url, is_same_repository
+from lockflight.policy.supply_chain.git import comparison_url, is_same_repository
 
 OLD, NEW = "1a2b3c4", "5d6e7f8"
 GITHUB = f"https://github.com/bank/payments/compare/{OLD}...{NEW}"

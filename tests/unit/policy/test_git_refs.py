@@ -3,8 +3,8 @@
 import pytest
 
 from lockflight.api.environment import Entry
-from lockflight.policy.environments.source_rules import check_branches
-from lockflight.policy.terms.git_refs import matches_branch, version_tags
+from lockflight.policy.rules.tightening import check_branches
+from lockflight.policy.supply_chain.git import matches_branch, version_tags
 
 PATTERNS = ("main", "release/*", "v[12]", "a?")
 

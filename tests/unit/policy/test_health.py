@@ -8,11 +8,11 @@ import pytest
 from lockflight.api.environment import TargetStatus
 from lockflight.api.health import MAX_INTERRUPTIONS, Interruption, InterruptionCause
 from lockflight.api.release import Passage
-from lockflight.policy.environments.soak_time import soak_ends_at, soaked_time
-from lockflight.policy.live.expected import ExpectedObject
-from lockflight.policy.live.facts import ref_of
-from lockflight.policy.live.health import needs_events, observed_health, workloads_among
-from lockflight.policy.live.interruptions import merge_interruptions
+from lockflight.policy.history.soak_time import soak_ends_at, soaked_time
+from lockflight.policy.targets.drift.expected import ExpectedObject
+from lockflight.policy.targets.drift.facts import ref_of
+from lockflight.policy.targets.health.interruptions import merge_interruptions
+from lockflight.policy.targets.health.judgment import needs_events, observed_health, workloads_among
 from tests.kubelets import Pod, stamp
 
 START = datetime(2026, 12, 1, 9, tzinfo=UTC)

@@ -5,9 +5,9 @@ from hypothesis import strategies as st
 
 from lockflight.api.promotion import Phase, Promotion
 from lockflight.api.release import Release
-from lockflight.policy.changes.automatic import higher_version_promoted, higher_version_was_deployed
-from lockflight.policy.changes.history import ApplicationHistory
-from lockflight.policy.upstream import updated_passages
+from lockflight.policy.history.passed_environments import updated_passages
+from lockflight.policy.promotions.automatic import higher_version_promoted, higher_version_was_deployed
+from lockflight.policy.releases.relevant_builds import ApplicationHistory
 from tests.exploring import examples
 from tests.unit.policy.builders import FIVE, NOW, hours, passage, promotion, release
 

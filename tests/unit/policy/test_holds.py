@@ -7,8 +7,8 @@ import pytest
 
 from lockflight.api import reasons
 from lockflight.api.promotion import Outcome
-from lockflight.policy.environments.effective import merge_baseline
-from lockflight.policy.snapshot import PartialInput
+from lockflight.policy.promotions.gate_input import PartialInput
+from lockflight.policy.rules.effective import merge_baseline
 from tests.unit.policy.builders import FIVE, ROOT, environment, passage, promotion, release, verdict, world
 
 WHY = {"reason": "INC-77"}

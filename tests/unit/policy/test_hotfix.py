@@ -14,14 +14,14 @@ from lockflight.api.environment import TargetStatus
 from lockflight.api.fixes import UndoneFix
 from lockflight.api.promotion import Outcome, Phase
 from lockflight.api.release import Passage, Release
-from lockflight.policy.changes.base_release import wrong_base
-from lockflight.policy.changes.fixes.undoing import Build
-from lockflight.policy.changes.hotfix import contains_hotfix, counts_as_hotfix
 from lockflight.policy.changes.lifecycle import asked_to_accept
-from lockflight.policy.changes.route import route_of
-from lockflight.policy.environments.queue import superseded_by
 from lockflight.policy.gates import evaluate_all
-from lockflight.policy.snapshot import PartialInput
+from lockflight.policy.promotions.gate_input import PartialInput
+from lockflight.policy.promotions.queue import superseded_by
+from lockflight.policy.releases.base_release import wrong_base
+from lockflight.policy.releases.fixes.undoing import Build
+from lockflight.policy.releases.routes.hotfix import contains_hotfix, counts_as_hotfix
+from lockflight.policy.releases.routes.route import route_of
 from tests.exploring import examples
 from tests.unit.policy.builders import (
     FIVE,

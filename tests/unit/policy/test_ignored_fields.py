@@ -5,10 +5,10 @@ from typing import Any
 
 import pytest
 
-from lockflight.policy.access.profiles import WORKLOAD_IDENTITY
-from lockflight.policy.live.facts import ref_of
-from lockflight.policy.live.manifest_comparison import compare_with_manifests, possible_drift
-from lockflight.policy.terms.digests import IgnoredFields
+from lockflight.policy.common.digests import IgnoredFields
+from lockflight.policy.targets.access.profiles import WORKLOAD_IDENTITY
+from lockflight.policy.targets.drift.facts import ref_of
+from lockflight.policy.targets.drift.manifest_comparison import compare_with_manifests, possible_drift
 
 TEMPLATE = "/spec/template/spec"
 NEVER = "(drift.ignore never covers images, commands, and privileges)"

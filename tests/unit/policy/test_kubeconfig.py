@@ -7,7 +7,7 @@ from typing import Any
 
 import pytest
 
-from lockflight.policy.access.kubeconfig import KubeconfigError, read_kubeconfig
+from lockflight.policy.targets.clusters.kubeconfig import KubeconfigError, read_kubeconfig
 from tests.kubeconfigs import certificates, encoded, kubeconfig, text
 
 SECRET = "very-secret"

@@ -9,7 +9,7 @@ from hypothesis import given
 from hypothesis import strategies as st
 
 from lockflight.api.schema import MOST_LEVELS
-from lockflight.policy.plans.yaml import Budget, YamlError, read_document, read_documents
+from lockflight.policy.common.yaml import Budget, YamlError, read_document, read_documents
 
 
 @pytest.mark.parametrize(

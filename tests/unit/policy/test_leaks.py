@@ -8,10 +8,15 @@ from dataclasses import replace
 import pytest
 
 from lockflight.api.deployer import DeployerType
-from lockflight.policy.plans.argo_hooks import as_helm_hook
-from lockflight.policy.plans.stand_ins import StandIns
-from lockflight.policy.tools.leaks import find_copied_secret, find_leak, other_examples, with_keyed_checksums
-from lockflight.policy.tools.outside import applied_by_tool
+from lockflight.policy.plans.hooks import as_helm_hook
+from lockflight.policy.plans.values.stand_ins import StandIns
+from lockflight.policy.targets.deployers.leaks import (
+    find_copied_secret,
+    find_leak,
+    other_examples,
+    with_keyed_checksums,
+)
+from lockflight.policy.targets.deployers.outside import applied_by_tool
 from tests.unit.policy.test_tools import FLUX, obj
 
 SECRET = obj("Secret", stringData={"password": "hunter2"})

@@ -9,12 +9,12 @@ import pytest
 
 from lockflight.api.releasecalendar import ReleaseCalendar
 from lockflight.api.standardchange import StandardChange
-from lockflight.insight.process.conflicts import find_conflicts
-from lockflight.insight.process.rules import Process
-from lockflight.policy.limits.expiry import rule_ends
-from lockflight.policy.limits.growth import forecast_limit, with_sample
-from lockflight.policy.limits.outlook import WARNING_PERIOD, Limit, LimitForecast, Sample
-from lockflight.policy.limits.usage import Capacity, Measures, usages
+from lockflight.insight.rules.process.conflicts import find_conflicts
+from lockflight.insight.rules.process.rules import Process
+from lockflight.policy.audit.limits.growth import forecast_limit, with_sample
+from lockflight.policy.audit.limits.report import WARNING_PERIOD, Limit, LimitForecast, Sample
+from lockflight.policy.audit.limits.usage import Capacity, Measures, usages
+from lockflight.policy.rules.expiry import rule_ends
 
 MONDAY = datetime(2027, 1, 4, 9, tzinfo=UTC)
 MIB = 2**20

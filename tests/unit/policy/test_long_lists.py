@@ -9,12 +9,12 @@ from lockflight.api.promotion import PromotionStatus
 from lockflight.api.release import Release
 from lockflight.api.services import MAX_REMEMBERED, Departure
 from lockflight.policy.approvals.coverage import contributions_to_keep, coverage
-from lockflight.policy.approvals.lasting import with_earlier_failures
+from lockflight.policy.approvals.persons import BUILT_IN
 from lockflight.policy.approvals.required import authors_of_covered, why_barred
-from lockflight.policy.changes.story import story_of
-from lockflight.policy.environments.service_pasts import with_service_pasts
-from lockflight.policy.terms.long_lists import within_limits
-from lockflight.policy.terms.persons import BUILT_IN
+from lockflight.policy.changes.background.text import story_of
+from lockflight.policy.common.long_lists import within_limits
+from lockflight.policy.releases.lasting_record import with_earlier_failures
+from lockflight.policy.targets.renames import with_service_pasts
 from tests.unit.policy.builders import NOW, environment, hours, plan_status
 from tests.unit.policy.test_coverage import by_name, release
 

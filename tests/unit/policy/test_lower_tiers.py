@@ -6,9 +6,9 @@ import pytest
 
 from lockflight.api.environment import Environment
 from lockflight.api.promotion import Phase, Promotion
-from lockflight.policy.environments.effective import merge_baseline
-from lockflight.policy.environments.settings import environment_dependents, lower_environments_not_passed
-from lockflight.policy.environments.upstream import upstream_environments
+from lockflight.policy.rules.effective import merge_baseline
+from lockflight.policy.rules.tightening import environment_dependents, lower_environments_not_passed
+from lockflight.policy.rules.upstream_environments import upstream_environments
 from tests.unit.policy.builders import FIVE, environment, passage, promotion, release
 
 LOCAL, INTEGRATION, SYSTEM_TEST, UAT, PRODUCTION = FIVE

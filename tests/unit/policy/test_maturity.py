@@ -8,7 +8,7 @@ import pytest
 from lockflight.api.promotion import Phase, Promotion, VerificationStatus
 from lockflight.api.release import Release
 from lockflight.api.routes import RouteKind, RouteStatus
-from lockflight.insight.maturity import WITHOUT_TRAIN, Maturity, Thresholds, maturity
+from lockflight.insight.history.maturity import WITHOUT_TRAIN, Maturity, Thresholds, maturity
 from lockflight.policy.calendar.trains import train_status, trains
 from lockflight.policy.history.deliveries import DeliveryHistory, DeliveryRecords
 from tests.unit.policy.builders import calendar, change, hours, promotion, release

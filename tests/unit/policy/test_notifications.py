@@ -15,7 +15,7 @@ from lockflight.api.notifier import MOST_ASKED, MOST_THREADS, News, NotifierSpec
 from lockflight.policy.calendar.schedule import Entry, EntryKind
 from lockflight.policy.notifications import payloads
 from lockflight.policy.notifications.addresses import HTTP, MAIL, AddressError, check_ip, parse_address
-from lockflight.policy.notifications.message import Item, Message, link, plain
+from lockflight.policy.notifications.message import Item, Message, link, plain, thread_for, with_thread
 from lockflight.policy.notifications.news import news_item
 from lockflight.policy.notifications.outbox import (
     MOST_ITEMS,
@@ -26,7 +26,6 @@ from lockflight.policy.notifications.outbox import (
     next_message,
 )
 from lockflight.policy.notifications.payloads import Post, signed
-from lockflight.policy.notifications.threads import thread_for, with_thread
 from tests.unit.policy.builders import NOW, digest, hours
 
 SECRET = {"secretRef": {"name": "channel"}}

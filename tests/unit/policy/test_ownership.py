@@ -4,8 +4,8 @@ from typing import Any
 
 import pytest
 
-from lockflight.policy.live.ownership import keeping_ignored_fields, metadata_to_take_over
-from lockflight.policy.terms.digests import IgnoredFields
+from lockflight.policy.common.digests import IgnoredFields
+from lockflight.policy.targets.drift.ownership import keeping_ignored_fields, metadata_to_take_over
 
 
 def _live(**metadata: Any) -> dict[str, Any]:

@@ -12,9 +12,9 @@ from lockflight.api import reasons
 from lockflight.api.next_steps import StepAction
 from lockflight.api.promotion import GateStatus, Outcome, Phase
 from lockflight.api.release import Release
-from lockflight.insight.stack_objects import StackObjects
-from lockflight.policy.forecast.path import ReleasePath, forecast_path, gates_at_time
+from lockflight.insight.steps.stack_objects import StackObjects
 from lockflight.policy.gates import GATES
+from lockflight.policy.gates.forecast.path import ReleasePath, forecast_path, gates_at_time
 from tests.exploring import examples
 from tests.unit.policy.builders import (
     FIVE,

@@ -7,12 +7,12 @@ import pytest
 from lockflight.api.changerequest import Approval
 from lockflight.api.common import CANARY, RoleCount
 from lockflight.api.delegation import Delegation
-from lockflight.policy.approvals.ballot import Authority, Ballot
+from lockflight.policy.approvals.counting import Authority, Ballot
 from lockflight.policy.approvals.decisions import questions, separation_unenforced
-from lockflight.policy.environments.effective import merge_baseline
-from lockflight.policy.snapshot import PartialInput
-from lockflight.policy.terms.persons import BUILT_IN
-from lockflight.policy.terms.rights import Question, Rights
+from lockflight.policy.approvals.persons import BUILT_IN
+from lockflight.policy.approvals.rights import Question, Rights
+from lockflight.policy.promotions.gate_input import PartialInput
+from lockflight.policy.rules.effective import merge_baseline
 from tests.unit.policy.builders import (
     EVERYBODY,
     NOW,

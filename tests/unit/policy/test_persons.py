@@ -4,7 +4,7 @@ import pytest
 from pydantic import ValidationError
 
 from lockflight.api.identities import Identities
-from lockflight.policy.terms.persons import BUILT_IN, Kind, Persons
+from lockflight.policy.approvals.persons import BUILT_IN, Kind, Persons
 from tests import names
 
 

@@ -8,11 +8,11 @@ import pytest
 
 from lockflight.api import reasons
 from lockflight.api.common import Tier
+from lockflight.policy.plans.building import build_plan, component_plan
 from lockflight.policy.plans.cluster_scoped import ClusterScope
 from lockflight.policy.plans.images import images_of
-from lockflight.policy.plans.plan import build_plan, component_plan
-from lockflight.policy.plans.stand_ins import StandIns
-from lockflight.policy.terms.plan import Plan, PlannedComponent, PlanProblem
+from lockflight.policy.plans.model import Plan, PlannedComponent, PlanProblem
+from lockflight.policy.plans.values.stand_ins import StandIns
 from tests.unit.policy.builders import digest
 
 NAMESPACE = "payments-production"

@@ -8,16 +8,16 @@ import pytest
 from lockflight.api import reasons
 from lockflight.api.next_steps import PLATFORM_TEAM, StepAction
 from lockflight.policy.gates.plan_problems import STEPS
-from lockflight.policy.terms.plan import Advice, PlanProblem
+from lockflight.policy.plans.model import Advice, PlanProblem
 from tests.documents import ROOT
 from tests.unit.policy.builders import verdict, world
 
 MAKERS = ("PlanProblem", "PlanProblem.advising", "ChartError", "ValuesSourceError", "Flaw")
 CHOSEN_BEFORE_THE_CALL = {
     "adapters/chart_downloads.py": {reasons.REGISTRY_REFUSED, reasons.REGISTRY_UNREACHABLE},
-    "policy/plans/values.py": set(),
-    "policy/tools/argocd.py": {reasons.DESTINATION_UNKNOWN, reasons.DESTINATION_UNREACHABLE},
-    "workflow/gather/gatherer.py": {reasons.CLUSTER_NOT_READY, reasons.HELM_STORAGE_UNREADABLE},
+    "policy/plans/values/merging.py": set(),
+    "policy/targets/deployers/argocd.py": {reasons.DESTINATION_UNKNOWN, reasons.DESTINATION_UNREACHABLE},
+    "workflow/gates/gatherer.py": {reasons.CLUSTER_NOT_READY, reasons.HELM_STORAGE_UNREADABLE},
 }
 """By file: the reasons of the calls that take theirs from a variable."""
 WITHOUT_AN_ENTRY = {

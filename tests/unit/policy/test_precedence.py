@@ -10,12 +10,12 @@ import pytest
 from lockflight.api import reasons
 from lockflight.api.promotion import Outcome, Promotion
 from lockflight.api.release import Release
-from lockflight.policy.changes.giving_way import incidents_ahead
-from lockflight.policy.environments.queue import promotion_ahead
+from lockflight.policy.common.request import Request
 from lockflight.policy.gates import GATES
-from lockflight.policy.terms.companions import Companion, Companions, Progress
-from lockflight.policy.terms.incidents import OpenIncident, Planned, Work, needed_work
-from lockflight.policy.terms.request import Request
+from lockflight.policy.promotions.giving_way import incidents_ahead
+from lockflight.policy.promotions.incidents import OpenIncident, Planned, Work, needed_work
+from lockflight.policy.promotions.queue import promotion_ahead
+from lockflight.policy.releases.groups import Companion, Companions, Progress
 from tests.unit.policy.builders import FIVE, NOW, altered, change, hours, promotion, release, world
 
 READY = dict.fromkeys(GATES, Outcome.PASSED)

@@ -4,8 +4,8 @@ from typing import Any
 
 import pytest
 
-from lockflight.policy.access.ladder import rules_allow_account_use
-from lockflight.policy.environments.effective import merge_baseline
+from lockflight.policy.rules.effective import merge_baseline
+from lockflight.policy.targets.access.ladder import rules_allow_account_use
 from tests.unit.policy.builders import FIVE, ROOT, environment
 
 

@@ -11,12 +11,12 @@ from lockflight.api.common import parse_duration
 from lockflight.api.environment import Environment
 from lockflight.api.promotion import Phase, Promotion, WaveStatus
 from lockflight.api.release import Passage, Release
-from lockflight.policy.changes.automatic import automatic_promotions
-from lockflight.policy.environments.effective import merge_baseline
+from lockflight.policy.approvals.persons import BUILT_IN
+from lockflight.policy.common.object_names import promotion_name
+from lockflight.policy.history.passed_environments import updated_passages, withdrawn_results
 from lockflight.policy.history.targets import target_statuses
-from lockflight.policy.terms.names import promotion_name
-from lockflight.policy.terms.persons import BUILT_IN
-from lockflight.policy.upstream import updated_passages, withdrawn_results
+from lockflight.policy.promotions.automatic import automatic_promotions
+from lockflight.policy.rules.effective import merge_baseline
 from tests.unit.policy.builders import (
     FIVE,
     IMAGE,

@@ -4,10 +4,10 @@ from typing import Any
 
 from hypothesis import given
 
-from lockflight.insight.values import ExplainedValue, explain_values
-from lockflight.policy.environments.effective import merge_baseline
-from lockflight.policy.plans.values import merge_layers
-from lockflight.policy.terms.digests import pointer_segments
+from lockflight.insight.plans.values import ExplainedValue, explain_values
+from lockflight.policy.common.digests import pointer_segments
+from lockflight.policy.plans.values.merging import merge_layers
+from lockflight.policy.rules.effective import merge_baseline
 from tests.unit.policy.builders import component, environment, release
 from tests.unit.policy.test_values import EXTERNAL, SPEC, WHERE, values
 

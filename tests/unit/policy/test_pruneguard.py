@@ -3,7 +3,7 @@
 import pytest
 
 from lockflight.api.common import Meta
-from lockflight.policy.retention.prune_guard import ARGO_CD, FLUX, PRUNE_GUARD_ANNOTATION, prune_guard
+from lockflight.policy.audit.retention.prune_guard import ARGO_CD, FLUX, PRUNE_GUARD_ANNOTATION, prune_guard
 
 BY_ARGO_CD = {"argocd.argoproj.io/tracking-id": "payments:lockflight.dev/Release:payments/payments-1.0.0"}
 BY_FLUX = {"kustomize.toolkit.fluxcd.io/name": "payments"}

@@ -4,14 +4,14 @@ from typing import Any
 
 import pytest
 
-from lockflight.policy.environments.pruning import (
+from lockflight.policy.promotions.pruning import (
     annotations_to_unspare,
     by_identity,
     metadata_to_spare,
     stands_in_the_way,
     used_by_pods,
 )
-from lockflight.policy.live.ownership import SPARED
+from lockflight.policy.targets.drift.ownership import SPARED
 
 POLICY, TOOL = "helm.sh/resource-policy", "lockflight.dev/deployer"
 OPTIONS, PRUNE = "argocd.argoproj.io/sync-options", "kustomize.toolkit.fluxcd.io/prune"

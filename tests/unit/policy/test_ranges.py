@@ -8,7 +8,7 @@ from hypothesis import strategies as st
 from pydantic import ValidationError
 
 from lockflight.api.release import Requirement
-from lockflight.policy.terms.versions import in_version_range, parse_version
+from lockflight.policy.releases.versions import in_version_range, parse_version
 
 IN = (
     ("1.2.0", ">=1.2 <2"),

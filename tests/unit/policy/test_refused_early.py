@@ -5,9 +5,9 @@ from typing import Any
 import pytest
 
 from lockflight.admission import deployer
+from lockflight.policy.plans.building import component_plan
 from lockflight.policy.plans.cluster_scoped import ClusterScope
-from lockflight.policy.plans.plan import component_plan
-from lockflight.policy.terms.plan import PlanProblem
+from lockflight.policy.plans.model import PlanProblem
 
 Object = dict[str, Any]
 RBAC = "rbac.authorization.k8s.io"

@@ -11,8 +11,8 @@ from lockflight.api.common import parse_duration
 from lockflight.api.environment import Environment
 from lockflight.api.releasecalendar import ReleaseCalendar
 from lockflight.policy.calendar.meetings import next_meeting
-from lockflight.policy.environments.effective import merge_baseline
-from lockflight.policy.snapshot import EffectiveEnvironment
+from lockflight.policy.promotions.gate_input import EffectiveEnvironment
+from lockflight.policy.rules.effective import merge_baseline
 from tests.documents import parsed
 from tests.unit.policy.builders import revision, verdict
 from tests.unit.policy.test_hotfix import entering

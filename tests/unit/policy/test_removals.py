@@ -7,11 +7,11 @@ import pytest
 
 from lockflight.api.promotion import Action, PromotionStatus
 from lockflight.api.removals import MAX_DELETE_DATA, MAX_HARMLESS
-from lockflight.policy.changes.removals import describe_refusal
-from lockflight.policy.live.facts import ref_of
+from lockflight.policy.changes.removal_text import describe_refusal
+from lockflight.policy.common.long_lists import within_limits
 from lockflight.policy.plans.data_objects import holds_data
 from lockflight.policy.plans.removals import InPlace, LiveData, ToApply, Transition
-from lockflight.policy.terms.long_lists import within_limits
+from lockflight.policy.targets.drift.facts import ref_of
 from tests.unit.policy.builders import plan_status
 
 Json = dict[str, Any]

@@ -5,8 +5,8 @@ from typing import Any
 import pytest
 
 from lockflight.api.common import RiskLevel
-from lockflight.policy.changes.change import required_approvals
-from lockflight.policy.environments.effective import merge_baseline
+from lockflight.policy.changes.status import required_approvals
+from lockflight.policy.rules.effective import merge_baseline
 from tests.unit.policy.builders import change, environment, freeze
 
 UAT = environment("uat", "UAT", changeControl={"normal": {"approvals": [{"role": "qa"}, {"role": "cab"}]}})

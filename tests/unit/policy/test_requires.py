@@ -11,7 +11,10 @@ from lockflight.api.environment import TargetStatus
 from lockflight.api.neighbors import MAX_NEIGHBORS, Beside
 from lockflight.api.promotion import Outcome, Phase
 from lockflight.api.release import Release
-from lockflight.policy.environments.related_applications import (
+from lockflight.policy.plans.model import HelmStatus, Revision
+from lockflight.policy.promotions.gate_input import PartialInput
+from lockflight.policy.promotions.observed import RelatedApplication
+from lockflight.policy.releases.related_applications import (
     NeighborQuery,
     find_neighbor,
     merge_neighbors,
@@ -19,9 +22,6 @@ from lockflight.policy.environments.related_applications import (
     verified_neighbors,
     verified_together_in,
 )
-from lockflight.policy.observed import RelatedApplication
-from lockflight.policy.snapshot import PartialInput
-from lockflight.policy.terms.plan import HelmStatus, Revision
 from tests.unit.policy.builders import (
     FIVE,
     NOW,

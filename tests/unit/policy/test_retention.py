@@ -10,7 +10,7 @@ from lockflight.api.changerequest import ChangePhase, ChangeRequest
 from lockflight.api.environment_rules import Debt
 from lockflight.api.promotion import Phase, Promotion
 from lockflight.api.release import ReleaseSpec
-from lockflight.policy.retention.finished import KEPT_PROMOTIONS, FinishedObjects
+from lockflight.policy.audit.retention.finished import KEPT_PROMOTIONS, FinishedObjects
 from tests.unit.policy.builders import NOW, change, promotion, release, use
 
 LONG_AGO = NOW - timedelta(days=200)

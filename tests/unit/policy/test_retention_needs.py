@@ -7,7 +7,7 @@ import pytest
 from lockflight.api.changerequest import ChangePhase
 from lockflight.api.promotion import Phase
 from lockflight.api.release import Release
-from lockflight.policy.retention.needs import Need, mark_after_use, needs
+from lockflight.policy.audit.retention.needs import Need, mark_after_use, needs
 from tests.unit.policy.retained import (
     ago,
     build,

@@ -9,18 +9,18 @@ from lockflight.api.changerequest import ChangePhase
 from lockflight.api.common import Tier
 from lockflight.api.environment import PrunedUntil
 from lockflight.api.promotion import Phase
-from lockflight.policy.retention.archived import (
+from lockflight.policy.audit.retention.archived import (
     ArchivedObjects,
     archived_file,
     archived_path,
     digest_of_path,
     read_archived_file,
 )
-from lockflight.policy.retention.finished import KEPT_PROMOTIONS, FinishedObjects
-from lockflight.policy.retention.marks import pruned_until
-from lockflight.policy.retention.needs import Need
-from lockflight.policy.retention.plan import Leaving, Periods, RetentionPlan, plan_retention
-from lockflight.policy.terms.companions import ended_at
+from lockflight.policy.audit.retention.finished import KEPT_PROMOTIONS, FinishedObjects
+from lockflight.policy.audit.retention.marks import pruned_until
+from lockflight.policy.audit.retention.needs import Need
+from lockflight.policy.audit.retention.plan import Leaving, Periods, RetentionPlan, plan_retention
+from lockflight.policy.releases.groups import ended_at
 from tests.unit.policy.builders import NOW, digest, use
 from tests.unit.policy.retained import ago, build, case, change_for, named, place, ran, refused, stack_of, was_in
 

@@ -9,9 +9,9 @@ from lockflight.api.changerequest import ChangePhase, ChangeRequest
 from lockflight.api.promotion import Phase
 from lockflight.api.release import Release
 from lockflight.api.standardchange import MOST_USES, StandardChange, StandardChangeStatus
-from lockflight.policy.retention.finished import KEPT_PROMOTIONS
-from lockflight.policy.retention.needs import Need
-from lockflight.policy.retention.reasons import reasons_to_stay
+from lockflight.policy.audit.retention.finished import KEPT_PROMOTIONS
+from lockflight.policy.audit.retention.needs import Need
+from lockflight.policy.audit.retention.reasons import reasons_to_stay
 from tests.unit.policy.builders import IMAGE, NOW, OTHER_IMAGE, PLAN_DIGEST, component, digest, meta, use
 from tests.unit.policy.retained import (
     ago,

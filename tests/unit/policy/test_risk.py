@@ -22,9 +22,9 @@ from lockflight.policy.changes.risk import (
     rollback_rehearsals,
     running_digest,
 )
+from lockflight.policy.common.digests import change_base
 from lockflight.policy.plans.comparison import ObjectChange
 from lockflight.policy.plans.difference import PlanDifference, VersionChange, VersionStep
-from lockflight.policy.terms.digests import change_base
 from tests.unit.policy.builders import (
     FIVE,
     NOW,

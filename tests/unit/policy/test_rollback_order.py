@@ -5,10 +5,10 @@ from datetime import timedelta
 
 from lockflight.api import reasons
 from lockflight.api.promotion import GateStatus, Outcome
-from lockflight.policy.environments.rollback_order import GoingBack, ahead_of
+from lockflight.policy.common.request import Request
+from lockflight.policy.common.verdicts import passed, waiting
 from lockflight.policy.gates.dependents_first import MAX_WAIT, wait_for_dependents
-from lockflight.policy.terms.request import Request
-from lockflight.policy.terms.verdicts import passed, waiting
+from lockflight.policy.promotions.rollback_order import GoingBack, ahead_of
 from tests.unit.operations import desk
 from tests.unit.policy.builders import NOW, altered, promotion
 from tests.unit.policy.test_requires import beside_ledger

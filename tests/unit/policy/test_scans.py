@@ -5,13 +5,13 @@ from datetime import UTC, datetime
 from lockflight.api.auditrecord import AuditRecord
 from lockflight.api.release import Release
 from lockflight.api.scans import MAX_SCANS, Scan, ScanRule, Severity
+from lockflight.policy.approvals.rights import ASSUMED_RIGHTS
 from lockflight.policy.audit.archive import MAX_LINKED_IMAGES, archived_entry
 from lockflight.policy.audit.chain import genesis, head_of, next_record
-from lockflight.policy.scans.findings import Tally
-from lockflight.policy.scans.judgment import judge, scanned_images
-from lockflight.policy.scans.keeping import MAX_BYTES, fitted, scan_entry
-from lockflight.policy.scans.summary import summarize
-from lockflight.policy.terms.rights import ASSUMED_RIGHTS
+from lockflight.policy.supply_chain.scans.findings import Tally
+from lockflight.policy.supply_chain.scans.judgment import judge, scanned_images
+from lockflight.policy.supply_chain.scans.keeping import MAX_BYTES, fitted, scan_entry
+from lockflight.policy.supply_chain.scans.summary import summarize
 from lockflight.workflow.audit.trail import record_manifest
 from tests.scans import SCAN, stored_findings
 from tests.unit.cli.test_attest_release import release

@@ -8,8 +8,8 @@ import pytest
 from lockflight.api.auditrecord import AuditRecord
 from lockflight.api.common import Meta
 from lockflight.api.environment import Environment, EnvironmentSpec
-from lockflight.insight.audit import rule_version
-from lockflight.insight.views.rule import replaced_spec, settings_between
+from lockflight.insight.audit.packs import rule_version
+from lockflight.insight.rules.rule import replaced_spec, settings_between
 from lockflight.policy.audit.chain import (
     AuditEntry,
     genesis,
@@ -20,7 +20,7 @@ from lockflight.policy.audit.chain import (
     rule_spec,
 )
 from lockflight.policy.audit.events import RulesChanged
-from lockflight.policy.terms.secrecy import hide_secrets, keyed_mask, mask_secrets, mask_values
+from lockflight.policy.plans.values.secrecy import hide_secrets, keyed_mask, mask_secrets, mask_values
 from tests.unit.policy.test_audit import NOW
 
 KEY = b"k" * 32

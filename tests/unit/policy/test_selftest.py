@@ -9,7 +9,7 @@ from hypothesis import given
 from hypothesis import strategies as st
 
 from lockflight.admission.shipped import installed
-from lockflight.policy.access.selftest import (
+from lockflight.policy.targets.access.selftest import (
     AdmissionStatus,
     StaticPolicies,
     compare_policies,

@@ -11,11 +11,11 @@ import pytest
 from lockflight.api import reasons
 from lockflight.api.environment_rules import Trust
 from lockflight.api.promotion import Outcome
-from lockflight.policy.approvals.evidence import PAYLOAD_TYPE
-from lockflight.policy.environments.effective import merge_baseline
-from lockflight.policy.snapshot import PartialInput
-from lockflight.policy.terms.rights import Signature, Signer, TrustedSignature, UntrustedSignature
-from lockflight.policy.terms.verdicts import Verdict
+from lockflight.policy.approvals.rights import Signature, Signer, TrustedSignature, UntrustedSignature
+from lockflight.policy.common.verdicts import Verdict
+from lockflight.policy.promotions.gate_input import PartialInput
+from lockflight.policy.releases.evidence import PAYLOAD_TYPE
+from lockflight.policy.rules.effective import merge_baseline
 from tests.signing import ISSUER, SUBJECT, p256, pem, statement
 from tests.unit.policy.builders import NOW, altered, digest, environment, verdict, world
 from tests.unit.policy.test_effective import baseline

@@ -8,9 +8,9 @@ import pytest
 
 from lockflight.api.environment_rules import Trust
 from lockflight.api.signatures import SIGNATURE, SLSA_V02, SLSA_V1, VerifiedSignature, is_sbom
-from lockflight.policy.approvals.evidence import merge_trust
-from lockflight.policy.signatures.statements import IN_TOTO, read_statement
-from lockflight.policy.signatures.trust import anchors_of, fingerprint, signer_names
+from lockflight.policy.releases.evidence import merge_trust
+from lockflight.policy.supply_chain.signed_statements import IN_TOTO, read_statement
+from lockflight.policy.supply_chain.trusted_signers import anchors_of, fingerprint, signer_names
 from tests.signing import ISSUER, about, p256, pem
 
 NOW = datetime(2027, 1, 4, tzinfo=UTC)

@@ -15,11 +15,11 @@ from lockflight.api.reviews import GapCause, Merge, Reviews, SourceReading, Sour
 from lockflight.connector import source_reading
 from lockflight.connector.source_reading import read_source
 from lockflight.policy.approvals.coverage import describe_authors
-from lockflight.policy.environments.source_rules import check_review_rules, merge_repositories, merge_reviews
-from lockflight.policy.source.approval import judge_merge
-from lockflight.policy.source.chain import History
-from lockflight.policy.terms.git_links import without_login
-from lockflight.policy.terms.persons import Persons
+from lockflight.policy.approvals.persons import Persons
+from lockflight.policy.rules.tightening import check_review_rules, merge_repositories, merge_reviews
+from lockflight.policy.supply_chain.git import without_login
+from lockflight.policy.supply_chain.reviews.approval import judge_merge
+from lockflight.policy.supply_chain.reviews.chain import History
 from lockflight.ports.errors import RefusedError
 from lockflight.ports.git_servers import Commit, Decision, PullRequest, RateLimitError, Repository
 from tests.fakes.git_server import FakeGitServer, FakeRepository

@@ -17,7 +17,7 @@ from lockflight.policy.changes.standard import PatternTarget, covers, exceeding
 from lockflight.policy.plans import footprint
 from lockflight.policy.plans.comparison import changed_objects
 from lockflight.policy.plans.difference import compare_with_plan, version_step
-from lockflight.policy.terms.plan import Footprint, Plan, PlannedStep, PlanProblem
+from lockflight.policy.plans.model import Footprint, Plan, PlannedStep, PlanProblem
 from tests.unit.policy.builders import altered, approval, change, environment, planned, verdict
 from tests.unit.policy.catalog import APPROVED, deployment, part, patch_world, standard, standard_change, standard_use
 

@@ -9,7 +9,7 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
-from lockflight.policy.plans.stand_ins import (
+from lockflight.policy.plans.values.stand_ins import (
     SecretsRepeatedError,
     StandIns,
     exposed_secrets_digest,

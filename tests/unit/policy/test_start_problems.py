@@ -5,9 +5,15 @@ from typing import Any
 
 import pytest
 
-from lockflight.policy.live.facts import PodProblem, ref_of
-from lockflight.policy.live.start_problems import Sighting, describe_causes, last_word, start_problems, suspects
-from lockflight.workflow.helm.start_problems import awaited_refs
+from lockflight.policy.targets.drift.facts import PodProblem, ref_of
+from lockflight.policy.targets.health.start_problems import (
+    Sighting,
+    describe_causes,
+    last_word,
+    start_problems,
+    suspects,
+)
+from lockflight.workflow.targets.deployers.start_problems import awaited_refs
 
 Object = dict[str, Any]
 EARLIER, APPLIED, LATER = (f"2026-11-24T10:0{minute}:00Z" for minute in (0, 5, 6))

@@ -10,17 +10,17 @@ from lockflight.api.common import condition
 from lockflight.api.environment_rules import Debt
 from lockflight.api.next_steps import StepAction, StepObject
 from lockflight.api.promotion import Action, GateStatus, Outcome, Phase
-from lockflight.policy.changes.following import Follower
-from lockflight.policy.environments.effective import merge_baseline
+from lockflight.policy.approvals.persons import BUILT_IN
+from lockflight.policy.common.steps import step
+from lockflight.policy.common.verdicts import waiting
 from lockflight.policy.gates import soak
+from lockflight.policy.releases.routes.automatic import Follower
+from lockflight.policy.rules.effective import merge_baseline
 from lockflight.policy.steps.deadlines import deadlines_of
 from lockflight.policy.steps.destinations import destinations_of
 from lockflight.policy.steps.due_dates import DueDates
 from lockflight.policy.steps.entering import raise_step, steps_to_enter
 from lockflight.policy.steps.walk import next_steps, step_to_make_up
-from lockflight.policy.terms.persons import BUILT_IN
-from lockflight.policy.terms.steps import step
-from lockflight.policy.terms.verdicts import waiting
 from tests.unit.policy.builders import (
     FIVE,
     NOW,

@@ -3,8 +3,8 @@
 import pytest
 
 from lockflight.api.next_steps import MAX_BARRED, MAX_STEPS, StepAction, StepObject
+from lockflight.policy.common.steps import step
 from lockflight.policy.steps.order import for_status, in_order
-from lockflight.policy.terms.steps import step
 from tests.unit.policy.builders import NOW, hours
 
 SOON, LATER = NOW + hours(1), NOW + hours(2)

@@ -10,11 +10,11 @@ from lockflight.api.common import Meta
 from lockflight.api.next_steps import StepAction
 from lockflight.api.promotion import GateStatus, Outcome, Promotion
 from lockflight.api.release import Release
+from lockflight.policy.common.request import Request
+from lockflight.policy.common.steps import step
+from lockflight.policy.common.verdicts import passed
 from lockflight.policy.gates.together import wait_for_companions
-from lockflight.policy.terms.companions import Companion, Companions, Progress, group_of
-from lockflight.policy.terms.request import Request
-from lockflight.policy.terms.steps import step
-from lockflight.policy.terms.verdicts import passed
+from lockflight.policy.releases.groups import Companion, Companions, Progress, group_of
 from tests.unit.cli import fakes
 from tests.unit.policy.builders import asking
 

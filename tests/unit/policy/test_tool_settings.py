@@ -8,12 +8,12 @@ from datetime import UTC, datetime, timedelta
 import pytest
 
 from lockflight.api.deployer import DeployerType, Tool
-from lockflight.policy.tools import argocd, flux
-from lockflight.policy.tools.objects import Site
-from lockflight.policy.tools.settings import installation
-from lockflight.policy.tools.settings.judgment import IMPERSONATION, Effect, judge
-from lockflight.policy.tools.settings.rbac import OWN_POLICY, missing_denials
-from lockflight.policy.tools.settings.windows import closure
+from lockflight.policy.targets.deployers import argocd, flux
+from lockflight.policy.targets.deployers.objects import Site
+from lockflight.policy.targets.deployers.settings import installation
+from lockflight.policy.targets.deployers.settings.judgment import IMPERSONATION, Effect, judge
+from lockflight.policy.targets.deployers.settings.rbac import OWN_POLICY, missing_denials
+from lockflight.policy.targets.deployers.settings.windows import closure
 from tests.fakes.tool_settings import argo_settings, window
 
 SITE = Site("shop", "production", "shop-production", "shop-web", Tool(DeployerType.ARGO_CD, "argocd"))

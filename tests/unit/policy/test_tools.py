@@ -5,14 +5,14 @@ from typing import Any
 import pytest
 
 from lockflight.api.deployer import CONSENT_ANNOTATION, PIN_ANNOTATION, Deployer, DeployerType, Tool, deployer_in_plan
-from lockflight.policy.live.facts import added_by_others
-from lockflight.policy.live.readiness import is_awaited, not_ready, stuck_pods
-from lockflight.policy.terms.plan import HelmStatus, PlanProblem, Ref, Revision
-from lockflight.policy.tools import argocd, flux
-from lockflight.policy.tools.artifact import build_artifact, unsupported_objects, unsupported_services
-from lockflight.policy.tools.handover import leftovers
-from lockflight.policy.tools.objects import Failed, Patch, Pending, Request, Site
-from lockflight.policy.tools.outside import applied_by_tool, needed_by_dry_run
+from lockflight.policy.plans.model import HelmStatus, PlanProblem, Ref, Revision
+from lockflight.policy.targets.deployers import argocd, flux
+from lockflight.policy.targets.deployers.artifact import build_artifact, unsupported_objects, unsupported_services
+from lockflight.policy.targets.deployers.handover import leftovers
+from lockflight.policy.targets.deployers.objects import Failed, Patch, Pending, Request, Site
+from lockflight.policy.targets.deployers.outside import applied_by_tool, needed_by_dry_run
+from lockflight.policy.targets.drift.facts import added_by_others
+from lockflight.policy.targets.health.readiness import is_awaited, not_ready, stuck_pods
 from tests.fakes.tools import merged, unpacked
 
 ARGO_CD = Site("retail", "prod", "eu/shop", "shop-web", Tool(DeployerType.ARGO_CD, "cd"))

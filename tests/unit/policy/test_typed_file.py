@@ -2,7 +2,7 @@
 
 import pytest
 
-from lockflight.policy.plans.typed_file import describe_repeated_keys, read_json, read_yaml
+from lockflight.policy.common.typed_file import describe_repeated_keys, read_json, read_yaml
 
 
 @pytest.mark.parametrize(

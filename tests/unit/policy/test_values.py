@@ -6,8 +6,8 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
-from lockflight.policy.plans.values import MergedValues, merge_layers
-from lockflight.policy.plans.values_file import merge_values
+from lockflight.policy.plans.values.file import merge_values
+from lockflight.policy.plans.values.merging import MergedValues, merge_layers
 from tests.unit.policy.builders import component, environment, release
 
 values = st.recursive(

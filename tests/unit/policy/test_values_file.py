@@ -7,10 +7,10 @@ import pytest
 from hypothesis import example, given
 from hypothesis import strategies as st
 
-from lockflight.cli.yaml_output import dump_documents
-from lockflight.policy.plans.values import ValuesSourceError, parse_values
-from lockflight.policy.plans.values_file import read_values_file, write_values_file
-from lockflight.policy.plans.yaml import YamlError, read_document
+from lockflight.policy.common.yaml import YamlError, read_document
+from lockflight.policy.plans.values.file import read_values_file, write_values_file
+from lockflight.policy.plans.values.merging import ValuesSourceError, parse_values
+from lockflight.writers.yaml_output import dump_documents
 from tests.exploring import examples
 
 TEXT = "image:\n  tag: v1\ntitle: 🔥 Füße\n"

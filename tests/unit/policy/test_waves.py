@@ -10,7 +10,13 @@ from lockflight.api import reasons
 from lockflight.api.canaries import CanaryStatus
 from lockflight.api.environment import Environment
 from lockflight.api.promotion import Action, Outcome, Phase, PromotionStatus, WaveStatus
-from lockflight.policy.environments.waves import (
+from lockflight.policy.audit.due_entries import promotion_entries
+from lockflight.policy.common.verdicts import NamedVerdict, Verdict, denied, passed, waiting
+from lockflight.policy.gates import evaluate_all
+from lockflight.policy.gates.several_clusters import merge_clusters
+from lockflight.policy.plans.model import PlannedStep, PlanProblem, short_digest
+from lockflight.policy.promotions.gate_input import PartialInput
+from lockflight.policy.promotions.waves import (
     common_digest,
     describe_waves,
     end_waves,
@@ -21,13 +27,7 @@ from lockflight.policy.environments.waves import (
     promotion_in,
     turn_to_next_cluster,
 )
-from lockflight.policy.gates import evaluate_all
-from lockflight.policy.gates.several_clusters import merge_clusters
-from lockflight.policy.live.manifest_comparison import Drift
-from lockflight.policy.records import promotion_entries
-from lockflight.policy.snapshot import PartialInput
-from lockflight.policy.terms.plan import PlannedStep, PlanProblem, short_digest
-from lockflight.policy.terms.verdicts import NamedVerdict, Verdict, denied, passed, waiting
+from lockflight.policy.targets.drift.manifest_comparison import Drift
 from tests.unit.policy.builders import (
     NOW,
     ONE_HOUR_AGO,

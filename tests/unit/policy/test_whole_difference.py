@@ -7,7 +7,7 @@ import json
 
 import pytest
 
-from lockflight.insight.views.change import whole_lines, whole_notes
+from lockflight.insight.changes.view import whole_lines, whole_notes
 from lockflight.policy.plans.whole_difference import WholeChange, WholeDifference, pack, room_for_plan, unpack
 
 

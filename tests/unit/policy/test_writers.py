@@ -6,10 +6,10 @@ from typing import Any
 import pytest
 
 from lockflight.api.profiles import PodAdditions
-from lockflight.policy.live.facts import changed_by_others
-from lockflight.policy.live.manifest_comparison import possible_drift
+from lockflight.policy.common.digests import IgnoredFields
 from lockflight.policy.plans.writers import Writers, keys_of_others, removed_fields
-from lockflight.policy.terms.digests import IgnoredFields
+from lockflight.policy.targets.drift.facts import changed_by_others
+from lockflight.policy.targets.drift.manifest_comparison import possible_drift
 
 Object = dict[str, Any]
 MARK, KEYS = "lockflight.dev/break-glass", "lockflight.dev/break-glass-keys"

@@ -10,7 +10,7 @@ import pytest
 from lockflight.api.kinds import BY_NAME
 from lockflight.handlers.controller import Enqueuer, reconcile
 from lockflight.handlers.watch import Intake
-from lockflight.policy.terms.persons import BUILT_IN
+from lockflight.policy.approvals.persons import BUILT_IN
 from lockflight.work_queue import WorkQueue
 from lockflight.workflow.audit.trail import AuditTrail
 from lockflight.workflow.runtime.keys import Key, key_of

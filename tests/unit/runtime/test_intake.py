@@ -8,7 +8,7 @@ from structlog.testing import capture_logs
 from lockflight.api.freezewindow import FreezeWindow
 from lockflight.api.models import AnyObject
 from lockflight.handlers.watch import Intake
-from lockflight.policy.access.guard import TargetNamespace
+from lockflight.policy.targets.access.guard import TargetNamespace
 from lockflight.workflow.runtime.keys import Key
 from lockflight.workflow.runtime.store import LiveStore
 from tests.unit.runtime.objects import broken, freeze, namespace

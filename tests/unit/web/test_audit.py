@@ -16,9 +16,9 @@ import pytest
 from lockflight.api.auditrecord import AuditRecord
 from lockflight.cli.audit.pack import read
 from lockflight.cli.audit.pack import read as read_pack
-from lockflight.insight import audit
-from lockflight.insight.chain_survey import ChainSurvey
-from lockflight.insight.population import recorded_changes
+from lockflight.insight.audit import packs as audit
+from lockflight.insight.audit.chain_survey import ChainSurvey
+from lockflight.insight.audit.population import recorded_changes
 from lockflight.web import trail
 from lockflight.web.pages import audit as audit_page
 from lockflight.web.pages import downloads

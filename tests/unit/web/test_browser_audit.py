@@ -8,7 +8,7 @@ import pytest
 from playwright.sync_api import Page, expect
 
 from lockflight.cli.audit.pack import read
-from lockflight.insight import audit
+from lockflight.insight.audit import packs as audit
 from tests.fakes.kube_api import KubeApi
 from tests.unit.cli.reading import pdf_text, squeezed
 from tests.unit.web.quarter import deployments, quarter

@@ -7,7 +7,7 @@ from typing import Any
 import pytest
 
 from lockflight.api.changerequest import ChangeRequest
-from lockflight.insight.views.brief import MAX_LINES, what_changes
+from lockflight.insight.approvals.brief import MAX_LINES, what_changes
 from lockflight.policy.changes.review import NOT_ASSESSED
 from tests.fakes.kube_api import KubeApi
 from tests.unit.web.bank import at, change, digest

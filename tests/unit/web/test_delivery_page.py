@@ -7,9 +7,9 @@ from zoneinfo import ZoneInfo
 import pytest
 
 from lockflight.api.auditrecord import AuditAction, AuditSubject
-from lockflight.insight.views import delivery as view
+from lockflight.insight.history import delivery as view
 from lockflight.policy.audit.chain import AuditEntry, genesis, head_of, next_record
-from lockflight.policy.delivery import Delivery
+from lockflight.policy.history.delivery_figures import Delivery
 from lockflight.policy.history.deployment import Deployment, Origin
 from lockflight.ports.errors import UnreachableError
 from lockflight.web.person import Person

@@ -10,7 +10,7 @@ from aiohttp import web
 from pypdf import PdfReader
 
 from lockflight.cli.audit.pack import read
-from lockflight.insight import audit
+from lockflight.insight.audit import packs as audit
 from lockflight.web.pages import downloads
 from lockflight.web.workers import Worker
 from tests.fakes.kube_api import KubeApi

@@ -8,7 +8,7 @@ from lockflight.api.changerequest import ChangeRequest
 from lockflight.api.history import MAX_EVENTS
 from lockflight.api.promotion import Promotion
 from lockflight.api.release import Release
-from lockflight.policy.changes.past import Past
+from lockflight.policy.changes.background.collecting import Past
 from tests.fakes.kube_api import READ, FakeUser, KubeApi, Manifest
 from tests.unit.web.bank import at, change, digest, promotion, release
 from tests.unit.web.conftest import BASE, FORM, Open

@@ -6,7 +6,7 @@ import pytest
 
 from lockflight.api.analysis import Analysis
 from lockflight.api.common import CREATOR_ANNOTATION
-from lockflight.insight.views.measurements import HEIGHT, WIDTH, plot
+from lockflight.insight.promotions.measurements import HEIGHT, WIDTH, plot
 from tests.unit.cli.fakes import FakeApi, run
 from tests.unit.web.bank import analysis, at, bank
 from tests.unit.web.conftest import BASE

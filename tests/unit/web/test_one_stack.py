@@ -6,7 +6,7 @@ import pytest
 
 from lockflight.api.auditrecord import ACTION_LABEL
 from lockflight.api.common import STACK_LABEL
-from lockflight.operations import trail
+from lockflight.operations.audit import trail
 from tests.fakes.kube_api import KubeApi, Manifest
 from tests.fakes.labels import is_selected
 from tests.unit.cli.fakes import FakeApi, run

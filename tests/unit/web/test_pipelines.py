@@ -11,8 +11,8 @@ from aiohttp.test_utils import TestClient, TestServer
 
 from lockflight.api.environment import Environment
 from lockflight.api.kinds import BY_NAME
-from lockflight.insight.views.board import ordered
-from lockflight.insight.views.pipeline import graph
+from lockflight.insight.promotions.board import ordered
+from lockflight.insight.promotions.pipeline import graph
 from lockflight.web.entrance import ProxyEntrance
 from lockflight.web.local import Access, connect
 from lockflight.web.objects import WATCHED, Objects

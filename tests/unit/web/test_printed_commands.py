@@ -7,7 +7,7 @@ from datetime import datetime
 import pytest
 
 from lockflight.cli.client import Identity
-from lockflight.operations.errors import ForbiddenError
+from lockflight.operations.common.errors import ForbiddenError
 from tests.fakes.kube_api import KubeApi
 from tests.printed import commands_in, problem_of
 from tests.unit.cli.fakes import Clock, FakeApi, run

@@ -12,7 +12,7 @@ from typing import Any
 import pytest
 
 from lockflight.api.auditrecord import AuditAction, AuditSubject, record_name
-from lockflight.operations.errors import ForbiddenError
+from lockflight.operations.common.errors import ForbiddenError
 from lockflight.policy.audit.chain import AuditEntry, genesis, head_of, next_record
 from tests.fakes.kube_api import KubeApi, Manifest
 from tests.scans import SUMMARIES

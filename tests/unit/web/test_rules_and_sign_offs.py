@@ -6,7 +6,7 @@ from typing import Any
 import pytest
 
 from lockflight.api.environment import Environment
-from lockflight.insight.views.rule import changed_settings
+from lockflight.insight.rules.rule import changed_settings
 from tests.fakes.kube_api import KubeApi
 from tests.unit.web.bank import digest
 from tests.unit.web.conftest import BASE, Open

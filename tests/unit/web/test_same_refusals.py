@@ -10,7 +10,7 @@ import pytest
 from lockflight.api.kinds import KINDS
 from lockflight.api.models import RULE_MODELS
 from lockflight.cli.client import Identity
-from lockflight.operations.matters import APPROVALS
+from lockflight.operations.approvals.subjects import APPROVALS
 from tests.fakes.kube_api import READ, FakeUser, KubeApi
 from tests.unit.cli.fakes import FakeApi, data, run
 from tests.unit.web.bank import at, digest

@@ -6,7 +6,7 @@ from pathlib import Path
 
 import pytest
 
-from lockflight.insight.views import train
+from lockflight.insight.calendar import train
 from tests.fakes.kube_api import READ, FakeUser
 from tests.unit.web.bank import obj
 from tests.unit.web.test_go_no_go import passengers, words

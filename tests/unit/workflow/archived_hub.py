@@ -7,9 +7,9 @@ from datetime import timedelta
 from typing import Any
 
 from lockflight.api.auditrecord import AuditAction, AuditSubject
+from lockflight.policy.approvals.persons import BUILT_IN
 from lockflight.policy.audit.archive import LEGAL_HOLD_PREFIX, record_line, record_path
 from lockflight.policy.audit.chain import AuditEntry
-from lockflight.policy.terms.persons import BUILT_IN
 from lockflight.ports.audit import DocumentArchive
 from lockflight.workflow.audit.trail import AuditTrail
 from lockflight.workflow.runtime.context import Options

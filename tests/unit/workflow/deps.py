@@ -2,7 +2,7 @@
 
 from typing import Any
 
-from lockflight.policy.terms.persons import BUILT_IN
+from lockflight.policy.approvals.persons import BUILT_IN
 from lockflight.workflow.audit.trail import AuditTrail
 from lockflight.workflow.runtime.deps import Deps
 from lockflight.workflow.runtime.store import Store

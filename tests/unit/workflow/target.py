@@ -6,11 +6,11 @@ from typing import Any
 
 from lockflight.api.environment import Environment
 from lockflight.api.release import Release
-from lockflight.policy.environments.effective import merge_baseline
-from lockflight.policy.live.facts import ref_of
-from lockflight.policy.snapshot import EffectiveEnvironment
-from lockflight.policy.terms.digests import release_digest
-from lockflight.policy.terms.plan import PlanProblem, Revision
+from lockflight.policy.common.digests import release_digest
+from lockflight.policy.plans.model import PlanProblem, Revision
+from lockflight.policy.promotions.gate_input import EffectiveEnvironment
+from lockflight.policy.rules.effective import merge_baseline
+from lockflight.policy.targets.drift.facts import ref_of
 from lockflight.ports.errors import UnreachableError
 from lockflight.ports.helm import HelmJob, Recorded, Rendered
 from lockflight.workflow.plans.planning import plan_for

@@ -7,7 +7,7 @@ import pytest
 
 from lockflight.api.common import GUARD_LABEL, TIER_LABEL, Tier
 from lockflight.api.environment_rules import DriftStatus
-from lockflight.policy.access.guard import TargetNamespace, guard_settings
+from lockflight.policy.targets.access.guard import TargetNamespace, guard_settings
 from lockflight.workflow.plans.added_fields import find_removed_fields
 from lockflight.workflow.plans.writers import read_removed_fields, read_roles, writers_in
 from tests.unit.policy.builders import NOW, digest, environment

@@ -14,8 +14,8 @@ from lockflight.policy.audit import release_records
 from lockflight.policy.audit.archive import RESTORE_PREFIX, record_path, restore_order
 from lockflight.policy.audit.chain import Head, head_of
 from lockflight.policy.audit.losses import file_number
-from lockflight.policy.retention.archived import ArchivedObjects, pruned_record
-from lockflight.policy.retention.plan import Leaving
+from lockflight.policy.audit.retention.archived import ArchivedObjects, pruned_record
+from lockflight.policy.audit.retention.plan import Leaving
 from lockflight.ports.errors import UnreachableError
 from lockflight.workflow.audit import archive
 from lockflight.workflow.audit.archive import (

@@ -8,12 +8,12 @@ import pytest
 
 from lockflight.api.auditrecord import AuditAction
 from lockflight.api.git_servers import GitServerEntry
-from lockflight.policy.analysis.servers import MetricsServer
 from lockflight.policy.audit.chain import Head
+from lockflight.policy.promotions.analysis.servers import MetricsServer
 from lockflight.ports.audit import Span
 from lockflight.ports.errors import RefusedError, UnreachableError
-from lockflight.workflow.audit import chart_values
 from lockflight.workflow.audit.helm_comparison import ROUND, RecordComparer, is_due, keep_comparing_records
+from lockflight.workflow.rules import chart_values
 from lockflight.workflow.runtime.context import Options
 from lockflight.workflow.runtime.state import CheckedInputs
 from tests.unit.policy.builders import NOW, ROOT, STACK, digest, hours, revision

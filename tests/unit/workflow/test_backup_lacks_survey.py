@@ -7,12 +7,12 @@ from typing import Any
 import pytest
 
 from lockflight.api.auditrecord import AuditAction
+from lockflight.policy.audit.backup.format import DIGEST_KEY, Backup, ChainRange
 from lockflight.policy.audit.chain import genesis
-from lockflight.policy.backup.format import DIGEST_KEY, Backup, ChainRange
 from lockflight.ports.errors import RefusedError, UnreachableError
-from lockflight.workflow.backup.lacks import lacking
-from lockflight.workflow.backup.store import BackupStore
-from lockflight.workflow.backup.survey import compare_restored, survey_targets
+from lockflight.workflow.audit.backup.lacks import lacking
+from lockflight.workflow.audit.backup.store import BackupStore
+from lockflight.workflow.audit.backup.survey import compare_restored, survey_targets
 from tests.fakes.clusters import FakeClusters, OtherCluster
 from tests.fakes.manifests import FakeKey, FakeManifests
 from tests.unit.policy.builders import NOW, ROOT, STACK, meta, revision

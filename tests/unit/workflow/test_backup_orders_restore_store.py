@@ -11,8 +11,8 @@ import pytest
 from lockflight.api.auditrecord import AuditAction
 from lockflight.api.changerequest import ChangePhase
 from lockflight.policy.audit.archive import LegalHold, legal_hold_entry, record_path
-from lockflight.policy.backup.format import FOLDER, backup_path
-from lockflight.policy.backup.orders import (
+from lockflight.policy.audit.backup.format import FOLDER, backup_path
+from lockflight.policy.audit.backup.orders import (
     BACKUP_ANSWER,
     BACKUP_ORDER,
     LATEST,
@@ -24,15 +24,15 @@ from lockflight.policy.backup.orders import (
     State,
     parse_answer,
 )
-from lockflight.policy.backup.schedule import Schedule
-from lockflight.policy.records import audit_subject
+from lockflight.policy.audit.backup.schedule import Schedule
+from lockflight.policy.audit.due_entries import audit_subject
 from lockflight.ports.errors import RefusedError, UnreachableError
 from lockflight.workflow.audit.archive import Archiver
+from lockflight.workflow.audit.backup import orders as backup_orders
+from lockflight.workflow.audit.backup.old_backups import OldBackups
+from lockflight.workflow.audit.backup.orders import BackupOrders, keep_answering, wait_for_restore
+from lockflight.workflow.audit.backup.store import BackupStore
 from lockflight.workflow.audit.trail import seal_rule
-from lockflight.workflow.backup import orders as backup_orders
-from lockflight.workflow.backup.old_backups import OldBackups
-from lockflight.workflow.backup.orders import BackupOrders, keep_answering, wait_for_restore
-from lockflight.workflow.backup.store import BackupStore
 from lockflight.workflow.runtime.context import Options
 from lockflight.workflow.runtime.keys import Key
 from tests.fakes.manifests import FakeKey, FakeManifests

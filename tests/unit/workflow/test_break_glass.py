@@ -5,7 +5,7 @@ from datetime import datetime, timedelta
 import pytest
 
 from lockflight.handlers.controller import reconcile
-from lockflight.policy.access.guard import BreakGlassSession, TargetNamespace
+from lockflight.policy.targets.access.guard import BreakGlassSession, TargetNamespace
 from lockflight.ports.errors import UnreachableError
 from lockflight.workflow.runtime.deps import Deps
 from lockflight.workflow.runtime.keys import Key, key_of

@@ -10,8 +10,8 @@ import pytest
 from lockflight.api.changerequest import Observed
 from lockflight.api.in_force import InForce
 from lockflight.api.promotion import ComponentStatus
-from lockflight.policy.environments.configuration import ValuesOverTime
-from lockflight.policy.terms.plan import HelmStatus
+from lockflight.policy.plans.model import HelmStatus
+from lockflight.policy.plans.values.pending import ValuesOverTime
 from lockflight.ports.errors import ConflictError, GoneError
 from lockflight.ports.helm import HelmOutcome, Recorded
 from lockflight.ports.tools import NoTools

@@ -6,7 +6,7 @@ from lockflight.api import reasons
 from lockflight.api.changesystem import ChangeSystem, ConnectorReport
 from lockflight.api.common import condition, find
 from lockflight.ports.operator import Severity
-from lockflight.workflow.change_system import reconcile
+from lockflight.workflow.rules.change_system import reconcile
 from tests.unit.policy.builders import NOW, ROOT, STACK, meta
 from tests.unit.policy.tables.cases import SECOND, with_spec, with_status
 from tests.unit.workflow.change.objects import GOVERNED, approve_rule, holding, put, stored

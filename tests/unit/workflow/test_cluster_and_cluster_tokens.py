@@ -7,14 +7,14 @@ import pytest
 
 from lockflight.api.cluster import Cluster
 from lockflight.api.common import find
-from lockflight.policy.access.guard import TargetNamespace
-from lockflight.policy.access.selftest import AdmissionStatus
-from lockflight.policy.access.tokens import origin_of, read_token, stored_form
+from lockflight.policy.targets.access.guard import TargetNamespace
+from lockflight.policy.targets.access.selftest import AdmissionStatus
+from lockflight.policy.targets.clusters.tokens import origin_of, read_token, stored_form
 from lockflight.ports.clusters import AgentToken
 from lockflight.ports.errors import RefusedError, UnreachableError
-from lockflight.workflow import cluster_tokens
-from lockflight.workflow.cluster import contact_once, reconcile
 from lockflight.workflow.runtime.state import ClusterTest
+from lockflight.workflow.targets.clusters import tokens as cluster_tokens
+from lockflight.workflow.targets.clusters.reconcile import contact_once, reconcile
 from tests.fakes import FakeClock, FakeCluster, FakeClusters, OtherCluster
 from tests.kubeconfigs import kubeconfig, text
 from tests.unit.policy.builders import NOW, ROOT, hours, meta

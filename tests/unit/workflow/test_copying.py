@@ -2,7 +2,7 @@
 
 import pytest
 
-from lockflight.workflow.retention.copying import ChangeCopier
+from lockflight.workflow.audit.retention.copying import ChangeCopier
 from tests.unit.policy.retained import change_for, ran, with_meta
 from tests.unit.workflow.archived_hub import ArchivedHub
 

@@ -13,11 +13,11 @@ from lockflight.api.change_records import FindingStatus
 from lockflight.api.changerequest import ChangePhase
 from lockflight.api.notifier import News, Notifier
 from lockflight.api.promotion import Phase
+from lockflight.policy.approvals.persons import BUILT_IN
 from lockflight.policy.audit.chain import AuditEntry
 from lockflight.policy.notifications.message import Item, Message
 from lockflight.policy.notifications.readers import Reach
 from lockflight.policy.notifications.requests import REVIEW_REQUESTED
-from lockflight.policy.terms.persons import BUILT_IN
 from lockflight.ports.errors import BusyError, UnreachableError
 from lockflight.workflow.audit.trail import AuditTrail
 from lockflight.workflow.notifications import delivery as delivery_module

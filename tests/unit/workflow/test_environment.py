@@ -11,12 +11,12 @@ from lockflight.api.environment import TargetStatus, UnknownTarget
 from lockflight.api.health import TargetHealth
 from lockflight.api.identities import Identities
 from lockflight.api.promotion import Phase
-from lockflight.policy.access.selftest import AdmissionStatus, PolicyComparison
-from lockflight.policy.analysis.servers import MetricsServer
-from lockflight.policy.terms.persons import Persons
+from lockflight.policy.approvals.persons import Persons
+from lockflight.policy.promotions.analysis.servers import MetricsServer
+from lockflight.policy.targets.access.selftest import AdmissionStatus, PolicyComparison
 from lockflight.ports.errors import ConflictError, UnreachableError
-from lockflight.workflow.environment import reconcile, upstream_withdrawn_condition
-from lockflight.workflow.gather.snapshot import effective_environment
+from lockflight.workflow.gates.stored_input import effective_environment
+from lockflight.workflow.rules.environment import reconcile, upstream_withdrawn_condition
 from tests.fakes import FakeClock
 from tests.unit.policy.builders import (
     NOW,

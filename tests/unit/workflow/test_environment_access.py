@@ -9,11 +9,11 @@ from lockflight.api.environment import Environment
 from lockflight.api.environment_rules import AccessLevel, SubjectAccess
 from lockflight.api.in_force import InForce
 from lockflight.api.routine import ON_CALL_POLICY
-from lockflight.policy.access.selftest import AdmissionStatus, PolicyComparison
 from lockflight.policy.gates.rules import last_approved_digest, rule_digest
+from lockflight.policy.targets.access.selftest import AdmissionStatus, PolicyComparison
 from lockflight.ports.errors import RefusedError
-from lockflight.workflow.environment import reconcile_access
-from lockflight.workflow.gather.snapshot import effective_environment
+from lockflight.workflow.gates.stored_input import effective_environment
+from lockflight.workflow.rules.environment import reconcile_access
 from tests.fakes import FakeClock
 from tests.unit.policy.builders import FIVE, NOW, PLAN_DIGEST, ROOT, STACK, approval, emergency, environment
 from tests.unit.workflow.deps import make_deps

@@ -8,7 +8,7 @@ import pytest
 from lockflight.api.common import MOST_IMAGES
 from lockflight.api.promotion import ComponentStatus, Phase
 from lockflight.api.release import ResolvedImage
-from lockflight.policy.terms.plan import HelmStatus
+from lockflight.policy.plans.model import HelmStatus
 from lockflight.ports.errors import ConflictError, RefusedError, UnreachableError
 from lockflight.workflow.plans.images import resolve_images
 from lockflight.workflow.plans.taking_over import find_claimed_objects, find_claims

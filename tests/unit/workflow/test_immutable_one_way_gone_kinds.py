@@ -8,12 +8,11 @@ from typing import Any
 import pytest
 
 from lockflight.api.promotion import Action
-from lockflight.policy.terms.plan import HelmStatus, short_digest
+from lockflight.policy.plans.model import HelmStatus, short_digest
 from lockflight.ports.errors import RefusedError, UnreachableError
 from lockflight.ports.kubernetes import RefusedUpdate
 from lockflight.workflow.plans.gone_kinds import check_revisions, check_way_back
-from lockflight.workflow.plans.immutable import find_immutable_changes
-from lockflight.workflow.plans.one_way import find_kept_values
+from lockflight.workflow.plans.immutable import find_immutable_changes, find_kept_values
 from tests.unit.policy.builders import change, promotion, world
 from tests.unit.workflow.target import NAMESPACE, Object, Target, deployment, manifest
 

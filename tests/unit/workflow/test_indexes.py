@@ -12,7 +12,7 @@ from lockflight.api.models import AnyObject
 from lockflight.api.promotion import Action, ComponentStatus, Phase, Promotion
 from lockflight.api.release import BackMerge, Release
 from lockflight.api.routine import Opening
-from lockflight.policy.terms.companions import is_open
+from lockflight.policy.releases.groups import is_open
 from lockflight.workflow.runtime.keys import Index, key_of, target_value
 from lockflight.workflow.runtime.store import Store
 from tests.unit.policy.builders import NOW, change, promotion, release

@@ -10,7 +10,7 @@ from lockflight.api.environment import Environment
 from lockflight.api.models import AnyObject
 from lockflight.api.promotion import Phase, Promotion
 from lockflight.api.release import Release
-from lockflight.policy.access.guard import TargetNamespace
+from lockflight.policy.targets.access.guard import TargetNamespace
 from lockflight.workflow.runtime import store as store_module
 from lockflight.workflow.runtime.keys import Index, Key, key_of
 from lockflight.workflow.runtime.store import LiveStore, Store, UnreadableStatus, are_identical, is_open, newer

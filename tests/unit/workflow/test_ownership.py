@@ -1,6 +1,6 @@
 """Which Helm releases belong to an application."""
 
-from lockflight.policy.environments.targets import application_revisions, obsolete_helm_releases
+from lockflight.policy.history.target_status import application_revisions, obsolete_helm_releases
 from tests.unit.policy.builders import component, release, revision
 
 NEW = release("2.4.0", components=[component("app")])

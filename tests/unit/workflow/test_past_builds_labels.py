@@ -7,10 +7,15 @@ import pytest
 
 from lockflight.api.changerequest import ChangePhase
 from lockflight.api.promotion import Phase
-from lockflight.policy.terms.past_labels import PAST_LABEL, PAST_OF_LABEL
+from lockflight.policy.releases.past_labels import PAST_LABEL, PAST_OF_LABEL
 from lockflight.ports.errors import RefusedError, UnreachableError
-from lockflight.workflow.gather.confirm import confirm_objects
-from lockflight.workflow.past_builds import keep_labeling, label_past_builds, unlabel_if_in_use, was_only_labeled
+from lockflight.workflow.gates.confirm import confirm_objects
+from lockflight.workflow.releases.past_builds import (
+    keep_labeling,
+    label_past_builds,
+    unlabel_if_in_use,
+    was_only_labeled,
+)
 from lockflight.workflow.runtime.keys import key_of
 from tests.unit.policy.retained import build, change_for, place, ran, refused, with_meta, with_status
 from tests.unit.workflow.archived_hub import ArchivedHub, after_first_call

@@ -7,9 +7,9 @@ import pytest
 
 from lockflight.api.environment import Environment
 from lockflight.api.release import Release
-from lockflight.policy.environments.effective import merge_baseline
-from lockflight.policy.terms.digests import release_digest
-from lockflight.policy.terms.plan import PlanProblem
+from lockflight.policy.common.digests import release_digest
+from lockflight.policy.plans.model import PlanProblem
+from lockflight.policy.rules.effective import merge_baseline
 from lockflight.ports.helm import HelmJob, Rendered
 from lockflight.workflow.plans.planning import plan_for
 from lockflight.workflow.runtime.caches import PlanCache, Planned

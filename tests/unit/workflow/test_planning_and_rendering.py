@@ -12,10 +12,10 @@ from lockflight.api.release import WITHHELD
 from lockflight.api.removals import RemovalOptions
 from lockflight.formats import digests as former_digests
 from lockflight.formats.statuses import VERSION_1
-from lockflight.policy.access.guard import TargetNamespace
 from lockflight.policy.changes.bound_rules import rules_of, with_starting_commit_of
-from lockflight.policy.environments.rollback import order_of_promotion
-from lockflight.policy.terms.plan import HelmStatus, short_digest
+from lockflight.policy.plans.model import HelmStatus, short_digest
+from lockflight.policy.promotions.rollback import order_of_promotion
+from lockflight.policy.targets.access.guard import TargetNamespace
 from lockflight.ports.charts import ChartError
 from lockflight.ports.helm import HelmJob, RenderError
 from lockflight.workflow.plans.kept_digest import with_kept_digest

@@ -3,9 +3,9 @@
 import asyncio
 from datetime import timedelta
 
-from lockflight.policy.terms.plan import HelmStatus, Revision
+from lockflight.policy.plans.model import HelmStatus, Revision
 from lockflight.ports.errors import ConflictError
-from lockflight.workflow.helm import prepare
+from lockflight.workflow.targets.deployers import prepare
 from tests.unit.workflow.deps import make_deps
 from tests.waiting import until
 

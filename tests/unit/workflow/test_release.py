@@ -16,15 +16,15 @@ from lockflight.api.reviews import SourceReading, SourceRequest
 from lockflight.api.routes import RouteStatus
 from lockflight.api.scans import ScanReport
 from lockflight.api.services import Rename
-from lockflight.policy.access.guard import TargetNamespace
-from lockflight.policy.approvals.lasting import digest_subject
-from lockflight.policy.changes.automatic import AutomaticPromotion
-from lockflight.policy.retention.archived import ArchivedObjects, archived_file, pruned_record
-from lockflight.policy.retention.plan import Leaving
-from lockflight.policy.signatures.trust import content_digest
+from lockflight.policy.audit.retention.archived import ArchivedObjects, archived_file, pruned_record
+from lockflight.policy.audit.retention.plan import Leaving
+from lockflight.policy.promotions.automatic import AutomaticPromotion
+from lockflight.policy.releases.lasting_record import digest_subject
+from lockflight.policy.supply_chain.trusted_signers import content_digest
+from lockflight.policy.targets.access.guard import TargetNamespace
 from lockflight.ports.errors import ConflictError, UnreachableError
-from lockflight.workflow import release as module
-from lockflight.workflow.release import reconcile, seal_release
+from lockflight.workflow.releases import reconcile as module
+from lockflight.workflow.releases.reconcile import reconcile, seal_release
 from lockflight.workflow.runtime.keys import key_of
 from tests.unit.policy.builders import (
     NOW,

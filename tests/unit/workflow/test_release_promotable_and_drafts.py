@@ -10,9 +10,9 @@ from lockflight.api.release import Obstacle
 from lockflight.policy.calendar.boarding import assign_train
 from lockflight.ports.errors import ConflictError, UnreachableError
 from lockflight.ports.helm import Rendered, RenderError
-from lockflight.workflow import release as module
-from lockflight.workflow.release import draft_changes, set_promotable_condition
-from lockflight.workflow.rules import reconcile_standard_change
+from lockflight.workflow.releases import reconcile as module
+from lockflight.workflow.releases.reconcile import draft_changes, set_promotable_condition
+from lockflight.workflow.rules.reconcile import reconcile_standard_change
 from lockflight.workflow.runtime.keys import key_of
 from tests.fakes import FakeArtifactSignatures, FakeHelm
 from tests.fakes.helm import rendering

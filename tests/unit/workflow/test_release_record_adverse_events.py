@@ -11,10 +11,10 @@ from lockflight.api.changerequest import ChangePhase
 from lockflight.api.common import Tier
 from lockflight.api.promotion import Phase
 from lockflight.api.release_record import PrunedVersion
-from lockflight.policy.approvals.lasting import passages_of_pruned
-from lockflight.policy.retention.archived import ArchivedObjects, archived_file, pruned_record
-from lockflight.policy.retention.plan import Leaving
-from lockflight.policy.signatures.trust import content_digest
+from lockflight.policy.audit.retention.archived import ArchivedObjects, archived_file, pruned_record
+from lockflight.policy.audit.retention.plan import Leaving
+from lockflight.policy.releases.lasting_record import passages_of_pruned
+from lockflight.policy.supply_chain.trusted_signers import content_digest
 from lockflight.ports.errors import UnreachableError
 from lockflight.workflow.audit import release_record
 from lockflight.workflow.audit.adverse_events import later_rollbacks

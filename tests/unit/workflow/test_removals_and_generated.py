@@ -11,8 +11,8 @@ import pytest
 from lockflight.api.deployer import DeployerType, Tool
 from lockflight.api.promotion import Action, ComponentStatus
 from lockflight.api.removals import GeneratedKeys
-from lockflight.policy.plans.generated import _LEFT_BEHIND
-from lockflight.policy.terms.plan import HelmStatus, PlanProblem
+from lockflight.policy.plans.model import HelmStatus, PlanProblem
+from lockflight.policy.plans.values.generated import _LEFT_BEHIND
 from lockflight.ports.errors import RefusedError
 from lockflight.ports.helm import HelmJob, Rendered, RenderError
 from lockflight.workflow.plans.generated import find_fates

@@ -9,15 +9,15 @@ import pytest
 from lockflight.api.auditrecord import AuditAction
 from lockflight.api.changerequest import ChangePhase
 from lockflight.api.promotion import Phase
-from lockflight.policy.retention.archived import pruned_entries
-from lockflight.policy.retention.needs import Need
-from lockflight.policy.retention.plan import Periods
-from lockflight.policy.retention.prune_guard import FLUX
+from lockflight.policy.audit.retention.archived import pruned_entries
+from lockflight.policy.audit.retention.needs import Need
+from lockflight.policy.audit.retention.plan import Periods
+from lockflight.policy.audit.retention.prune_guard import FLUX
 from lockflight.ports.audit import read_pruned
 from lockflight.ports.errors import ConflictError, RefusedError, UnreachableError
-from lockflight.workflow.gather.needs import with_protection
-from lockflight.workflow.retention import pruning
-from lockflight.workflow.retention.protection import protect
+from lockflight.workflow.audit.retention import pruning
+from lockflight.workflow.audit.retention.needs import with_protection
+from lockflight.workflow.audit.retention.protection import protect
 from lockflight.workflow.runtime.keys import Key, key_of
 from tests.unit.policy.builders import ROOT, STACK
 from tests.unit.policy.retained import (

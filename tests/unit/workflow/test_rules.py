@@ -10,8 +10,8 @@ from lockflight.api.promotion import GateStatus, Phase
 from lockflight.policy.calendar.boarding import assign_train
 from lockflight.policy.calendar.freezes import freeze_key
 from lockflight.ports.errors import ConflictError
-from lockflight.workflow import rules
-from lockflight.workflow.names import warn_of_unknown_names
+from lockflight.workflow.rules import reconcile as rules
+from lockflight.workflow.rules.unknown_names import warn_of_unknown_names
 from lockflight.workflow.runtime.keys import Key
 from tests.unit.policy.builders import NOW, ROOT, STACK, calendar, environment, freeze, hours, promotion
 from tests.unit.policy.tables.cases import ago, with_spec, with_status

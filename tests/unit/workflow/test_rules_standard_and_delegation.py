@@ -9,7 +9,7 @@ from lockflight.api.in_force import as_written
 from lockflight.api.standardchange import StandardUse
 from lockflight.ports.errors import ConflictError
 from lockflight.ports.operator import Severity
-from lockflight.workflow import rules
+from lockflight.workflow.rules import reconcile
 from tests.unit.policy.builders import NOW, ROOT, STACK, hours, meta
 from tests.unit.policy.tables.cases import controlled, with_metadata, with_status
 from tests.unit.workflow.change.objects import (
@@ -112,7 +112,7 @@ async def test_the_status_of_a_standard_change_is_not_written_over_a_newer_one()
     read = put(deps, standard())
     deps.hub.put(read)
     with pytest.raises(ConflictError):
-        await rules.reconcile_standard_change(deps, read)
+        await reconcile.reconcile_standard_change(deps, read)
 
 
 # Delegations.

@@ -8,11 +8,11 @@ from lockflight.api.evidence import EvidenceWord
 from lockflight.api.promotion import Phase
 from lockflight.api.reviews import SourceReading, SourceRequest
 from lockflight.api.scans import MAX_SCANS, ScanReport
-from lockflight.policy.scans.keeping import image_subject, received
+from lockflight.policy.supply_chain.scans.keeping import image_subject, received
 from lockflight.ports.errors import ConflictError, PortError
 from lockflight.workflow.runtime.keys import key_of
-from lockflight.workflow.scans import keep_scans
-from lockflight.workflow.source import seal_reading, source_request
+from lockflight.workflow.supply_chain.reviews import seal_reading, source_request
+from lockflight.workflow.supply_chain.scans import keep_scans
 from tests.unit.policy.builders import NOW, STACK, digest, emergency, environment, promotion
 from tests.unit.policy.tables.cases import ago, with_spec, with_status
 from tests.unit.workflow.change.objects import (

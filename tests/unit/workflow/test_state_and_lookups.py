@@ -6,7 +6,7 @@ from typing import Any
 
 import pytest
 
-from lockflight.policy.access.guard import TargetNamespace
+from lockflight.policy.targets.access.guard import TargetNamespace
 from lockflight.workflow.runtime.lookups import Lookup, Lookups
 from lockflight.workflow.runtime.state import (
     CheckedInputs,

@@ -2,7 +2,7 @@
 
 from lockflight.api.environment import Environment
 from lockflight.api.promotion import HistoryEntry, Outcome, Phase, Promotion
-from lockflight.policy.access.guard import TargetNamespace
+from lockflight.policy.targets.access.guard import TargetNamespace
 from lockflight.workflow.runtime.keys import Key, key_of
 from lockflight.workflow.runtime.store import Store
 from tests.unit.policy.builders import NOW, environment, promotion, release

@@ -6,8 +6,8 @@ from typing import Any
 import pytest
 
 from lockflight.api.auditrecord import AuditAction, AuditSubject
+from lockflight.policy.approvals.persons import BUILT_IN
 from lockflight.policy.audit.chain import AuditEntry, Head, genesis, head_of
-from lockflight.policy.terms.persons import BUILT_IN
 from lockflight.ports.errors import UnreachableError
 from lockflight.workflow.audit.trail import AuditTrail, _Chain
 from tests.fakes import FakeClock, FakeCluster

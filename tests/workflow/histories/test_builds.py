@@ -8,11 +8,11 @@ from pathlib import Path
 import pytest
 
 from lockflight.api.common import Tier
-from lockflight.insight.stack_objects import StackObjects
-from lockflight.insight.views.board import stacks
-from lockflight.insight.views.pipeline import Pipeline
-from lockflight.insight.views.timeline import timeline
-from lockflight.policy.terms.names import promotion_name
+from lockflight.insight.promotions.board import stacks
+from lockflight.insight.promotions.pipeline import Pipeline
+from lockflight.insight.releases.timeline import timeline
+from lockflight.insight.steps.stack_objects import StackObjects
+from lockflight.policy.common.object_names import promotion_name
 from tests.workflow.bank import EVIDENCE
 from tests.workflow.company import Company, beginning, live
 from tests.workflow.terminal import run_as
@@ -89,7 +89,7 @@ async def test_ci_stops_waiting_for_a_refused_build(
 ) -> None:
     company = await live(tmp_path)
     if not may_read_rules:
-        monkeypatch.setattr("lockflight.operations.next_steps.read_for_gates", lambda *_: None)
+        monkeypatch.setattr("lockflight.operations.promotions.next_steps.read_for_gates", lambda *_: None)
     reports = " ".join(f"--evidence {kind}=Passed" for kind in EVIDENCE)
     chart = company.chart()
     create = f"release create --application payments --version 1.1.0 --chart {chart['oci']}:{chart['version']}"

@@ -12,11 +12,11 @@ import pytest
 from lockflight.admission import guard
 from lockflight.admission.writers import Guard
 from lockflight.api.kinds import AUDIT_RECORD
-from lockflight.cli.process_sources import rbac_after_applying, read_files
-from lockflight.insight.documents.model import Table
-from lockflight.insight.strategy.controls import CONTROLS
-from lockflight.insight.strategy.history import describe_history
-from lockflight.operations.errors import ForbiddenError
+from lockflight.cli.rules.process_sources import rbac_after_applying, read_files
+from lockflight.insight.common.document import Table
+from lockflight.insight.rules.strategy.controls import CONTROLS
+from lockflight.insight.rules.strategy.history import describe_history
+from lockflight.operations.common.errors import ForbiddenError
 from tests.documents import ROOT as REPOSITORY
 from tests.integration.admission.attacks import ATTACKS
 from tests.unit.cli.fakes import Clock, FakeApi, data, run

@@ -7,9 +7,9 @@ from pathlib import Path
 import pytest
 
 from lockflight.api.auditrecord import AuditAction
-from lockflight.insight.population import recorded_changes
-from lockflight.operations.errors import ForbiddenError
-from lockflight.operations.reports import population_csv
+from lockflight.insight.audit.population import recorded_changes
+from lockflight.operations.audit.reports import population_csv
+from lockflight.operations.common.errors import ForbiddenError
 from lockflight.policy.history.deliveries import DeliveryRecords
 from tests.unit.cli.fakes import FakeApi, data
 from tests.workflow.company import Company, live

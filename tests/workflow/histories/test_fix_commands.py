@@ -7,8 +7,8 @@ import pytest
 
 from lockflight.api.changerequest import ChangeRequest
 from lockflight.connector import content
-from lockflight.insight.views.agenda import from_history
-from lockflight.policy.changes.readiness import why_not_ready
+from lockflight.insight.approvals.agenda import from_history
+from lockflight.policy.approvals.asked_roles import why_not_ready
 from tests.workflow.bank import rows
 from tests.workflow.company import live
 from tests.workflow.fixes import LATE, NEW, bring_back, candidate_in_uat, hotfix_in_uat, replacement, versions

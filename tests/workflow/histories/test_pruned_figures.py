@@ -8,9 +8,9 @@ import pytest
 
 from lockflight.adapters.archive import FolderArchive
 from lockflight.api.kinds import AUDIT_RECORD
-from lockflight.operations.errors import ForbiddenError
+from lockflight.operations.common.errors import ForbiddenError
 from lockflight.workflow.audit.archive import Archiver, Retention
-from lockflight.workflow.figures import Figures
+from lockflight.workflow.audit.figures import Figures
 from tests.unit.cli.fakes import FakeApi
 from tests.workflow.company import beginning, live
 from tests.workflow.fixes import candidate_is_live

@@ -15,10 +15,10 @@ from click.testing import Result
 
 from lockflight.adapters.archive import FolderArchive
 from lockflight.api.auditrecord import SUBJECT_LABEL, record_name
-from lockflight.operations.errors import ForbiddenError
-from lockflight.policy.retention import finished
-from lockflight.policy.retention.archived import RELEASES_FOLDER
-from lockflight.policy.retention.plan import Periods
+from lockflight.operations.common.errors import ForbiddenError
+from lockflight.policy.audit.retention import finished
+from lockflight.policy.audit.retention.archived import RELEASES_FOLDER
+from lockflight.policy.audit.retention.plan import Periods
 from tests.fakes.labels import is_selected
 from tests.unit.cli.fakes import Clock, FakeApi, run
 from tests.workflow.retention import archive_records, as_folder, prune, with_archive
@@ -343,7 +343,7 @@ def test_a_report_skips_the_records_before_its_subject(states, monkeypatch, line
 
 @pytest.mark.parametrize("start", ["2026-12-03T09:30:00Z", "2026-12-03T10:30:00Z", "2026-12-05"])
 def test_a_history_reads_further_back_for_what_began_earlier(states: dict[str, State], monkeypatch, start: str) -> None:
-    monkeypatch.setattr("lockflight.operations.documents._LEAD", timedelta())
-    monkeypatch.setattr("lockflight.operations.trail._CLOCK_SKEW", timedelta())
+    monkeypatch.setattr("lockflight.operations.audit.documents._LEAD", timedelta())
+    monkeypatch.setattr("lockflight.operations.audit.trail._CLOCK_SKEW", timedelta())
     line = f"report environment production --from {start}"
     assert states["archived"].document(line, archive=True) == states["whole"].document(line)

@@ -3,7 +3,7 @@
 import re
 from hashlib import sha256
 
-from lockflight.policy.access.selftest import tampering_entry
+from lockflight.policy.targets.access.selftest import tampering_entry
 from tests.workflow.company import live
 from tests.workflow.fixes import NEW
 

@@ -2,7 +2,7 @@
 
 import pytest
 
-from lockflight.policy.retention.needs import rollback_releases
+from lockflight.policy.audit.retention.needs import rollback_releases
 from tests.workflow.company import live
 from tests.workflow.fixes import NEW, candidate_accepted
 from tests.workflow.reader import Reader

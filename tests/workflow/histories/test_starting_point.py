@@ -5,7 +5,7 @@ import json
 import pytest
 
 from lockflight.api.release import WITHHELD
-from lockflight.policy.terms.plan import HelmStatus
+from lockflight.policy.plans.model import HelmStatus
 from lockflight.workflow.audit.helm_comparison import RecordComparer
 from tests.comparing import compare_targets
 from tests.fakes.helm import rendering

@@ -6,7 +6,7 @@ from typing import Any
 import pytest
 
 from lockflight.api.changerequest import ChangeRequest
-from lockflight.insight.views.agenda import can_be_decided
+from lockflight.insight.approvals.agenda import can_be_decided
 from tests.asking import requests_of
 from tests.workflow.bank import BOARD, rows
 from tests.workflow.company import Company, beginning, live

@@ -1,1 +1,1 @@
-"""``audit``: verifies, queries, and exports the audit trail."""
+"""The commands for the audit trail, reports, retention, and backups."""

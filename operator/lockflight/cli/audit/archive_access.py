@@ -20,7 +20,7 @@ from typing import TYPE_CHECKING, Final, cast
 from lockflight.adapters.archive import open_archive
 from lockflight.cli.app import App
 from lockflight.memory import files
-from lockflight.operations.errors import CliError, ForbiddenError, UnreachableError
+from lockflight.operations.common.errors import CliError, ForbiddenError, UnreachableError
 from lockflight.ports.audit import Archive
 from lockflight.ports.errors import PortError
 lazy from lockflight.adapters.cloud_identity import personal_s3_endpoint

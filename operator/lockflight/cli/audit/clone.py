@@ -8,8 +8,8 @@ from pathlib import Path
 from typing import Final
 
 from lockflight.api.reviews import COMMIT_ID
-from lockflight.insight.custody.offline import GitCommit
-from lockflight.operations.errors import CliError
+from lockflight.insight.supply_chain.offline import GitCommit
+from lockflight.operations.common.errors import CliError
 lazy from lockflight.adapters.git_servers.values import authors_of
 
 _SECONDS: Final = 300

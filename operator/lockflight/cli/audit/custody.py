@@ -7,16 +7,16 @@ import click
 from lockflight.api.common import Tier
 from lockflight.cli import output
 from lockflight.cli.app import App, command_options, pass_app
-from lockflight.cli.audit.records import TIERS, archive_options, chosen_tier, quarter_or_days
+from lockflight.cli.audit.options import TIERS, archive_options, chosen_tier, quarter_or_days
 from lockflight.cli.commands import Command
-from lockflight.cli.notes import note
 from lockflight.cli.options import root_option
-from lockflight.insight.custody.report import Custody
-from lockflight.insight.views import audit as trail_view
-from lockflight.insight.views import custody as view
-from lockflight.operations.errors import CliError
-from lockflight.operations.reports import audit_report
+from lockflight.insight.audit import queries as trail_view
+from lockflight.insight.supply_chain import view
+from lockflight.insight.supply_chain.report import Custody
+from lockflight.operations.audit.reports import audit_report
+from lockflight.operations.common.errors import CliError
 from lockflight.ports.audit import Archive
+from lockflight.writers.notes import note
 
 
 @click.command(cls=Command)

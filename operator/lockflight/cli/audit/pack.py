@@ -17,19 +17,17 @@ from lockflight.api.common import Tier
 from lockflight.cli import output
 from lockflight.cli.app import App, command_options, pass_app
 from lockflight.cli.audit.clone import LocalClone
+from lockflight.cli.audit.options import TIERS, archive_options, chosen_tier, parse_period
 from lockflight.cli.audit.recheck import recheck_pack, trusting
-from lockflight.cli.audit.records import TIERS, archive_options, chosen_tier, parse_period
 from lockflight.cli.commands import Command
-from lockflight.cli.notes import note
 from lockflight.cli.options import root_option
-from lockflight.insight import audit
-from lockflight.insight.audit import MANIFEST, SIGNATURE, Chain, InvalidPack
-from lockflight.insight.views.audit import Scope, left
+from lockflight.insight.audit import packs
+from lockflight.insight.audit.packs import MANIFEST, SIGNATURE, Chain, InvalidPack
+from lockflight.insight.audit.queries import Scope, left
 from lockflight.memory import MIB
 from lockflight.memory import files as bounded
-from lockflight.operations.errors import CliError
-from lockflight.operations.pack_tables import Comparison
-from lockflight.operations.packs import (
+from lockflight.operations.audit.pack_tables import Comparison
+from lockflight.operations.audit.packs import (
     MISSING_DOCUMENTS,
     MISSING_OBJECTS,
     Pack,
@@ -37,11 +35,13 @@ from lockflight.operations.packs import (
     pack_period,
     pack_whole_chains,
 )
-from lockflight.operations.reports import quarter_period
-from lockflight.operations.shelf import Shelf
+from lockflight.operations.audit.record_spool import Shelf
+from lockflight.operations.audit.reports import quarter_period
+from lockflight.operations.common.errors import CliError
 from lockflight.policy.audit.chain import Head, InvalidCheckpoint, parse_checkpoint
 from lockflight.ports.audit import Archive
 from lockflight.ports.signatures import ArtifactSignatures
+from lockflight.writers.notes import note
 lazy from lockflight.adapters.clock import SystemClock
 lazy from lockflight.adapters.logins import Logins
 lazy from lockflight.adapters.registry_client import RegistryClient
@@ -233,7 +233,7 @@ def export(
     if key is not None:
         pack.add(SIGNATURE, [sign({MANIFEST: pack.read(MANIFEST)}, key)])
     _write(target, pack)
-    for line in pack.read(audit.REPORT).decode().splitlines():
+    for line in pack.read(packs.REPORT).decode().splitlines():
         if line.startswith((MISSING_DOCUMENTS, MISSING_OBJECTS)):
             note(line)
     if app.as_data:
@@ -309,15 +309,15 @@ def verify_pack(
     opened, verifier = [LocalClone(folder) for folder in clones], trusting(trusted) if trusted else None
     files = read(pack)
     try:
-        findings = audit.check(files)
-        chains = audit.chains_of(files, Shelf().put)
+        findings = packs.check(files)
+        chains = packs.chains_of(files, Shelf().put)
     except InvalidPack as error:
         raise CliError(str(error)) from error
     signed = signed_by(files, key) if key is not None else None
-    rows, scope = [_chain_data(chain) for chain in chains], audit.scope_of(files)
-    open_ends = list(audit.open_ends(chains, scope))
+    rows, scope = [_chain_data(chain) for chain in chains], packs.scope_of(files)
+    open_ends = list(packs.open_ends(chains, scope))
     # Facts of records that were edited may be anything.
-    open_ends += () if findings else audit.accepted_losses(chains)
+    open_ends += () if findings else packs.accepted_losses(chains)
     custody = None if findings else recheck_pack(files, chains, opened, verifier, applications)
     tables = Comparison() if findings else compare_tables(files, chains)
     findings += tuple(tables.findings)

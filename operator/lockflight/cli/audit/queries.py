@@ -16,40 +16,46 @@ from lockflight.api.changerequest import ChangeRequest
 from lockflight.api.common import Tier
 from lockflight.cli import output
 from lockflight.cli.app import App, command_options, pass_app
+from lockflight.cli.audit.backup import accept_loss
 from lockflight.cli.audit.custody import custody
+from lockflight.cli.audit.document_files import Delivery, deliver, document_options
+from lockflight.cli.audit.options import TIERS, archive_options, chosen_tier, parse_period, quarter_or_days
 from lockflight.cli.audit.pack import export, heads_of, key_option, verify_pack
-from lockflight.cli.audit.records import TIERS, archive_options, chosen_tier, parse_period, quarter_or_days
-from lockflight.cli.backup import accept_loss
 from lockflight.cli.commands import Group
-from lockflight.cli.notes import note
 from lockflight.cli.options import environment_option, parse_time, root_option
-from lockflight.cli.writers.files import Delivery, deliver, document_options
-from lockflight.insight.audit import records_of_change, rule_version, rules_on
-from lockflight.insight.chain_survey import ChainSurvey
-from lockflight.insight.documents.environment import period_text
-from lockflight.insight.population import HEADERS, hands_in, people_in, unused_tickets, without_ticket
-from lockflight.insight.ratifications import Ratification, Ratifications
-from lockflight.insight.record_choice import about_change, about_rules
-from lockflight.insight.views import audit as view
-from lockflight.insight.views.audit import left
-from lockflight.insight.views.wording import short
-from lockflight.operations.errors import CliError, ForbiddenError, NotFoundError
-from lockflight.operations.objects import get
-from lockflight.operations.pruned import PrunedFiles, described_change, is_about_files, is_pruned, observe_with_archive
-from lockflight.operations.reading import zone_of_stack
-from lockflight.operations.reports import OVERVIEW_SIGNATURES, audit_report
-from lockflight.operations.trail import Trail, archived_records, chosen_stacks, read_trail, wait_for_records
+from lockflight.insight.approvals.ratifications import Ratification, Ratifications
+from lockflight.insight.audit import queries as view
+from lockflight.insight.audit.chain_survey import ChainSurvey
+from lockflight.insight.audit.packs import records_of_change, rule_version, rules_on
+from lockflight.insight.audit.population import HEADERS, hands_in, people_in, unused_tickets, without_ticket
+from lockflight.insight.audit.queries import left
+from lockflight.insight.audit.record_choice import about_change, about_rules
+from lockflight.insight.common.wording import short
+from lockflight.insight.rules.environment_history import period_text
+from lockflight.operations.audit.pruned import (
+    PrunedFiles,
+    described_change,
+    is_about_files,
+    is_pruned,
+    observe_with_archive,
+)
+from lockflight.operations.audit.reports import OVERVIEW_SIGNATURES, audit_report
+from lockflight.operations.audit.trail import Trail, archived_records, chosen_stacks, read_trail, wait_for_records
+from lockflight.operations.common.errors import CliError, ForbiddenError, NotFoundError
+from lockflight.operations.common.objects import get
+from lockflight.operations.common.reading import zone_of_stack
 from lockflight.policy.audit.archive import HOLD_ALL, LEGAL_HOLD_PREFIX, RESTORE_PREFIX, restore_order
 from lockflight.policy.audit.chain import Finding, Flaw, head_of
+from lockflight.policy.audit.retention.descriptions import Description
 from lockflight.policy.calendar.times import InvalidTime, load_time_zone
-from lockflight.policy.retention.descriptions import Description
 from lockflight.ports.audit import Archive
-lazy from lockflight.cli.diff import read_change_diff, show_summary
-lazy from lockflight.insight.documents.change import describe_approvers, with_holds
-lazy from lockflight.insight.views.change import fact_of
-lazy from lockflight.policy.account import account_of
-lazy from lockflight.policy.account.course import with_recorded_covers
-lazy from lockflight.policy.account.statements import Part
+from lockflight.writers.notes import note
+lazy from lockflight.cli.changes.diff import read_change_diff, show_summary
+lazy from lockflight.insight.changes.record import describe_approvers, with_holds
+lazy from lockflight.insight.changes.view import fact_of
+lazy from lockflight.policy.changes.account import account_of
+lazy from lockflight.policy.changes.account.course import with_recorded_covers
+lazy from lockflight.policy.changes.account.statements import Part
 
 _COMPARED_WITHIN: Final = timedelta(hours=2)
 """The operator compares a deployment with Helm's storage an hour later."""

@@ -10,17 +10,17 @@ from typing import Any
 from lockflight.api.signatures import VerifiedSignature
 from lockflight.api.text import text_of
 from lockflight.cli import output
-from lockflight.insight import audit
-from lockflight.insight.custody.offline import Clone, Recheck, Verifier, recheck_commits, recheck_signatures
-from lockflight.insight.custody.report import WHOLE_TRAIL, Custody, custody_of
-from lockflight.insight.views import custody as view
-from lockflight.insight.views.audit import Scope
+from lockflight.insight.audit import packs
+from lockflight.insight.audit.queries import Scope
+from lockflight.insight.supply_chain import view
+from lockflight.insight.supply_chain.offline import Clone, Recheck, Verifier, recheck_commits, recheck_signatures
+from lockflight.insight.supply_chain.report import WHOLE_TRAIL, Custody, custody_of
 from lockflight.memory import MIB
 from lockflight.memory import files as bounded
-from lockflight.operations.errors import CliError
+from lockflight.operations.common.errors import CliError
 from lockflight.policy.audit.events import Applied
-from lockflight.policy.custody.line import count_of
-from lockflight.policy.signatures.trust import Anchors, fingerprint
+from lockflight.policy.supply_chain.custody import count_of
+from lockflight.policy.supply_chain.trusted_signers import Anchors, fingerprint
 from lockflight.ports.signatures import VerifierError
 lazy from lockflight.adapters.signed_documents import verify_document
 
@@ -93,7 +93,7 @@ def _basis(recheck: Recheck | None, noun: str, source: str, otherwise: str) -> s
 
 def recheck_pack(
     files: Mapping[str, bytes],
-    chains: Sequence[audit.Chain],
+    chains: Sequence[packs.Chain],
     clones: Sequence[Clone],
     verifier: Verifier | None,
     applications: Sequence[str],
@@ -105,7 +105,7 @@ def recheck_pack(
         return None
     try:
         shared = [record for record in records if record.spec.stack == record.metadata.namespace]
-        stated = audit.scope_of(files)
+        stated = packs.scope_of(files)
         custody = custody_of(WHOLE_TRAIL if stated is None else Scope.of(stated), records, shared, applications)
     except (ValueError, LookupError, TypeError, AttributeError) as error:
         msg = f"the pack has a period or facts that this lockflight cannot read: {str(error).splitlines()[0]}"

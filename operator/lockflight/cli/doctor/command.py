@@ -6,17 +6,17 @@ from typing import Any
 
 import click
 
+from lockflight.builders.release_spec import merged, read_values
 from lockflight.cli import output
 from lockflight.cli.app import App, command_options, pass_app
 from lockflight.cli.commands import Command
 from lockflight.cli.doctor.survey import take_survey
 from lockflight.cli.options import root_option
-from lockflight.cli.releasespec import merged, read_values
+from lockflight.insight.common.wording import one_line
 from lockflight.insight.doctor import diagnose, fixing_values
 from lockflight.insight.doctor.survey import Finding, Level
-from lockflight.insight.views.wording import one_line
-from lockflight.operations.errors import FAILED
-lazy from lockflight.cli.yaml_output import dump_documents
+from lockflight.operations.common.errors import FAILED
+lazy from lockflight.writers.yaml_output import dump_documents
 
 _MARKS = {Level.OK: "ok", Level.WARNING: "warning", Level.PROBLEM: "PROBLEM"}
 

@@ -11,9 +11,9 @@ from lockflight.api.schema import at
 from lockflight.cli.client import Manifest
 from lockflight.insight.doctor.deployers import rights_at
 from lockflight.insight.doctor.survey import ToolTarget
-from lockflight.policy.tools import argocd, flux
-from lockflight.policy.tools.objects import Site, for_cluster
-from lockflight.policy.tools.settings.installation import CONFIG, config_path, project_path, rights_to_read
+from lockflight.policy.targets.deployers import argocd, flux
+from lockflight.policy.targets.deployers.objects import Site, for_cluster
+from lockflight.policy.targets.deployers.settings.installation import CONFIG, config_path, project_path, rights_to_read
 
 
 def tool_targets(

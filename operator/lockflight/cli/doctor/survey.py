@@ -13,22 +13,22 @@ from lockflight.api.common import API_VERSION, ENVIRONMENT_LABEL, GROUP, STACK_L
 from lockflight.api.deployer import DeployerType
 from lockflight.api.environment import Environment
 from lockflight.api.release import Release
+from lockflight.builders.release_spec import merged
 from lockflight.cli.app import App
 from lockflight.cli.client import Api, Manifest
 from lockflight.cli.doctor.deployers import tool_targets
 from lockflight.cli.doctor.registries import probe_registries, registry_urls
 from lockflight.cli.doctor.tool_settings import SettingsReader
-from lockflight.cli.releasespec import merged
 from lockflight.insight.doctor.pods import sample_pods
 from lockflight.insight.doctor.survey import ChartValues, DryRun, Survey, ToolTarget, installed_values
-from lockflight.operations.builds import list_present
-from lockflight.operations.errors import CliError, ForbiddenError, NotFoundError, UnreachableError
-from lockflight.operations.objects import first_problem, list_all, missing_operator
-from lockflight.policy.backup.orders import BACKUP_ANSWER, parse_answer
-from lockflight.policy.limits.outlook import ANNOTATION, LEASE, parse_outlook
-from lockflight.policy.tools.application_sets import APPLICATION_SET, generating_set
-from lockflight.policy.tools.argocd import APPLICATION
-from lockflight.policy.tools.objects import Site
+from lockflight.operations.common.errors import CliError, ForbiddenError, NotFoundError, UnreachableError
+from lockflight.operations.common.objects import first_problem, list_all, missing_operator
+from lockflight.operations.releases.builds import list_present
+from lockflight.policy.audit.backup.orders import BACKUP_ANSWER, parse_answer
+from lockflight.policy.audit.limits.report import ANNOTATION, LEASE, parse_outlook
+from lockflight.policy.targets.deployers.application_sets import APPLICATION_SET, generating_set
+from lockflight.policy.targets.deployers.argocd import APPLICATION
+from lockflight.policy.targets.deployers.objects import Site
 
 _RBAC: Final = "rbac.authorization.k8s.io"
 _ADMISSION: Final = "admissionregistration.k8s.io"

@@ -10,12 +10,18 @@ from lockflight.api.release import Release
 from lockflight.api.schema import at
 from lockflight.cli.client import Api, Manifest
 from lockflight.cli.doctor.deployers import deployer_of
-from lockflight.operations.errors import NotFoundError
-from lockflight.policy.tools import argocd
-from lockflight.policy.tools.objects import Site, for_cluster
-from lockflight.policy.tools.settings import installation
-from lockflight.policy.tools.settings.installation import CONFIG, RBAC_CONFIG, ArgoSettings, config_path, project_path
-from lockflight.policy.tools.settings.judgment import Judgment, judge, unreadable
+from lockflight.operations.common.errors import NotFoundError
+from lockflight.policy.targets.deployers import argocd
+from lockflight.policy.targets.deployers.objects import Site, for_cluster
+from lockflight.policy.targets.deployers.settings import installation
+from lockflight.policy.targets.deployers.settings.installation import (
+    CONFIG,
+    RBAC_CONFIG,
+    ArgoSettings,
+    config_path,
+    project_path,
+)
+from lockflight.policy.targets.deployers.settings.judgment import Judgment, judge, unreadable
 
 
 class SettingsReader:

@@ -29,7 +29,7 @@ from lockflight.devcluster.external import discard_state
 from lockflight.devcluster.install import install_programs
 from lockflight.devcluster.operator import ensure_operator
 from lockflight.devcluster.state import CONTROL_PLANE, Layout, default_state, private_folder
-from lockflight.operations.errors import CliError
+from lockflight.operations.common.errors import CliError
 from lockflight.ports.errors import PortError
 
 _LOG: Final = "bank"

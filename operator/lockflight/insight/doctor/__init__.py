@@ -16,7 +16,7 @@ from lockflight.insight.doctor import (
     signatures,
 )
 from lockflight.insight.doctor.survey import Finding, Level, Survey
-from lockflight.policy.plans.values_file import merge_values
+from lockflight.policy.plans.values.file import merge_values
 
 _CHECKS = (
     platform.version,

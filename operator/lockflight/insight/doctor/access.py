@@ -6,14 +6,14 @@ from typing import Final
 from lockflight.api.address import cluster_of
 from lockflight.api.common import Manifest
 from lockflight.api.environment_rules import AccessLevel
+from lockflight.insight.approvals.whoami import describe
 from lockflight.insight.doctor.platform import advised_guard
 from lockflight.insight.doctor.survey import Finding, Level, Survey, first_few
-from lockflight.insight.whoami import describe
-from lockflight.policy.access.ladder import is_cluster_component, operations_subjects
-from lockflight.policy.access.rbac import RbacObjects, RbacSubject, binding_subjects, holdings, role_rules
-from lockflight.policy.plans.values import ValuesSourceError, parse_values
-from lockflight.policy.terms.persons import Kind, Persons, persons_with
-from lockflight.policy.terms.rights import APPROVAL_ROLES
+from lockflight.policy.approvals.persons import Kind, Persons, persons_with
+from lockflight.policy.approvals.rights import APPROVAL_ROLES
+from lockflight.policy.plans.values.merging import ValuesSourceError, parse_values
+from lockflight.policy.targets.access.ladder import is_cluster_component, operations_subjects
+from lockflight.policy.targets.access.rbac import RbacObjects, RbacSubject, binding_subjects, holdings, role_rules
 
 _MAX_AWS_AUTH: Final = 1_048_576
 _SESSION_NAME: Final = "{{SessionName"

@@ -4,9 +4,9 @@ from collections.abc import Iterator
 from datetime import timedelta
 
 from lockflight.insight.doctor.survey import ChartValues, Finding, Level, Survey
-from lockflight.insight.views.board import archive_problems
-from lockflight.policy.backup.orders import State
-from lockflight.policy.backup.schedule import Schedule, backup_age
+from lockflight.insight.promotions.board import archive_problems
+from lockflight.policy.audit.backup.orders import State
+from lockflight.policy.audit.backup.schedule import Schedule, backup_age
 
 
 def last_backup(survey: Survey) -> Iterator[Finding]:

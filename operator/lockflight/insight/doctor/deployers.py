@@ -11,12 +11,12 @@ from lockflight.api.environment import Environment
 from lockflight.api.schema import at
 from lockflight.insight.doctor.installations import installation_findings
 from lockflight.insight.doctor.survey import Finding, Level, Survey, ToolTarget, first_few
-from lockflight.policy.terms.plan import PlanProblem
-from lockflight.policy.terms.verdicts import format_utc
-from lockflight.policy.tools import argocd, flux
-from lockflight.policy.tools.objects import Site, ToolObjects, describe, is_pinned
-from lockflight.policy.tools.settings import judgment
-from lockflight.policy.tools.settings.windows import closure, describe_windows, exempting_command
+from lockflight.policy.common.verdicts import format_utc
+from lockflight.policy.plans.model import PlanProblem
+from lockflight.policy.targets.deployers import argocd, flux
+from lockflight.policy.targets.deployers.objects import Site, ToolObjects, describe, is_pinned
+from lockflight.policy.targets.deployers.settings import judgment
+from lockflight.policy.targets.deployers.settings.windows import closure, describe_windows, exempting_command
 
 _CHECK = "deployer"
 _PIN_ROLE = "lockflight-pin-"

@@ -6,8 +6,8 @@ from lockflight.api.common import Manifest
 from lockflight.api.deployer import MANAGED_BY_LABEL, DeployerType
 from lockflight.api.schema import at
 from lockflight.insight.doctor.survey import Finding, Level, Survey, ToolTarget
-from lockflight.policy.access.rbac import OPERATORS_CONTROLLER, Holding, RbacObjects, holdings
-from lockflight.policy.tools.application_sets import (
+from lockflight.policy.targets.access.rbac import OPERATORS_CONTROLLER, Holding, RbacObjects, holdings
+from lockflight.policy.targets.deployers.application_sets import (
     APPLICATION_SET,
     KEEPS_APPLICATIONS,
     generating_set,
@@ -15,8 +15,8 @@ from lockflight.policy.tools.application_sets import (
     set_fix,
     threat,
 )
-from lockflight.policy.tools.argocd import APPLICATION
-from lockflight.policy.tools.objects import Site, describe, is_pinned, one_line, text_at
+from lockflight.policy.targets.deployers.argocd import APPLICATION
+from lockflight.policy.targets.deployers.objects import Site, describe, is_pinned, one_line, text_at
 
 _CHECK = "deployer"
 

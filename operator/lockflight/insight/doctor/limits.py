@@ -6,8 +6,8 @@ from typing import Final
 
 from lockflight.api.kinds import BY_NAME
 from lockflight.insight.doctor.survey import ChartValues, Finding, Level, Survey
-from lockflight.policy.limits.growth import has_rate
-from lockflight.policy.limits.outlook import WARNING_PERIOD, Limit, LimitForecast
+from lockflight.policy.audit.limits.growth import has_rate
+from lockflight.policy.audit.limits.report import WARNING_PERIOD, Limit, LimitForecast
 
 _KEEP_LESS: Final = "shorten retention.buildDays or retention.releaseDays"
 _LIMITS: Final = {

@@ -8,10 +8,10 @@ from pydantic import TypeAdapter, ValidationError
 from lockflight.api import reasons
 from lockflight.api.common import find, format_duration
 from lockflight.insight.doctor.survey import Finding, Level, Survey, first_few
-from lockflight.insight.stack_objects import StackObjects
-from lockflight.policy.analysis.reach import LONG_RANGE
-from lockflight.policy.analysis.rules import SHORTEN_RANGE, metric_rules, waits_for_ranges
-from lockflight.policy.analysis.servers import MetricsLogin, MetricsServer, managed_by, mixed_clusters
+from lockflight.insight.steps.stack_objects import StackObjects
+from lockflight.policy.promotions.analysis.reach import LONG_RANGE
+from lockflight.policy.promotions.analysis.rules import SHORTEN_RANGE, metric_rules, waits_for_ranges
+from lockflight.policy.promotions.analysis.servers import MetricsLogin, MetricsServer, managed_by, mixed_clusters
 
 _CHECK: Final = "metrics"
 _AZURE_CLIENT: Final = "azure.workload.identity/client-id"

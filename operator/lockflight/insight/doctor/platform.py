@@ -10,8 +10,8 @@ from lockflight.api.common import CREATOR_ANNOTATION, Manifest
 from lockflight.api.environment_rules import AccessLevel
 from lockflight.api.profiles import Profile
 from lockflight.insight.doctor.survey import Finding, Level, Survey, first_few
-from lockflight.policy.access.profiles import PROFILES
-from lockflight.policy.access.rbac import access_level, binding_subjects, role_rules
+from lockflight.policy.targets.access.profiles import PROFILES
+from lockflight.policy.targets.access.rbac import access_level, binding_subjects, role_rules
 
 _OLDEST: Final = (1, 31)
 _FIRST_WITH_MUTATING_POLICIES: Final = (1, 36)

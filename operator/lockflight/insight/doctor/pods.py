@@ -9,9 +9,9 @@ from lockflight.api.environment import EnvironmentSpec
 from lockflight.api.profiles import PodAdditions
 from lockflight.insight.doctor.platform import advised_guard
 from lockflight.insight.doctor.survey import DryRun, Finding, Level, Survey, first_few
-from lockflight.insight.stack_objects import StackObjects
-from lockflight.policy.environments.settings import accepted_additions
-from lockflight.policy.live.admitted import AdmissionVerdict, judge_admission
+from lockflight.insight.steps.stack_objects import StackObjects
+from lockflight.policy.rules.tightening import accepted_additions
+from lockflight.policy.targets.drift.admitted import AdmissionVerdict, judge_admission
 
 MAX_PODS: Final = 50
 _OWN_PROFILE: Final = "Injectors"

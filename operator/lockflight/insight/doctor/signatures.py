@@ -3,7 +3,7 @@
 from collections.abc import Iterator
 
 from lockflight.insight.doctor.survey import Finding, Level, Survey
-from lockflight.policy.signatures.trust import anchors_of
+from lockflight.policy.supply_chain.trusted_signers import anchors_of
 
 
 def roots(survey: Survey) -> Iterator[Finding]:

@@ -15,11 +15,11 @@ from lockflight.api.environment import Environment
 from lockflight.api.identities import Identities
 from lockflight.api.release import Release
 from lockflight.api.schema import at
-from lockflight.policy.backup.orders import Answer
-from lockflight.policy.limits.outlook import Outlook
+from lockflight.policy.audit.backup.orders import Answer
+from lockflight.policy.audit.limits.report import Outlook
 from lockflight.policy.plans.registries import RegistryIdentity
-from lockflight.policy.tools.objects import ToolKind
-from lockflight.policy.tools.settings.installation import ArgoSettings
+from lockflight.policy.targets.deployers.objects import ToolKind
+from lockflight.policy.targets.deployers.settings.installation import ArgoSettings
 
 _MAX_LISTED: Final = 6
 _MAX_BACKUP_SECONDS: Final = 604_800

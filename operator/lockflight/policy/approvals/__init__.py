@@ -1,1 +1,1 @@
-"""Decisions by people: who may decide, what a decision is bound to, and when it counts."""
+"""Decisions by people: who may decide, what a decision is bound to, when it counts, and how a "not yet" ends."""

@@ -11,7 +11,7 @@ from lockflight.api.approval_conditions import ApprovalCondition
 from lockflight.api.changerequest import Approval, ChangeRequest
 from lockflight.api.common import ChangeType
 from lockflight.api.history import EventType
-from lockflight.policy.terms.approving import how_to_approve
+from lockflight.policy.common.kubectl import how_to_approve
 
 CONDITION: Final = "Condition: "
 """Begins the comment of an approval with a condition."""

@@ -10,11 +10,11 @@ from lockflight.api.changerequest import ChangeRequest
 from lockflight.api.environment import EnvironmentSpec
 from lockflight.api.promotion import Promotion
 from lockflight.api.release import Release
-from lockflight.policy.analysis.rules import metric_rules
-from lockflight.policy.analysis.servers import MetricsServer, describe_servers
-from lockflight.policy.approvals.failures import evidence_failures
-from lockflight.policy.terms.digests import canonical_digest
-from lockflight.policy.terms.progress import failed_watch
+from lockflight.policy.common.digests import canonical_digest
+from lockflight.policy.promotions.analysis.rules import metric_rules
+from lockflight.policy.promotions.analysis.servers import MetricsServer, describe_servers
+from lockflight.policy.promotions.progress import failed_watch
+from lockflight.policy.releases.failed_evidence import evidence_failures
 
 RULES_IN_CONTEXT: Final[dict[str, Any]] = {
     "soak_metrics": True,

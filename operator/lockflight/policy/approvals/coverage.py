@@ -26,13 +26,13 @@ from lockflight.api.coverage import (
 )
 from lockflight.api.release import Release, ReleaseType
 from lockflight.api.services import Departure
-from lockflight.policy.snapshot import EffectiveEnvironment, PartialInput
-from lockflight.policy.terms.git_links import comparison_url, is_same_repository
-from lockflight.policy.terms.helm_history import running_revisions
-from lockflight.policy.terms.persons import BUILT_IN, fold
-from lockflight.policy.terms.plan import Plan, Revision
-from lockflight.policy.terms.services import service_of
-from lockflight.policy.terms.versions import is_version, version_order
+from lockflight.policy.approvals.persons import BUILT_IN, fold
+from lockflight.policy.history.running_revisions import running_revisions
+from lockflight.policy.plans.model import Plan, Revision
+from lockflight.policy.promotions.gate_input import EffectiveEnvironment, PartialInput
+from lockflight.policy.releases.services import service_of
+from lockflight.policy.releases.versions import is_version, version_order
+from lockflight.policy.supply_chain.git import comparison_url, is_same_repository
 
 _MAX_RUNNING: Final = 32
 _ONLY_IN_ARCHIVE: Final = "those of pruned builds that a rollback took back are only in the archive"

@@ -18,12 +18,9 @@ from lockflight.api.promotion import Action, Attestation, Phase, Promotion, Sign
 from lockflight.api.release import Release
 from lockflight.api.standardchange import StandardChange
 from lockflight.api.tickets import TicketApproval, TicketRecord
-from lockflight.policy.approvals import evidence
-from lockflight.policy.approvals.ballot import Authority, Ballot, Objection
-from lockflight.policy.approvals.chart_values import approved_persons
 from lockflight.policy.approvals.conditions import conditions_to_count
+from lockflight.policy.approvals.counting import Authority, Ballot, Objection
 from lockflight.policy.approvals.coverage import coverage_of_target, with_coverage
-from lockflight.policy.approvals.in_force import with_seal
 from lockflight.policy.approvals.required import (
     RuleObject,
     barred_from_approving,
@@ -34,11 +31,14 @@ from lockflight.policy.approvals.required import (
     rules_needing_approval,
     same_person,
 )
+from lockflight.policy.approvals.rights import ATTEST, EVIDENCE_TYPES, SIGN_OFF, Question
 from lockflight.policy.approvals.train_window import CLOCK_SKEW, DEFAULT_VALID_FOR, TrainWindow, train_window_of_target
-from lockflight.policy.snapshot import EffectiveEnvironment, PartialInput
-from lockflight.policy.terms.digests import canonical_digest, change_digest
-from lockflight.policy.terms.kubectl import append_command
-from lockflight.policy.terms.rights import ATTEST, EVIDENCE_TYPES, SIGN_OFF, Question
+from lockflight.policy.common.digests import canonical_digest, change_digest
+from lockflight.policy.common.kubectl import append_command
+from lockflight.policy.promotions.gate_input import EffectiveEnvironment, PartialInput
+from lockflight.policy.releases import evidence
+from lockflight.policy.rules.chart_values import approved_persons
+from lockflight.policy.rules.in_force import with_seal
 
 RISK_ROSE: Final = "approved at a lower risk level, and the running release has changed since"
 _RISK_UNKNOWN: Final = "approved while the risk could not be computed"

@@ -20,8 +20,8 @@ from lockflight.api.promotion import Promotion
 from lockflight.api.release import Release
 from lockflight.api.releasecalendar import ReleaseCalendar
 from lockflight.policy.approvals.conditions import list_conditions
-from lockflight.policy.snapshot import EffectiveEnvironment, PartialInput
-from lockflight.policy.terms.persons import BUILT_IN, Persons, fold
+from lockflight.policy.approvals.persons import BUILT_IN, Persons, fold
+from lockflight.policy.promotions.gate_input import EffectiveEnvironment, PartialInput
 
 
 @dataclass(frozen=True, slots=True)

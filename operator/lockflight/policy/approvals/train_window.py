@@ -15,12 +15,12 @@ from lockflight.api.common import Tier, format_duration, parse_duration
 from lockflight.api.promotion import Action
 from lockflight.api.release import Release
 from lockflight.api.releasecalendar import ReleaseCalendar
-from lockflight.policy.calendar.aboard import place_of
 from lockflight.policy.calendar.boarding import UnknownTrain, board_late
 from lockflight.policy.calendar.meetings import end_of_lead_time
+from lockflight.policy.calendar.on_train import place_of
 from lockflight.policy.calendar.times import InvalidTime
-from lockflight.policy.changes.asked_route import waits_for_train
-from lockflight.policy.snapshot import PartialInput
+from lockflight.policy.promotions.gate_input import PartialInput
+from lockflight.policy.releases.routes.asked import waits_for_train
 
 DEFAULT_VALID_FOR: Final = "168h"
 """How long an approval counts if neither a schedule nor the environment sets it."""

@@ -1,1 +1,1 @@
-"""The audit trail: the chain of records, its archive and its checkpoints."""
+"""The audit trail: its records, their chain and archive, and what is kept or restored."""

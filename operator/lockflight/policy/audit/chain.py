@@ -16,12 +16,12 @@ from lockflight.api.auditrecord import AuditAction, AuditRecord, AuditRecordSpec
 from lockflight.api.freezewindow import FreezeWindow, versions_in_force
 from lockflight.api.in_force import as_approved, as_written, has_edit
 from lockflight.api.models import Living
+from lockflight.policy.approvals.persons import Persons
 from lockflight.policy.audit.events import Baseline, Difference, Event, Linked, RuleInForce, RulesChanged
 from lockflight.policy.audit.losses import Gap, Loss, is_accepted, is_lost
-from lockflight.policy.terms.digests import canonical_digest
-from lockflight.policy.terms.edits import editor_since
-from lockflight.policy.terms.persons import Persons
-from lockflight.policy.terms.secrecy import keyed_mask, mask_secrets
+from lockflight.policy.common.digests import canonical_digest
+from lockflight.policy.plans.values.secrecy import keyed_mask, mask_secrets
+from lockflight.policy.rules.edits import editor_since
 
 
 @dataclass(frozen=True, slots=True)

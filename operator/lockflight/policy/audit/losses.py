@@ -14,7 +14,7 @@ from pydantic import AwareDatetime, TypeAdapter, ValidationError
 
 from lockflight.api.auditrecord import AuditAction, AuditRecord, AuditRecordSpec, record_name
 from lockflight.policy.audit.events import LossesListed
-from lockflight.policy.terms.digests import canonical_digest
+from lockflight.policy.common.digests import canonical_digest
 
 LISTING_ACTIONS: Final = (AuditAction.LOSS_ACCEPTED, AuditAction.ARCHIVED, AuditAction.IMPORTED, AuditAction.RESTORED)
 _MAX_GAPS: Final = 500

@@ -30,7 +30,7 @@ from lockflight.policy.calendar.times import (
     wall_time_to_instant,
 )
 from lockflight.policy.calendar.times import instant_at as business_days_at
-from lockflight.policy.terms.edits import has_open_edit
+from lockflight.policy.rules.edits import has_open_edit
 
 _MONTHS: Final = {Every.MONTH: 1, Every.QUARTER: 3}
 

@@ -20,14 +20,14 @@ from lockflight.api.in_force import as_approved, as_written
 from lockflight.api.known_names import KnownName, NameKind
 from lockflight.api.release import Release
 from lockflight.api.releasecalendar import ReleaseCalendar
-from lockflight.policy.calendar.aboard import former_trains, identify, is_same_train
 from lockflight.policy.calendar.freezes import is_lifted
+from lockflight.policy.calendar.on_train import former_trains, identify, is_same_train
 from lockflight.policy.calendar.times import InvalidTime
 from lockflight.policy.calendar.trains import trains
 from lockflight.policy.calendar.windows import Target, freeze_occurrences, freeze_selects
-from lockflight.policy.terms.edits import rejection_of
-from lockflight.policy.terms.references import nearest_name
-from lockflight.policy.terms.services import names_ever_in
+from lockflight.policy.releases.services import names_ever_in
+from lockflight.policy.rules.edits import rejection_of
+from lockflight.policy.rules.unknown_names import nearest_name
 
 WIDENED_TIERS: Final = (Tier.UAT, Tier.PRODUCTION)
 _MAX_TRAINS_AHEAD: Final = 26

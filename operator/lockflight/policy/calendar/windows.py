@@ -24,7 +24,7 @@ from lockflight.policy.calendar.times import (
     wall_time_to_instant,
 )
 from lockflight.policy.calendar.trains import business_days
-from lockflight.policy.terms.services import service_of
+from lockflight.policy.releases.services import service_of
 
 FOREVER: Final = datetime.max.replace(tzinfo=UTC)
 """The end of a freeze that lasts until a person lifts it."""

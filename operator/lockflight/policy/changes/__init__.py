@@ -1,1 +1,1 @@
-"""Changes: life cycle, risk, approval, standard changes, emergencies, and their debts."""
+"""Changes: their life cycle, risk, and review; standard changes, emergencies, and what those owe."""

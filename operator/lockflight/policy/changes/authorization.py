@@ -7,21 +7,21 @@ from lockflight.api import reasons
 from lockflight.api.authorization import Authorization, PassedFreeze
 from lockflight.api.changerequest import ChangeRequest
 from lockflight.api.promotion import Outcome
-from lockflight.policy.calendar.freezes import freeze_key, freezes_for_target
-from lockflight.policy.calendar.times import InvalidTime
-from lockflight.policy.changes.back_out import undoes_installation
-from lockflight.policy.changes.counted import counted_approvals
-from lockflight.policy.changes.fixes.acceptance import all_losses
-from lockflight.policy.changes.override import (
+from lockflight.policy.approvals.counted import counted_approvals
+from lockflight.policy.calendar.freeze_overrides import (
     active_freezes,
     freeze_exempts,
     freeze_override,
     freezes_for_promotion,
     promotion_target,
 )
-from lockflight.policy.environments.urgency import may_skip_metrics, terms_of_promotion
-from lockflight.policy.snapshot import PartialInput
-from lockflight.policy.terms.verdicts import NamedVerdict
+from lockflight.policy.calendar.freezes import freeze_key, freezes_for_target
+from lockflight.policy.calendar.times import InvalidTime
+from lockflight.policy.changes.covered_rollback import undoes_installation
+from lockflight.policy.common.verdicts import NamedVerdict
+from lockflight.policy.promotions.gate_input import PartialInput
+from lockflight.policy.promotions.urgency import may_skip_metrics, terms_of_promotion
+from lockflight.policy.releases.fixes.acceptance import all_losses
 
 
 def authorization(s: PartialInput, verdicts: Sequence[NamedVerdict], now: datetime) -> Authorization:

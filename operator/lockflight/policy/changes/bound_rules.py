@@ -10,9 +10,9 @@ from lockflight.api.environment import Environment
 from lockflight.api.release import Release
 from lockflight.policy.approvals.context import rules_in_context
 from lockflight.policy.changes.bulk import BulkTarget, bulk_targets
-from lockflight.policy.environments.settings import drift_rules_in_plan
-from lockflight.policy.plans.values import merge_layers
-from lockflight.policy.snapshot import EffectiveEnvironment
+from lockflight.policy.plans.values.merging import merge_layers
+from lockflight.policy.promotions.gate_input import EffectiveEnvironment
+from lockflight.policy.rules.tightening import drift_rules_in_plan
 
 
 def rules_of(effective: EffectiveEnvironment, cluster: str = "") -> Mapping[str, Any]:

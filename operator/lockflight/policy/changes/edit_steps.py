@@ -7,10 +7,10 @@ from lockflight.api.ballots import MissingStatement
 from lockflight.api.changerequest import ChangeRequest
 from lockflight.api.next_steps import REQUESTER, NextStep, StepAction
 from lockflight.policy.calendar.windows import FOREVER
-from lockflight.policy.changes.leaving import instead_of_edit
-from lockflight.policy.terms.commands import schedule_command, step_option
-from lockflight.policy.terms.gate_steps import edit_change
-from lockflight.policy.terms.steps import (
+from lockflight.policy.changes.dead_end_steps import instead_of_edit
+from lockflight.policy.common.commands import schedule_command, step_option
+from lockflight.policy.common.gate_steps import edit_change
+from lockflight.policy.common.steps import (
     ASSESSMENT,
     SCHEDULE,
     SECURITY_IMPACT,
@@ -19,7 +19,7 @@ from lockflight.policy.terms.steps import (
     step,
     under_way,
 )
-from lockflight.policy.terms.verdicts import Verdict, waiting
+from lockflight.policy.common.verdicts import Verdict, waiting
 
 
 def until_edited(

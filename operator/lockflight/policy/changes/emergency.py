@@ -14,26 +14,26 @@ from lockflight.api.environment_rules import RATIFICATION, REVIEW, AccessLevel, 
 from lockflight.api.promotion import Action, Outcome, Phase, Promotion, PromotionStatus, WaveStatus
 from lockflight.api.release import Release
 from lockflight.api.scans import MAX_OWED_IMAGES
-from lockflight.policy.access.grants import Grant, rbac_subject
-from lockflight.policy.access.rbac import RbacSubject
-from lockflight.policy.approvals.ballot import Ballot
+from lockflight.policy.approvals.counting import Ballot
 from lockflight.policy.approvals.decisions import reviews
+from lockflight.policy.approvals.persons import Persons
 from lockflight.policy.approvals.required import Count, is_among, same_person
+from lockflight.policy.approvals.rights import AssumedRights, Rights
+from lockflight.policy.changes.dead_end_steps import make_way
+from lockflight.policy.changes.debts import SETTLED_BY_REVIEW, open_debts
 from lockflight.policy.changes.edit_steps import incident_time_step, until_edited
-from lockflight.policy.changes.leaving import make_way
 from lockflight.policy.changes.tickets import approved_ticket, describe_ticket
-from lockflight.policy.environments.settings import (
+from lockflight.policy.common.verdicts import NamedVerdict, Verdict, denied, format_utc, passed, waiting
+from lockflight.policy.promotions.gate_input import EffectiveEnvironment
+from lockflight.policy.promotions.urgency import is_emergency
+from lockflight.policy.rules.tightening import (
     DEFAULT_REVIEW_WITHIN,
     EmergencyTerms,
     emergency_terms,
     merge_emergency_terms,
 )
-from lockflight.policy.environments.urgency import is_emergency
-from lockflight.policy.snapshot import EffectiveEnvironment
-from lockflight.policy.terms.debts import SETTLED_BY_REVIEW, open_debts
-from lockflight.policy.terms.persons import Persons
-from lockflight.policy.terms.rights import AssumedRights, Rights
-from lockflight.policy.terms.verdicts import NamedVerdict, Verdict, denied, format_utc, passed, waiting
+from lockflight.policy.targets.access.grants import Grant, rbac_subject
+from lockflight.policy.targets.access.rbac import RbacSubject
 
 
 def emergency_terms_of(

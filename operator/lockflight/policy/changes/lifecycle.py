@@ -14,14 +14,15 @@ from lockflight.api.common import ChangeType, find
 from lockflight.api.environment_rules import REVIEW
 from lockflight.api.promotion import Action, Phase, Promotion
 from lockflight.api.release import Release
-from lockflight.policy.analysis.watch import is_watched
+from lockflight.policy.approvals.asked_roles import DecisionRequest, asks_again, decide_by, roles_for_next_start
 from lockflight.policy.approvals.conditions import condition_of, describe_end, enforced_conditions, list_conditions
 from lockflight.policy.approvals.decisions import reviews, sign_offs
+from lockflight.policy.approvals.persons import Persons
 from lockflight.policy.approvals.required import Count, barred_from_approving, lacks_submission, same_person
+from lockflight.policy.approvals.rights import APPROVE, SIGN_OFF, AssumedRights
 from lockflight.policy.calendar.times import local_or_utc
-from lockflight.policy.changes.asked import asks_again, decide_by, roles_for_next_start
-from lockflight.policy.changes.back_out import back_out_until, has_anything_to_cover, uses_with_setbacks
-from lockflight.policy.changes.decision_request import DecisionRequest
+from lockflight.policy.changes.covered_rollback import back_out_until, has_anything_to_cover, uses_with_setbacks
+from lockflight.policy.changes.debts import describe_debt, open_debts
 from lockflight.policy.changes.emergency import (
     APPROVER,
     emergency_approvers,
@@ -31,14 +32,12 @@ from lockflight.policy.changes.emergency import (
 )
 from lockflight.policy.changes.outcome import outcome_of_uses
 from lockflight.policy.changes.risk import activity_in_progress, security_impact_advice
-from lockflight.policy.changes.strategies import Objection, Reversal, advised_strategy, refuse_strategy
+from lockflight.policy.changes.rollback_strategies import Objection, Reversal, advised_strategy, refuse_strategy
 from lockflight.policy.changes.tickets import why_ticket_falls_short
-from lockflight.policy.snapshot import EffectiveEnvironment
-from lockflight.policy.terms.debts import describe_debt, open_debts
-from lockflight.policy.terms.persons import Persons
-from lockflight.policy.terms.rights import APPROVE, SIGN_OFF, AssumedRights
-from lockflight.policy.terms.undone_text import awaiting_acceptance
-from lockflight.policy.terms.verdicts import Verdict
+from lockflight.policy.common.verdicts import Verdict
+from lockflight.policy.promotions.analysis.watch import is_watched
+from lockflight.policy.promotions.gate_input import EffectiveEnvironment
+from lockflight.policy.releases.fixes.undone_text import awaiting_acceptance
 
 _ONLY_DEBTS: Final = "restored only for what it owes, so it permits nothing"
 _FAILURES: Final[Mapping[Phase | None, str]] = {

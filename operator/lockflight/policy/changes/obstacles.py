@@ -6,8 +6,8 @@ from collections.abc import Iterable, Iterator
 from lockflight.api.changerequest import ChangeRequest
 from lockflight.api.common import RoleCount
 from lockflight.api.obstacles import BlockingFreeze
-from lockflight.policy.terms.approving import approve_command
-from lockflight.policy.terms.verdicts import format_utc
+from lockflight.policy.common.kubectl import approve_command
+from lockflight.policy.common.verdicts import format_utc
 
 HEADING = "The approval alone does not start this emergency"
 

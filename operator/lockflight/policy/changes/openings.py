@@ -10,13 +10,13 @@ from lockflight.api.changerequest import ChangeRequest
 from lockflight.api.common import BREAK_GLASS_ANNOTATION, Manifest, find
 from lockflight.api.environment import Environment
 from lockflight.api.routine import MAX_OPENINGS, Opening, Write
-from lockflight.policy.access.grants import until_text
-from lockflight.policy.access.guard import BreakGlassSession
 from lockflight.policy.changes.unauthorized import finding_of
-from lockflight.policy.live.facts import ref_of, written_at
-from lockflight.policy.live.manifest_comparison import Difference
-from lockflight.policy.terms.digests import canonical_digest
-from lockflight.policy.terms.verdicts import format_utc
+from lockflight.policy.common.digests import canonical_digest
+from lockflight.policy.common.verdicts import format_utc
+from lockflight.policy.targets.access.grants import until_text
+from lockflight.policy.targets.access.guard import BreakGlassSession
+from lockflight.policy.targets.drift.facts import ref_of, written_at
+from lockflight.policy.targets.drift.manifest_comparison import Difference
 
 _CLOCK_SKEW: Final = timedelta(minutes=1)
 """The operator's clock begins a schedule, and the API server's dates an opening."""

@@ -6,9 +6,9 @@ from typing import Final
 from lockflight.api.change_records import Review
 from lockflight.api.changerequest import ChangeRequest
 from lockflight.api.common import ChangeType
-from lockflight.policy.environments.settings import emergency_terms
-from lockflight.policy.snapshot import EffectiveEnvironment
-from lockflight.policy.terms.commands import review_command
+from lockflight.policy.common.commands import review_command
+from lockflight.policy.promotions.gate_input import EffectiveEnvironment
+from lockflight.policy.rules.tightening import emergency_terms
 
 NOT_ASSESSED: Final = "Not assessed before the change because of the incident; the review has to do it."
 """The impact on security of an emergency, unless the requester states it."""

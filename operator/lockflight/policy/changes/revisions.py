@@ -27,11 +27,11 @@ from lockflight.api.history import (
     SeenVersion,
 )
 from lockflight.policy.audit.chain import json_differences
+from lockflight.policy.changes.background.collecting import stamped
 from lockflight.policy.changes.bound_rules import BoundSettings
-from lockflight.policy.changes.past import stamped
-from lockflight.policy.changes.rule_effects import differing
-from lockflight.policy.terms.digests import canonical_digest, change_base, pointer_segments
-from lockflight.policy.terms.edits import editor_since
+from lockflight.policy.common.digests import canonical_digest, change_base, pointer_segments
+from lockflight.policy.rules.edits import editor_since
+from lockflight.policy.rules.effects_of_decisions import differing
 
 FAILURES: Final = "knownFailures"
 """Among the causes of a new plan: a failure was reported for one of its releases."""

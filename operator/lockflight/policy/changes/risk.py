@@ -22,13 +22,15 @@ from lockflight.api.release import EarlierPassage, Passage, Release, ReleaseSpec
 from lockflight.api.release_record import RecordedPromotion
 from lockflight.api.removals import Removal
 from lockflight.api.replacing import ImmutableChange
-from lockflight.policy.changes.removals import deleted_data
-from lockflight.policy.environments.handovers import describe_takeovers
-from lockflight.policy.observed import if_read
+from lockflight.policy.changes.removal_text import deleted_data
+from lockflight.policy.common.digests import canonical_digest
+from lockflight.policy.common.verdicts import Verdict
+from lockflight.policy.history.running_revisions import running_revisions
 from lockflight.policy.plans.adoption import nothing_changes
 from lockflight.policy.plans.difference import PlanDifference, VersionStep, compare_with_plan, running_version
+from lockflight.policy.plans.model import DIGEST_VERSION, Plan, PlanProblem, Revision
 from lockflight.policy.plans.removals import with_staying
-from lockflight.policy.snapshot import (
+from lockflight.policy.promotions.gate_input import (
     DEPLOYED_PHASES,
     FAILED_PHASES,
     EffectiveEnvironment,
@@ -37,14 +39,12 @@ from lockflight.policy.snapshot import (
     TargetPromotions,
     with_objects,
 )
-from lockflight.policy.terms.builds import deployed_build, is_other_build
-from lockflight.policy.terms.digests import canonical_digest
-from lockflight.policy.terms.helm_history import running_revisions
-from lockflight.policy.terms.plan import DIGEST_VERSION, Plan, PlanProblem, Revision
-from lockflight.policy.terms.progress import failed_watch
-from lockflight.policy.terms.services import service_of
-from lockflight.policy.terms.status_text import join_names
-from lockflight.policy.terms.verdicts import Verdict
+from lockflight.policy.promotions.observed import if_read
+from lockflight.policy.promotions.progress import failed_watch
+from lockflight.policy.promotions.status_text import join_names
+from lockflight.policy.releases.builds import deployed_build, is_other_build
+from lockflight.policy.releases.services import service_of
+from lockflight.policy.targets.handovers import describe_takeovers
 
 RIGHTS: Final = frozenset({"Role", "RoleBinding", "ClusterRole", "ClusterRoleBinding"})
 """Kinds that grant permissions."""

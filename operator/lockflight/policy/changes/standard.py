@@ -9,22 +9,22 @@ from lockflight.api import reasons
 from lockflight.api.changerequest import ChangeRequest
 from lockflight.api.common import RiskLevel, find
 from lockflight.api.environment import StandardControl
-from lockflight.api.in_force import as_approved
+from lockflight.api.in_force import as_approved, generation_in_force
 from lockflight.api.next_steps import StepAction
 from lockflight.api.release import Release
-from lockflight.api.standardchange import Pattern, StandardChange, StandardUse
+from lockflight.api.standardchange import MOST_USES, Pattern, StandardChange, StandardChangeStatus, StandardUse
 from lockflight.policy.approvals.required import Count, merge_role_counts
 from lockflight.policy.calendar.times import YEARS
-from lockflight.policy.changes.leaving import needs_normal_change
-from lockflight.policy.changes.rule_steps import rule_steps
+from lockflight.policy.changes.dead_end_steps import needs_normal_change
+from lockflight.policy.common.gate_steps import READING_AGAIN, raise_change
+from lockflight.policy.common.request import Request
+from lockflight.policy.common.steps import step, under_way
+from lockflight.policy.common.verdicts import Verdict, passed, waiting
 from lockflight.policy.plans.difference import PlanDifference, VersionStep
 from lockflight.policy.plans.pattern_fields import ChartEffects, uncovered_fields
-from lockflight.policy.terms.gate_steps import READING_AGAIN, raise_change
-from lockflight.policy.terms.request import Request
-from lockflight.policy.terms.services import describe_absence
-from lockflight.policy.terms.status_text import join_names
-from lockflight.policy.terms.steps import step, under_way
-from lockflight.policy.terms.verdicts import Verdict, passed, waiting
+from lockflight.policy.promotions.status_text import join_names
+from lockflight.policy.releases.services import describe_absence
+from lockflight.policy.rules.approval_steps import rule_steps
 
 DEFAULT_SUSPEND_AFTER: Final = 1
 """How many failed uses suspend a StandardChange by default."""
@@ -221,3 +221,38 @@ def is_unfit(change: ChangeRequest) -> bool:
     """
     approved = find(change.status.conditions, reasons.APPROVED)
     return approved is not None and approved.reason == reasons.PATTERN_EXCEEDED and change.spec.hold is None
+
+
+# Which uses of a standard change its status keeps, once there are more than it can hold.
+
+
+def with_uses(standard: StandardChange, uses: Sequence[StandardUse]) -> StandardChangeStatus:
+    """Its status with these uses, oldest first. Failures of the version in force and running uses leave last."""
+    status, generation = standard.status, generation_in_force(standard)
+    known = {use.promotion_uid for use in status.uses}
+    new = sum(use.promotion_uid not in known and not _has_left(standard, use) for use in uses)
+
+    def importance(use: StandardUse) -> tuple[bool, bool]:
+        return use.outcome == "Failed" and use.generation == generation, use.outcome == "Running"
+
+    leaving = {use.promotion_uid: use.at for use in sorted(uses, key=importance)[:-MOST_USES]}
+    return status.with_fields(
+        uses=tuple(use for use in uses if use.promotion_uid not in leaving),
+        used=status.used + new,
+        uses_removed_until=max(filter(None, (*leaving.values(), status.uses_removed_until)), default=None),
+    )
+
+
+def is_missing_use(standard: StandardChange, use: StandardUse) -> bool:
+    """Whether a use that only its change knows belongs in the status. One that has left returns if it has failed."""
+    if not _has_left(standard, use):
+        return True
+    status, generation = standard.status, generation_in_force(standard)
+    on_this_version = {index for index, entry in enumerate(status.approvals) if entry.generation == generation}
+    first_decided = min((row.at for row in status.observed if row.index in on_this_version), default=use.at)
+    return use.outcome == "Failed" and use.at >= first_decided
+
+
+def _has_left(standard: StandardChange, use: StandardUse) -> bool:
+    until = standard.status.uses_removed_until
+    return until is not None and use.at <= until

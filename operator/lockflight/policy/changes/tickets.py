@@ -15,7 +15,7 @@ from lockflight.api.changerequest import BEGUN, Approval, ChangePhase, ChangeReq
 from lockflight.api.changesystem import ChangeSystem
 from lockflight.api.common import RoleCount
 from lockflight.api.tickets import ChangeSystemUse, TicketApproval, TicketRecord, TicketStage
-from lockflight.policy.snapshot import EffectiveEnvironment
+from lockflight.policy.promotions.gate_input import EffectiveEnvironment
 
 MAX_READING_AGE: Final = timedelta(seconds=60)
 

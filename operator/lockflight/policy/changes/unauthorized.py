@@ -10,7 +10,7 @@ from lockflight.api.changerequest import ChangeRequest
 from lockflight.api.environment import Environment, TargetStatus
 from lockflight.api.environment_rules import DriftStatus
 from lockflight.formats.findings import former_record_name, is_former_finding, translate_finding
-from lockflight.policy.live.manifest_comparison import Difference
+from lockflight.policy.targets.drift.manifest_comparison import Difference
 
 MAX_FINDINGS: Final = 64
 """How many findings a record can list."""

@@ -8,8 +8,11 @@ from typing import Final
 from lockflight.api import reasons
 from lockflight.api.common import Tier
 from lockflight.api.promotion import Action
-from lockflight.policy.changes.back_out import back_out
-from lockflight.policy.changes.checks import with_owed_checks
+from lockflight.policy.changes.covered_rollback import back_out
+from lockflight.policy.changes.owed_checks import with_owed_checks
+from lockflight.policy.common.gate_steps import platform_repairs
+from lockflight.policy.common.internal_errors import describe_exception
+from lockflight.policy.common.verdicts import NamedVerdict, Verdict, not_applicable, waiting, without_consequences
 from lockflight.policy.gates import (
     access_ladder,
     admission,
@@ -43,11 +46,8 @@ from lockflight.policy.gates.dependents_first import wait_for_dependents
 from lockflight.policy.gates.gate import Gate, PromotionKind
 from lockflight.policy.gates.several_clusters import merge_clusters
 from lockflight.policy.gates.values_order import with_values_in_order
-from lockflight.policy.snapshot import PartialInput, is_complete
-from lockflight.policy.terms.gate_steps import platform_repairs
-from lockflight.policy.terms.internal_errors import describe_exception
-from lockflight.policy.terms.missing import object_missing
-from lockflight.policy.terms.verdicts import NamedVerdict, Verdict, not_applicable, waiting, without_consequences
+from lockflight.policy.promotions.gate_input import PartialInput, is_complete
+from lockflight.policy.promotions.missing_objects import object_missing
 
 GATES: Final[Mapping[str, Gate]] = {
     each.name: each

@@ -10,7 +10,13 @@ from lockflight.api.deployer import MANAGED_BY_LABEL
 from lockflight.api.environment_rules import AccessLevel
 from lockflight.api.next_steps import NextStep
 from lockflight.api.reasons import Reason
-from lockflight.policy.access.ladder import (
+from lockflight.policy.common.gate_steps import platform_repairs
+from lockflight.policy.common.verdicts import RECHECK_INTERVAL, Verdict, not_applicable, passed, waiting
+from lockflight.policy.gates.gate import Gate
+from lockflight.policy.gates.unknown import not_read, unreadable
+from lockflight.policy.plans.model import PlanProblem
+from lockflight.policy.promotions.gate_input import GateInput
+from lockflight.policy.targets.access.ladder import (
     HIGHEST_LEVEL,
     Ladder,
     highest_levels,
@@ -18,13 +24,7 @@ from lockflight.policy.access.ladder import (
     restricted_holdings,
     unlisted_programs,
 )
-from lockflight.policy.access.rbac import Holding, RbacSubject
-from lockflight.policy.gates.gate import Gate
-from lockflight.policy.gates.unknown import not_read, unreadable
-from lockflight.policy.snapshot import GateInput
-from lockflight.policy.terms.gate_steps import platform_repairs
-from lockflight.policy.terms.plan import PlanProblem
-from lockflight.policy.terms.verdicts import RECHECK_INTERVAL, Verdict, not_applicable, passed, waiting
+from lockflight.policy.targets.access.rbac import Holding, RbacSubject
 
 ACCESS_ABOVE_CEILING = Reason("AccessAboveCeiling", "Too much access")
 ACCESS_ABOVE_UPSTREAM = Reason("AccessAboveUpstream", "More access than upstream")

@@ -6,12 +6,12 @@ from typing import Final
 from lockflight.api import reasons
 from lockflight.api.common import Tier
 from lockflight.api.next_steps import PLATFORM_TEAM
+from lockflight.policy.common.gate_steps import in_progress, repair
+from lockflight.policy.common.verdicts import RECHECK_INTERVAL, Verdict, passed, waiting
 from lockflight.policy.gates.gate import Gate
 from lockflight.policy.gates.unknown import not_read
-from lockflight.policy.snapshot import GateInput
-from lockflight.policy.terms.gate_steps import in_progress, repair
-from lockflight.policy.terms.plan import Advice
-from lockflight.policy.terms.verdicts import RECHECK_INTERVAL, Verdict, passed, waiting
+from lockflight.policy.plans.model import Advice
+from lockflight.policy.promotions.gate_input import GateInput
 
 _FIX_ON_HUB: Final = Advice(
     PLATFORM_TEAM,

@@ -14,11 +14,17 @@ from lockflight.api.next_steps import NextStep
 from lockflight.api.promotion import Outcome
 from lockflight.api.reasons import Reason
 from lockflight.api.release import ReleaseType
-from lockflight.policy.environments.settings import image_registries
-from lockflight.policy.environments.urgency import serves_emergency
+from lockflight.policy.common.commands import plan_command
+from lockflight.policy.common.gate_steps import (
+    new_version,
+    team_repairs,
+)
+from lockflight.policy.common.steps import name_of
+from lockflight.policy.common.verdicts import RECHECK_INTERVAL, Verdict, denied, not_applicable, passed, waiting
 from lockflight.policy.gates.gate import UNLESS_REMOVE, Foreseen, Gate
 from lockflight.policy.gates.unknown import plan_missing
 from lockflight.policy.history.helm import target_history
+from lockflight.policy.history.passed_environments import passed_environments, upstream_is_satisfied, upstream_path
 from lockflight.policy.plans.adoption import verified_or_adopted
 from lockflight.policy.plans.images import (
     BY_DIGEST,
@@ -29,23 +35,17 @@ from lockflight.policy.plans.images import (
     tag_of,
     without_tag,
 )
-from lockflight.policy.snapshot import GateInput
-from lockflight.policy.terms.build_steps import (
+from lockflight.policy.plans.model import Plan, PlanProblem
+from lockflight.policy.promotions.gate_input import GateInput
+from lockflight.policy.promotions.urgency import serves_emergency
+from lockflight.policy.releases.build_steps import (
     edit_rules,
     pass_first,
     promote_to,
     restore_base,
 )
-from lockflight.policy.terms.commands import plan_command
-from lockflight.policy.terms.gate_steps import (
-    new_version,
-    team_repairs,
-)
-from lockflight.policy.terms.plan import Plan, PlanProblem
-from lockflight.policy.terms.steps import name_of
-from lockflight.policy.terms.verdicts import RECHECK_INTERVAL, Verdict, denied, not_applicable, passed, waiting
-from lockflight.policy.terms.versions import without_config
-from lockflight.policy.upstream import passed_environments, upstream_is_satisfied, upstream_path
+from lockflight.policy.releases.versions import without_config
+from lockflight.policy.rules.tightening import image_registries
 
 CHART_NOT_PINNED = Reason("ChartNotPinned", "Chart not pinned")
 

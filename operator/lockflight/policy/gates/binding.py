@@ -1,41 +1,75 @@
 """Gate Binding: the target namespace belongs to this environment, the deployer has its rights, and charts render."""
 
-from collections.abc import Collection, Iterator, Mapping
+from collections.abc import Collection, Iterator, Mapping, Sequence
 from dataclasses import replace
-from datetime import datetime
+from datetime import datetime, timedelta
 from typing import Final
 
 from lockflight.api import reasons
 from lockflight.api.address import cluster_of, namespace_in
-from lockflight.api.common import ENVIRONMENT_LABEL, MAX_TARGETS, STACK_LABEL, TIER_LABEL, Tier
+from lockflight.api.common import (
+    ENVIRONMENT_LABEL,
+    MAX_TARGETS,
+    STACK_LABEL,
+    TIER_LABEL,
+    Tier,
+    format_duration,
+    parse_duration,
+    shown,
+)
 from lockflight.api.deployer import tool_in
+from lockflight.api.fixes import UndoneFix
 from lockflight.api.next_steps import NextStep, StepAction
 from lockflight.api.promotion import Action
 from lockflight.api.reasons import Awaits, Reason
 from lockflight.api.removals import RemovalOptions
 from lockflight.api.routes import RouteKind
-from lockflight.policy.changes.removals import deleted_data, describe_refusal
-from lockflight.policy.changes.route import route_of
-from lockflight.policy.environments.absence import is_from_before, service_in
-from lockflight.policy.environments.handovers import handed_over_at, is_automatic, may_take_back
-from lockflight.policy.environments.outage import CLUSTER_PROBLEMS
-from lockflight.policy.environments.places import how_to_regain_access, is_move_over
-from lockflight.policy.environments.revisions import is_deployed, newest_revision
+from lockflight.policy.changes.removal_text import deleted_data, describe_refusal
+from lockflight.policy.common.commands import edit_environment_command, remove_command
+from lockflight.policy.common.gate_steps import (
+    ask_again,
+    in_progress,
+    new_version,
+    platform_repairs,
+    team_repairs,
+    wait_until,
+)
+from lockflight.policy.common.steps import step
+from lockflight.policy.common.verdicts import RECHECK_INTERVAL, Verdict, denied, format_utc, passed, waiting
 from lockflight.policy.gates.gate import Foreseen, Gate
 from lockflight.policy.gates.plan_problems import closed_by
-from lockflight.policy.gates.tool_settings import with_tool_settings
 from lockflight.policy.gates.unknown import PLANNING, not_read
-from lockflight.policy.gates.values import with_values
-from lockflight.policy.observed import if_read
+from lockflight.policy.history.revisions import is_deployed, newest_revision
 from lockflight.policy.plans.canary_problems import unsupported_canaries
 from lockflight.policy.plans.immutable import describe_obstacle, describe_outcomes, replace_options
-from lockflight.policy.snapshot import GateInput
-from lockflight.policy.terms.commands import edit_environment_command, remove_command
-from lockflight.policy.terms.gate_steps import ask_again, in_progress, new_version, platform_repairs, team_repairs
-from lockflight.policy.terms.plan import HelmStatus, Plan, PlanProblem, Revision, deployer_user
-from lockflight.policy.terms.services import describe_absence, service_of
-from lockflight.policy.terms.status_text import join_names
-from lockflight.policy.terms.verdicts import RECHECK_INTERVAL, Verdict, denied, passed, waiting
+from lockflight.policy.plans.model import HelmStatus, Plan, PlanProblem, Revision, deployer_user
+from lockflight.policy.promotions.gate_input import GateInput
+from lockflight.policy.promotions.observed import if_read
+from lockflight.policy.promotions.queue import DEFAULT_TIMEOUT, expected_duration
+from lockflight.policy.promotions.status_text import join_names
+from lockflight.policy.promotions.urgency import terms_of_promotion
+from lockflight.policy.releases.fixes.acceptance import judged_values
+from lockflight.policy.releases.fixes.undone_text import (
+    accept_command,
+    describe_undone,
+    describe_values,
+    how_to_accept,
+    what_it_would_do,
+)
+from lockflight.policy.releases.routes.route import route_of
+from lockflight.policy.releases.services import describe_absence, service_of
+from lockflight.policy.targets.absence import is_from_before, service_in
+from lockflight.policy.targets.clusters.outage import CLUSTER_PROBLEMS
+from lockflight.policy.targets.deployers.settings.judgment import Effect
+from lockflight.policy.targets.deployers.settings.windows import (
+    Windows,
+    closure,
+    describe_windows,
+    exempting_command,
+    strict_windows,
+)
+from lockflight.policy.targets.handovers import handed_over_at, is_automatic, may_take_back
+from lockflight.policy.targets.places import how_to_regain_access, is_move_over
 
 NAMESPACE_MISSING = Reason("NamespaceMissing", "Namespace not found")
 NAMESPACE_TERMINATING = Reason("NamespaceTerminating", "Namespace is being deleted")
@@ -355,3 +389,111 @@ GATE: Final = Gate(
     may_open_during_tests=False,
     foresees=_foresee,
 )
+
+
+# The part of gate Binding that is about the settings of Argo CD and Flux.
+
+
+_MAX_WARNINGS: Final = 3
+
+
+def with_tool_settings(verdict: Verdict, inputs: GateInput, now: datetime) -> Verdict:
+    """The gate's verdict, closed or with warnings if the settings call for that."""
+    judgment = if_read(inputs.observed.tool_settings, None)
+    if judgment is None or not verdict.open:
+        return verdict
+    if flaws := judgment.stopping(_mildest_effect(inputs)):
+        return closed_by(flaws[0].problem, inputs, now)
+    worst_first = sorted(judgment.flaws, key=lambda each: each.effect, reverse=True)
+    warnings = shown((each.message for each in worst_first), _MAX_WARNINGS + 1)
+    return _check_windows(inputs, judgment.windows, now) or replace(
+        verdict, message="; ".join([verdict.message, *warnings])
+    )
+
+
+def _mildest_effect(inputs: GateInput) -> Effect:
+    if inputs.rollback:
+        return Effect.STOPS_EVERYTHING
+    return Effect.STOPS_DEPLOYMENTS if terms_of_promotion(inputs) else Effect.STOPS_ORDINARY_DEPLOYMENTS
+
+
+def _check_windows(inputs: GateInput, windows: Sequence[Windows], now: datetime) -> Verdict | None:
+    """No emergency can skip them, because Argo CD enforces them."""
+    needed = _time_needed(inputs)
+    closed = closure(windows, now, needed)
+    if closed is None or (closed.opens is not None and _is_later_cluster(inputs)):
+        return None
+    message = f"{describe_windows(closed.windows)} block syncs"
+    if closed.begins is not None:
+        message += f" from {format_utc(closed.begins)} on, before a deployment and its rollback could end"
+    if closed.opens is not None:
+        message += f"; the promotion starts at {format_utc(closed.opens)}"
+    else:
+        message += f"; no opening {f'of {format_duration(needed)} ' if needed else ''}is in sight"
+    command = exempting_command(strict_windows(windows))
+    if closed.opens is None or _is_urgent(inputs):
+        step = platform_repairs(inputs.request, "let Lockflight through the sync windows", command)
+    else:
+        step = wait_until(inputs.request, f"a sync window of Argo CD in {inputs.effective.name}", closed.opens)
+        message += f". To let Lockflight through, run {command}"
+    # Nothing watches the windows, so they are read again soon, even if they open much later.
+    retry_at = min(filter(None, (closed.opens, now + RECHECK_INTERVAL)))
+    return replace(waiting(reasons.SYNC_WINDOW_CLOSED, message, step, retry_at=retry_at), opens_at=closed.opens)
+
+
+def _is_later_cluster(inputs: GateInput) -> bool:
+    """Its windows are checked again when it is its turn. They may never be open together with those of the first."""
+    pending = [wave.cluster for wave in inputs.observed.waves if wave.state == "Pending"]
+    return inputs.environment.cluster in pending[1:]
+
+
+def _is_urgent(inputs: GateInput) -> bool:
+    return inputs.rollback or bool(terms_of_promotion(inputs))
+
+
+def _time_needed(inputs: GateInput) -> timedelta:
+    """A deployment that hangs is rolled back after its timeout. A rollback or an emergency takes any opening."""
+    if _is_urgent(inputs):
+        return timedelta()
+    return expected_duration(inputs).duration + parse_duration(inputs.effective.spec.timeout or DEFAULT_TIMEOUT)
+
+
+# The part of gate Binding for values: what people wrote reaches the chart, or the release waits.
+
+
+_MAX_MESSAGE: Final = 4096
+
+
+def with_values(otherwise: Verdict, inputs: GateInput, now: datetime) -> Verdict:
+    """The verdict of gate Binding, given the one about everything else."""
+    if not otherwise.open:
+        return otherwise
+    if isinstance(inputs.observed.lost_values, PlanProblem):
+        return closed_by(inputs.observed.lost_values, inputs, now)
+    judged = judged_values(inputs, if_read(inputs.observed.lost_values, ()), now)
+    stopping = [each.lost for each in judged if each.stops]
+    if not stopping:
+        told = (otherwise.message, *(describe_undone(each.row) for each in judged))
+        return replace(otherwise, message="; ".join(told)[:_MAX_MESSAGE])
+    steps = [each.step.with_fields(why=each.problem) for each in stopping]
+    steps += _accepting(inputs, [each.row for each in judged if each.row.roles])
+    message = describe_values(stopping, inputs.objects.bulk_change or inputs.change)[:_MAX_MESSAGE]
+    # No event tells of a ConfigMap or a Secret that was corrected.
+    return waiting(stopping[0].reason, message, *steps, retry_at=now + RECHECK_INTERVAL)
+
+
+def _accepting(s: GateInput, rows: Sequence[UndoneFix]) -> Iterator[NextStep]:
+    """Only once a change has a plan that can be approved."""
+    change = s.objects.bulk_change or s.change
+    if change is None or (patch := how_to_accept(change, rows)) is None:
+        return
+    role = next(role for each in rows for role in each.roles or ())
+    yield step(
+        StepAction.ACCEPT_LOSS,
+        role,
+        f"decide whether change {change.metadata.name} may {what_it_would_do(rows)}",
+        change,
+        why="; ".join(each.message for each in rows),
+        command=accept_command(change, rows, role),
+        kubectl=patch,
+    )

@@ -15,19 +15,25 @@ from lockflight.api.common import Tier
 from lockflight.api.environment import Require
 from lockflight.api.next_steps import NextStep
 from lockflight.api.promotion import Outcome
-from lockflight.policy.changes.decision_steps import approval_step
+from lockflight.policy.approvals.decision_steps import approval_step
 from lockflight.policy.changes.emergency import may_skip_environment
-from lockflight.policy.changes.following import leading_to
-from lockflight.policy.changes.route import emergencies_ahead
-from lockflight.policy.environments.settings import EmergencyTerms, emergency_terms
-from lockflight.policy.environments.urgency import is_emergency
+from lockflight.policy.common.steps import under_way
+from lockflight.policy.common.verdicts import SkippedGate, Verdict, waiting
 from lockflight.policy.gates.gate import Gate
-from lockflight.policy.scans.judgment import unscanned_images
-from lockflight.policy.snapshot import EffectiveEnvironment, GateInput, PartialInput, is_complete, with_owed
-from lockflight.policy.source.judgment import replaced_commits, reviews_of
-from lockflight.policy.terms.steps import under_way
-from lockflight.policy.terms.verdicts import SkippedGate, Verdict, waiting
-from lockflight.policy.upstream import check_environment, find_passage, skipped_sign_offs
+from lockflight.policy.history.passed_environments import check_environment, find_passage, skipped_sign_offs
+from lockflight.policy.promotions.gate_input import (
+    EffectiveEnvironment,
+    GateInput,
+    PartialInput,
+    is_complete,
+    with_owed,
+)
+from lockflight.policy.promotions.urgency import is_emergency
+from lockflight.policy.releases.routes.automatic import leading_to
+from lockflight.policy.releases.routes.route import emergencies_ahead
+from lockflight.policy.rules.tightening import EmergencyTerms, emergency_terms
+from lockflight.policy.supply_chain.reviews.judgment import replaced_commits, reviews_of
+from lockflight.policy.supply_chain.scans.judgment import unscanned_images
 
 Judge = Callable[[str, PartialInput, datetime], Verdict]
 

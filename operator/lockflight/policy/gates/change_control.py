@@ -12,17 +12,19 @@ from lockflight.api.environment import ChangeControl, NormalChange
 from lockflight.api.next_steps import DELIVERY_TEAM, REQUESTER, NextStep, StepAction, StepObject
 from lockflight.api.promotion import Action
 from lockflight.api.reasons import Awaits, Reason
+from lockflight.policy.approvals.answers import quoted_objection, rejecting_entry
+from lockflight.policy.approvals.asked_roles import is_too_early, why_approval_is_useless
 from lockflight.policy.approvals.conditions import condition_of, list_conditions
+from lockflight.policy.approvals.decision_steps import approval_step, confirmation_step
 from lockflight.policy.approvals.decisions import change_approvals_for_target
+from lockflight.policy.approvals.pauses import as_it_stops, held_or_deferred, without_inherited_pauses
 from lockflight.policy.approvals.required import Count, lacks_submission, merge_role_counts
 from lockflight.policy.calendar.times import local_or_utc
 from lockflight.policy.calendar.windows import zone_name
-from lockflight.policy.changes.answers import quoted_objection, rejecting_entry
-from lockflight.policy.changes.asked import is_too_early, why_approval_is_useless
-from lockflight.policy.changes.back_out import BackOut, back_out
+from lockflight.policy.changes.approval_reasons import has_outlived_its_schedule
 from lockflight.policy.changes.bulk import why_not_approved
-from lockflight.policy.changes.change import current_uses, observed_approvals
-from lockflight.policy.changes.decision_steps import approval_step, confirmation_step
+from lockflight.policy.changes.covered_rollback import BackOut, back_out
+from lockflight.policy.changes.dead_end_steps import cancel_step
 from lockflight.policy.changes.edit_steps import (
     field_step,
     patching_step,
@@ -32,30 +34,27 @@ from lockflight.policy.changes.edit_steps import (
     until_edited,
 )
 from lockflight.policy.changes.emergency import count_without_ratifiers, refuse_emergency
-from lockflight.policy.changes.hotfix import hotfix_approvals
-from lockflight.policy.changes.leaving import cancel_step
-from lockflight.policy.changes.pause_steps import held_or_deferred
-from lockflight.policy.changes.pauses import as_it_stops, without_inherited_pauses
 from lockflight.policy.changes.risk import effective_risk, running_base, target_risk, used_environments
-from lockflight.policy.changes.route import replacement_approvals
-from lockflight.policy.changes.route_advice import change_command
-from lockflight.policy.changes.strategies import advised_strategy, reversal_of
+from lockflight.policy.changes.rollback_strategies import advised_strategy, reversal_of
+from lockflight.policy.changes.status import current_uses, observed_approvals
 from lockflight.policy.changes.tickets import why_ticket_falls_short
-from lockflight.policy.changes.unfit import has_outlived_its_schedule
-from lockflight.policy.environments.absence import service_in, why_change_has_ended
-from lockflight.policy.environments.effective import accepted_change_types, allowed_attempts, normal_change_approvals
-from lockflight.policy.environments.settings import EmergencyTerms, emergency_terms
-from lockflight.policy.environments.urgency import is_emergency
+from lockflight.policy.common.digests import change_base, change_digest
+from lockflight.policy.common.gate_steps import platform_repairs, raise_change
+from lockflight.policy.common.request import Request
+from lockflight.policy.common.steps import create_change, patch_spec, step
+from lockflight.policy.common.verdicts import Verdict, denied, not_applicable, passed, waiting
 from lockflight.policy.gates.assumed_change import assume_approved
 from lockflight.policy.gates.gate import Bearing, Cause, Gate, Opening
 from lockflight.policy.gates.unknown import plan_missing
-from lockflight.policy.snapshot import GateInput, PartialInput
-from lockflight.policy.terms.digests import change_base, change_digest
-from lockflight.policy.terms.gate_steps import platform_repairs, raise_change
-from lockflight.policy.terms.plan import Plan, PlanProblem
-from lockflight.policy.terms.request import Request
-from lockflight.policy.terms.steps import create_change, patch_spec, step
-from lockflight.policy.terms.verdicts import Verdict, denied, not_applicable, passed, waiting
+from lockflight.policy.plans.model import Plan, PlanProblem
+from lockflight.policy.promotions.gate_input import GateInput, PartialInput
+from lockflight.policy.promotions.urgency import is_emergency
+from lockflight.policy.releases.routes.advice import change_command
+from lockflight.policy.releases.routes.hotfix import hotfix_approvals
+from lockflight.policy.releases.routes.route import replacement_approvals
+from lockflight.policy.rules.effective import accepted_change_types, allowed_attempts, normal_change_approvals
+from lockflight.policy.rules.tightening import EmergencyTerms, emergency_terms
+from lockflight.policy.targets.absence import service_in, why_change_has_ended
 
 BACK_OUT_NOT_COVERED = Reason("BackOutNotCovered", "Rollback needs a change", Awaits.PEOPLE)
 CHANGE_FOR_ANOTHER_RELEASE = Reason("ChangeForAnotherRelease", "Change for another release")

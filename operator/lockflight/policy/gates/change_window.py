@@ -14,13 +14,13 @@ from lockflight.policy.approvals.train_window import train_window_of_target
 from lockflight.policy.calendar.times import InvalidTime, local_or_utc
 from lockflight.policy.calendar.windows import ChangeWindows, OpenWindow, windows_for, zone_name
 from lockflight.policy.changes.edit_steps import field_step, reschedule_step, until_edited
-from lockflight.policy.environments.pause import time_until_last_cluster
-from lockflight.policy.environments.queue import canary_duration
+from lockflight.policy.common.gate_steps import edit_change, platform_repairs, raise_change, wait_until
+from lockflight.policy.common.verdicts import Verdict, denied, not_applicable, passed, waiting
 from lockflight.policy.gates.gate import UNLESS_BACK_OUT, Cause, Gate, Opening, Skip
-from lockflight.policy.gates.without_change import no_change_yet, unless_for_another_release
-from lockflight.policy.snapshot import GateInput, PartialInput, with_objects
-from lockflight.policy.terms.gate_steps import edit_change, platform_repairs, raise_change, wait_until
-from lockflight.policy.terms.verdicts import Verdict, denied, not_applicable, passed, waiting
+from lockflight.policy.gates.unknown import no_change_yet, unless_for_another_release
+from lockflight.policy.promotions.gate_input import GateInput, PartialInput, with_objects
+from lockflight.policy.promotions.pause_between_clusters import time_until_last_cluster
+from lockflight.policy.promotions.queue import canary_duration
 
 WINDOW_MISSING = Reason("WindowMissing", "Needs a change window", Awaits.PEOPLE)
 WINDOW_INVALID = Reason("WindowInvalid", "Change window is invalid")

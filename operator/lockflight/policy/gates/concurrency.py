@@ -13,26 +13,30 @@ from lockflight.api.next_steps import DELIVERY_TEAM, NextStep, StepAction
 from lockflight.api.promotion import Action, Promotion
 from lockflight.api.reasons import Reason
 from lockflight.api.routes import RouteKind
-from lockflight.policy.analysis.watch import cause_of_rollback, is_watching
-from lockflight.policy.changes.back_out import undoes_installation
-from lockflight.policy.changes.giving_way import gives_way, waits_for_incident
-from lockflight.policy.changes.route import Route, route_of
-from lockflight.policy.changes.route_advice import how_to_raise, unless_route_is_granted
-from lockflight.policy.changes.two_lines import protected_test
-from lockflight.policy.environments.pause import may_skip_pause, next_cluster_starts_at, watch_before_next_cluster
-from lockflight.policy.environments.precedence import rank_of
-from lockflight.policy.environments.queue import promotion_ahead
-from lockflight.policy.environments.replaced import is_undone
-from lockflight.policy.environments.revisions import describe_helm_lock, newest_revision, unlock_command
-from lockflight.policy.environments.urgency import is_emergency
+from lockflight.policy.changes.covered_rollback import undoes_installation
+from lockflight.policy.common.gate_steps import ask_again, in_progress, new_version, platform_repairs, wait_until
+from lockflight.policy.common.steps import step
+from lockflight.policy.common.verdicts import RECHECK_INTERVAL, Verdict, denied, format_utc, passed, waiting
 from lockflight.policy.gates.gate import Bearing, Gate, Skip
 from lockflight.policy.history.order import revision_found
-from lockflight.policy.snapshot import Assumption, GateInput, PartialInput, TargetPromotions
-from lockflight.policy.terms.gate_steps import ask_again, in_progress, new_version, platform_repairs, wait_until
-from lockflight.policy.terms.plan import HelmStatus, Revision
-from lockflight.policy.terms.progress import clusters_with_release, execution_start, start_order
-from lockflight.policy.terms.steps import step
-from lockflight.policy.terms.verdicts import RECHECK_INTERVAL, Verdict, denied, format_utc, passed, waiting
+from lockflight.policy.history.replaced import is_undone
+from lockflight.policy.history.revisions import describe_helm_lock, newest_revision, unlock_command
+from lockflight.policy.plans.model import HelmStatus, Revision
+from lockflight.policy.promotions.analysis.watch import cause_of_rollback, is_watching
+from lockflight.policy.promotions.gate_input import Assumption, GateInput, PartialInput, TargetPromotions
+from lockflight.policy.promotions.giving_way import gives_way, waits_for_incident
+from lockflight.policy.promotions.pause_between_clusters import (
+    may_skip_pause,
+    next_cluster_starts_at,
+    watch_before_next_cluster,
+)
+from lockflight.policy.promotions.precedence import rank_of
+from lockflight.policy.promotions.progress import clusters_with_release, execution_start, start_order
+from lockflight.policy.promotions.queue import promotion_ahead
+from lockflight.policy.promotions.urgency import is_emergency
+from lockflight.policy.releases.routes.advice import how_to_raise, unless_route_is_granted
+from lockflight.policy.releases.routes.route import Route, route_of
+from lockflight.policy.releases.routes.two_lines import protected_test
 
 HELM_LOCKED = Reason("HelmLocked", "Helm release is locked")
 

@@ -9,12 +9,12 @@ from lockflight.api.common import Tier
 from lockflight.api.environment_rules import DATA_CLASS_LABEL, DataClass, parse_data_class
 from lockflight.api.next_steps import DELIVERY_TEAM, PLATFORM_TEAM, NextStep
 from lockflight.api.reasons import Reason
+from lockflight.policy.common.gate_steps import new_version, repair, team_repairs
+from lockflight.policy.common.verdicts import RECHECK_INTERVAL, Verdict, denied, passed, waiting
 from lockflight.policy.gates.gate import UNLESS_REMOVE, Cause, Gate
 from lockflight.policy.gates.unknown import not_read, plan_missing, unreadable
-from lockflight.policy.snapshot import GateInput
-from lockflight.policy.terms.gate_steps import new_version, repair, team_repairs
-from lockflight.policy.terms.plan import DataUse, Plan, PlanProblem, Ref, allowed_classes, class_names
-from lockflight.policy.terms.verdicts import RECHECK_INTERVAL, Verdict, denied, passed, waiting
+from lockflight.policy.plans.model import DataUse, Plan, PlanProblem, Ref, allowed_classes, class_names
+from lockflight.policy.promotions.gate_input import GateInput
 
 DATA_CLASS_NOT_ALLOWED = Reason("DataClassNotAllowed", "Data not allowed here")
 DATA_LABEL_NOT_ALLOWED = Reason("DataLabelNotAllowed", "Data not allowed here")

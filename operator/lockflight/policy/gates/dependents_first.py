@@ -6,10 +6,10 @@ from typing import Final
 
 from lockflight.api import reasons
 from lockflight.api.promotion import Outcome
-from lockflight.policy.environments.urgency import is_emergency
-from lockflight.policy.snapshot import PartialInput
-from lockflight.policy.terms.steps import under_way
-from lockflight.policy.terms.verdicts import Verdict, format_utc, waiting
+from lockflight.policy.common.steps import under_way
+from lockflight.policy.common.verdicts import Verdict, format_utc, waiting
+from lockflight.policy.promotions.gate_input import PartialInput
+from lockflight.policy.promotions.urgency import is_emergency
 
 MAX_WAIT: Final = timedelta(minutes=15)
 """Three times Helm's usual timeout."""

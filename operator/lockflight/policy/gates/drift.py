@@ -8,22 +8,22 @@ from lockflight.api.changerequest import ChangeRequest
 from lockflight.api.environment_rules import DriftMode
 from lockflight.api.next_steps import NextStep
 from lockflight.api.promotion import Action
-from lockflight.policy.changes.back_out import back_out
+from lockflight.policy.changes.covered_rollback import back_out
 from lockflight.policy.changes.edit_steps import unless_too_late
-from lockflight.policy.environments.absence import is_from_before, service_in
-from lockflight.policy.environments.handovers import is_unwatched
-from lockflight.policy.environments.replaced import replacements_by_hand
-from lockflight.policy.environments.settings import drift_mode
-from lockflight.policy.environments.waves import is_between_clusters
+from lockflight.policy.common.gate_steps import edit_change, raise_change, team_repairs
+from lockflight.policy.common.steps import patch_spec
+from lockflight.policy.common.verdicts import RECHECK_INTERVAL, Verdict, not_applicable, passed, waiting
 from lockflight.policy.gates.gate import UNLESS_REMOVE, Gate
 from lockflight.policy.gates.unknown import unreadable
 from lockflight.policy.history.helm import redeploys_current_release
-from lockflight.policy.live.manifest_comparison import Drift, describe_differences
-from lockflight.policy.snapshot import GateInput
-from lockflight.policy.terms.gate_steps import edit_change, raise_change, team_repairs
-from lockflight.policy.terms.plan import PlanProblem
-from lockflight.policy.terms.steps import patch_spec
-from lockflight.policy.terms.verdicts import RECHECK_INTERVAL, Verdict, not_applicable, passed, waiting
+from lockflight.policy.history.replaced import replacements_by_hand
+from lockflight.policy.plans.model import PlanProblem
+from lockflight.policy.promotions.gate_input import GateInput
+from lockflight.policy.promotions.waves import is_between_clusters
+from lockflight.policy.rules.tightening import drift_mode
+from lockflight.policy.targets.absence import is_from_before, service_in
+from lockflight.policy.targets.drift.manifest_comparison import Drift, describe_differences
+from lockflight.policy.targets.handovers import is_unwatched
 
 
 def evaluate(inputs: GateInput, now: datetime) -> Verdict:

@@ -13,13 +13,8 @@ from lockflight.api.in_force import as_approved, as_written
 from lockflight.api.next_steps import PLATFORM_TEAM, REQUESTER, NextStep, StepAction
 from lockflight.api.obstacles import BlockingFreeze
 from lockflight.api.reasons import Reason
-from lockflight.policy.calendar.aboard import lift_command
 from lockflight.policy.calendar.boarding import calendar_key
-from lockflight.policy.calendar.freezes import ActiveFreeze, InvalidFreeze, freeze_key, freezes_for_target
-from lockflight.policy.calendar.times import InvalidTime
-from lockflight.policy.calendar.windows import FOREVER, critical_days
-from lockflight.policy.changes.obstacles import describe_freeze, describe_people, ways_to_lift
-from lockflight.policy.changes.override import (
+from lockflight.policy.calendar.freeze_overrides import (
     blocking_freeze,
     change_is_exempt,
     freeze_override,
@@ -31,18 +26,23 @@ from lockflight.policy.changes.override import (
     target_in,
     unplaced_freezes,
 )
-from lockflight.policy.changes.route_status import train_gone_by
-from lockflight.policy.environments.queue import expected_duration
-from lockflight.policy.environments.urgency import is_emergency
+from lockflight.policy.calendar.freezes import ActiveFreeze, InvalidFreeze, freeze_key, freezes_for_target
+from lockflight.policy.calendar.on_train import lift_command
+from lockflight.policy.calendar.times import InvalidTime
+from lockflight.policy.calendar.windows import FOREVER, critical_days
+from lockflight.policy.changes.obstacles import describe_freeze, describe_people, ways_to_lift
+from lockflight.policy.common.gate_steps import wait_until
+from lockflight.policy.common.steps import patch_spec, step
+from lockflight.policy.common.verdicts import Verdict, passed, waiting
 from lockflight.policy.gates.assumed_change import with_approvals
+from lockflight.policy.gates.cadence import calendar_step
 from lockflight.policy.gates.gate import UNLESS_BACK_OUT, Gate, Opening
-from lockflight.policy.gates.train_moves import calendar_step
 from lockflight.policy.gates.unplaced import correction, describe_beside_step, describe_unplaced, lift_step
-from lockflight.policy.snapshot import GateInput, PartialInput, with_objects
-from lockflight.policy.terms.edits import has_open_edit, rejection_of
-from lockflight.policy.terms.gate_steps import wait_until
-from lockflight.policy.terms.steps import patch_spec, step
-from lockflight.policy.terms.verdicts import Verdict, passed, waiting
+from lockflight.policy.promotions.gate_input import GateInput, PartialInput, with_objects
+from lockflight.policy.promotions.queue import expected_duration
+from lockflight.policy.promotions.urgency import is_emergency
+from lockflight.policy.releases.routes.status import train_gone_by
+from lockflight.policy.rules.edits import has_open_edit, rejection_of
 
 FREEZE_INVALID = Reason("FreezeInvalid", "Freeze is invalid")
 

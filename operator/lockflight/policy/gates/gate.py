@@ -11,8 +11,8 @@ from lockflight.api.common import Tier
 from lockflight.api.environment import EnvironmentSpec
 from lockflight.api.promotion import GateStatus, Outcome
 from lockflight.api.routes import RouteKind
-from lockflight.policy.snapshot import GateInput, PartialInput
-from lockflight.policy.terms.verdicts import Verdict
+from lockflight.policy.common.verdicts import Verdict
+from lockflight.policy.promotions.gate_input import GateInput, PartialInput
 
 
 class PromotionKind(StrEnum):

@@ -10,29 +10,35 @@ from lockflight.api.change_records import Bypass
 from lockflight.api.common import Tier
 from lockflight.api.promotion import Outcome
 from lockflight.api.release import Passage, ReleaseType
-from lockflight.policy.changes.route import route_of
-from lockflight.policy.environments.starting_point import refuse_adoption
-from lockflight.policy.environments.urgency import is_emergency
-from lockflight.policy.environments.way_back import way_back
+from lockflight.policy.common.commands import promote_command
+from lockflight.policy.common.gate_steps import (
+    new_version,
+    team_repairs,
+)
+from lockflight.policy.common.verdicts import Verdict, denied, passed, waiting
 from lockflight.policy.gates.gate import UNLESS_REMOVE, Cause, Gate, Opening, Skip
 from lockflight.policy.gates.plan_problems import step_to_resolve
 from lockflight.policy.gates.rejections import with_rejections
 from lockflight.policy.gates.step_upstream import with_step_upstream
 from lockflight.policy.gates.values_order import environments_behind
 from lockflight.policy.history.helm import target_history
+from lockflight.policy.history.passed_environments import (
+    check_environment,
+    check_whole_path,
+    find_passage,
+    upstream_path,
+    with_passage,
+)
+from lockflight.policy.history.starting_point import refuse_adoption
+from lockflight.policy.history.way_back import way_back
 from lockflight.policy.plans.adoption import adopted_elsewhere, verified_or_adopted
-from lockflight.policy.snapshot import GateInput, PartialInput
-from lockflight.policy.terms.build_steps import (
+from lockflight.policy.plans.model import Plan
+from lockflight.policy.promotions.gate_input import GateInput, PartialInput
+from lockflight.policy.promotions.urgency import is_emergency
+from lockflight.policy.releases.build_steps import (
     with_steps_of,
 )
-from lockflight.policy.terms.commands import promote_command
-from lockflight.policy.terms.gate_steps import (
-    new_version,
-    team_repairs,
-)
-from lockflight.policy.terms.plan import Plan
-from lockflight.policy.terms.verdicts import Verdict, denied, passed, waiting
-from lockflight.policy.upstream import check_environment, check_whole_path, find_passage, upstream_path, with_passage
+from lockflight.policy.releases.routes.route import route_of
 
 
 def evaluate(inputs: GateInput, now: datetime) -> Verdict:

@@ -11,13 +11,13 @@ from lockflight.api import reasons
 from lockflight.api.common import find
 from lockflight.api.next_steps import DELIVERY_TEAM, PLATFORM_TEAM, NextStep, StepAction
 from lockflight.api.release import Release
+from lockflight.policy.common.commands import edit_environment_command
+from lockflight.policy.common.gate_steps import READING_AGAIN, ask_again, in_progress, new_version, repair
+from lockflight.policy.common.request import Request
+from lockflight.policy.common.verdicts import RECHECK_INTERVAL, Verdict, denied, waiting
 from lockflight.policy.gates.unknown import PLANNING
-from lockflight.policy.snapshot import GateInput
-from lockflight.policy.terms.commands import edit_environment_command
-from lockflight.policy.terms.gate_steps import READING_AGAIN, ask_again, in_progress, new_version, repair
-from lockflight.policy.terms.plan import PlanProblem
-from lockflight.policy.terms.request import Request
-from lockflight.policy.terms.verdicts import RECHECK_INTERVAL, Verdict, denied, waiting
+from lockflight.policy.plans.model import PlanProblem
+from lockflight.policy.promotions.gate_input import GateInput
 
 type _Step = Callable[[Request, str], NextStep]
 """Makes the step for a request and its application."""

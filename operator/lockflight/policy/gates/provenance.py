@@ -9,17 +9,17 @@ from lockflight.api import reasons
 from lockflight.api.artifacts import Artifact, CheckedArtifact
 from lockflight.api.change_records import Bypass
 from lockflight.api.promotion import Outcome
-from lockflight.policy.artifacts.listing import artifacts_of_promotions, plan_artifacts, started_here
-from lockflight.policy.artifacts.rules import artifact_rules
+from lockflight.policy.common.verdicts import RECHECK_INTERVAL, Verdict, not_applicable, passed
 from lockflight.policy.gates.gate import ONLY_DEPLOY, Gate, Skip
 from lockflight.policy.gates.unknown import plan_missing
-from lockflight.policy.provenance.judgment import judge_artifacts, worst_first
-from lockflight.policy.snapshot import GateInput
-from lockflight.policy.terms.build_steps import (
+from lockflight.policy.plans.model import Plan
+from lockflight.policy.promotions.gate_input import GateInput
+from lockflight.policy.releases.build_steps import (
     with_steps_of,
 )
-from lockflight.policy.terms.plan import Plan
-from lockflight.policy.terms.verdicts import RECHECK_INTERVAL, Verdict, not_applicable, passed
+from lockflight.policy.supply_chain.artifacts.listing import artifacts_of_promotions, plan_artifacts, started_here
+from lockflight.policy.supply_chain.artifacts.rules import artifact_rules
+from lockflight.policy.supply_chain.provenance import judge_artifacts, worst_first
 
 _NO_RULES: Final = "this environment requires no signatures on charts and images"
 _MAX_SHOWN: Final = 5

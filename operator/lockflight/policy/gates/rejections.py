@@ -8,19 +8,18 @@ from lockflight.api.common import Tier
 from lockflight.api.next_steps import NextStep, StepAction, StepObject
 from lockflight.api.promotion import Action
 from lockflight.api.rejections import SignOffRejection
+from lockflight.policy.approvals.asked_roles import roles_to_accept_rejections, why_approval_is_useless
 from lockflight.policy.approvals.required import barred_from_approving
-from lockflight.policy.changes.asked import roles_to_accept_rejections, why_approval_is_useless
-from lockflight.policy.environments.urgency import serves_emergency
-from lockflight.policy.snapshot import GateInput
-from lockflight.policy.terms.approving import approve_command, how_to_approve
-from lockflight.policy.terms.build_steps import fixed_version
-from lockflight.policy.terms.gate_steps import new_version
-from lockflight.policy.terms.kubectl import append_command
-from lockflight.policy.terms.plan import Plan
-from lockflight.policy.terms.rejections import accept_options, names_to_accept
-from lockflight.policy.terms.steps import step
-from lockflight.policy.terms.verdicts import Verdict, waiting
-from lockflight.policy.upstream import find_passage, to_pass_again
+from lockflight.policy.approvals.standing_rejections import accept_options, names_to_accept
+from lockflight.policy.common.gate_steps import new_version
+from lockflight.policy.common.kubectl import append_command, approve_command, how_to_approve
+from lockflight.policy.common.steps import step
+from lockflight.policy.common.verdicts import Verdict, waiting
+from lockflight.policy.history.passed_environments import find_passage, to_pass_again
+from lockflight.policy.plans.model import Plan
+from lockflight.policy.promotions.gate_input import GateInput
+from lockflight.policy.promotions.urgency import serves_emergency
+from lockflight.policy.releases.build_steps import fixed_version
 
 
 def with_rejections(upstream: Verdict, inputs: GateInput) -> Verdict:

@@ -12,31 +12,31 @@ from lockflight.api.promotion import Action, Phase
 from lockflight.api.reasons import Awaits, Reason
 from lockflight.api.release import Release
 from lockflight.api.routes import RouteKind
-from lockflight.policy.calendar.aboard import describe_stop, place_of
+from lockflight.policy.approvals.standing_rejections import is_rejected, standing_rejections
 from lockflight.policy.calendar.boarding import UnknownTrain
+from lockflight.policy.calendar.on_train import describe_stop, place_of
 from lockflight.policy.calendar.times import InvalidTime
 from lockflight.policy.calendar.windows import FOREVER
-from lockflight.policy.changes.back_out import undoes_installation
-from lockflight.policy.changes.expected_route import with_expected_route
-from lockflight.policy.changes.replacement import current_train
-from lockflight.policy.changes.route import route_of
-from lockflight.policy.changes.route_status import progress_order, takes_train
-from lockflight.policy.changes.two_lines import displaced_release, right_to_displace
-from lockflight.policy.environments.queue import creation_order
-from lockflight.policy.environments.related_applications import accepts, required_version
+from lockflight.policy.changes.covered_rollback import undoes_installation
+from lockflight.policy.common.commands import create_release_command, promote_command, remove_command
+from lockflight.policy.common.gate_steps import in_progress, team_repairs, wait_until
+from lockflight.policy.common.request import Request
+from lockflight.policy.common.steps import create_object, patch_spec, step
+from lockflight.policy.common.verdicts import RECHECK_INTERVAL, Verdict, not_applicable, passed, waiting
 from lockflight.policy.gates.gate import Bearing, Gate
-from lockflight.policy.observed import RelatedApplication
 from lockflight.policy.plans.adoption import verified_or_adopted
-from lockflight.policy.snapshot import GateInput, PartialInput
-from lockflight.policy.terms.build_steps import fixed_version
-from lockflight.policy.terms.commands import create_release_command, promote_command, remove_command
-from lockflight.policy.terms.companions import has_ended
-from lockflight.policy.terms.gate_steps import in_progress, team_repairs, wait_until
-from lockflight.policy.terms.rejections import is_rejected, standing_rejections
-from lockflight.policy.terms.request import Request
-from lockflight.policy.terms.steps import create_object, patch_spec, step
-from lockflight.policy.terms.verdicts import RECHECK_INTERVAL, Verdict, not_applicable, passed, waiting
-from lockflight.policy.terms.versions import in_version_range, version_order
+from lockflight.policy.promotions.gate_input import GateInput, PartialInput
+from lockflight.policy.promotions.observed import RelatedApplication
+from lockflight.policy.promotions.queue import creation_order
+from lockflight.policy.releases.build_steps import fixed_version
+from lockflight.policy.releases.groups import has_ended
+from lockflight.policy.releases.related_applications import accepts, required_version
+from lockflight.policy.releases.routes.expected import with_expected_route
+from lockflight.policy.releases.routes.replacement import current_train
+from lockflight.policy.releases.routes.route import route_of
+from lockflight.policy.releases.routes.status import progress_order, takes_train
+from lockflight.policy.releases.routes.two_lines import displaced_release, right_to_displace
+from lockflight.policy.releases.versions import in_version_range, version_order
 lazy from lockflight.policy.gates.together import obstacle_in_group
 
 REQUIREMENT_MISSING = Reason("RequirementMissing", "Dependency missing", Awaits.PEOPLE)

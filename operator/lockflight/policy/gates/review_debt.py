@@ -10,17 +10,17 @@ from lockflight.api.changerequest import ChangeRequest
 from lockflight.api.environment_rules import Debt
 from lockflight.api.next_steps import NextStep
 from lockflight.api.reasons import Awaits, Reason
-from lockflight.policy.changes.decision_steps import approval_step, is_settled_by_decisions, review_step
+from lockflight.policy.approvals.decision_steps import approval_step, is_settled_by_decisions, review_step
+from lockflight.policy.changes.debts import describe_debt, open_debts
 from lockflight.policy.changes.emergency import next_due_date, overdue_debts, owes_ratification
-from lockflight.policy.changes.expected_route import SOMEBODY
-from lockflight.policy.changes.lapses import is_step_to_settle
+from lockflight.policy.changes.lapsed_debts import is_step_to_settle
 from lockflight.policy.changes.review import reviewing_role
-from lockflight.policy.environments.settings import emergency_terms
-from lockflight.policy.environments.urgency import is_emergency
+from lockflight.policy.common.verdicts import Verdict, not_applicable, passed, waiting
 from lockflight.policy.gates.gate import UNLESS_BACK_OUT, Gate, Opening, Skip
-from lockflight.policy.snapshot import GateInput, PartialInput, with_objects
-from lockflight.policy.terms.debts import describe_debt, open_debts
-from lockflight.policy.terms.verdicts import Verdict, not_applicable, passed, waiting
+from lockflight.policy.promotions.gate_input import GateInput, PartialInput, with_objects
+from lockflight.policy.promotions.urgency import is_emergency
+from lockflight.policy.releases.routes.expected import SOMEBODY
+from lockflight.policy.rules.tightening import emergency_terms
 
 DEBT_OVERDUE = Reason("DebtOverdue", "Follow-up overdue", Awaits.PEOPLE)
 

@@ -16,17 +16,17 @@ from lockflight.policy.changes.risk import (
     target_difference,
     target_risk,
 )
-from lockflight.policy.environments.revisions import is_deployed
-from lockflight.policy.environments.urgency import is_emergency
+from lockflight.policy.common.gate_steps import READING_AGAIN, in_progress, team_repairs
+from lockflight.policy.common.verdicts import Verdict, not_applicable, passed, waiting
 from lockflight.policy.gates.assumed_change import assume_complete
 from lockflight.policy.gates.gate import UNLESS_BACK_OUT, Gate
 from lockflight.policy.gates.unknown import plan_missing
+from lockflight.policy.history.revisions import is_deployed
 from lockflight.policy.plans.canary_problems import dropped_analyses
-from lockflight.policy.snapshot import GateInput
-from lockflight.policy.terms.gate_steps import READING_AGAIN, in_progress, team_repairs
-from lockflight.policy.terms.plan import Plan
-from lockflight.policy.terms.status_text import join_names
-from lockflight.policy.terms.verdicts import Verdict, not_applicable, passed, waiting
+from lockflight.policy.plans.model import Plan
+from lockflight.policy.promotions.gate_input import GateInput
+from lockflight.policy.promotions.status_text import join_names
+from lockflight.policy.promotions.urgency import is_emergency
 
 
 def evaluate(inputs: GateInput, _now: datetime) -> Verdict:

@@ -10,24 +10,23 @@ from lockflight.api.next_steps import NextStep
 from lockflight.api.promotion import Action
 from lockflight.api.reasons import Awaits, Reason
 from lockflight.policy.audit.facts import UPGRADE_ADVICE
-from lockflight.policy.changes.back_out import back_out, is_covered
+from lockflight.policy.changes.covered_rollback import back_out, is_covered
 from lockflight.policy.changes.edit_steps import field_step, until_edited
-from lockflight.policy.changes.strategies import advised_strategy, refuse_strategy, reversal_of
-from lockflight.policy.environments.urgency import serves_emergency
-from lockflight.policy.environments.way_back import way_back
+from lockflight.policy.changes.rollback_strategies import advised_strategy, refuse_strategy, reversal_of
+from lockflight.policy.common.gate_steps import ask_again, edit_change, new_version, platform_repairs, team_repairs
+from lockflight.policy.common.verdicts import RECHECK_INTERVAL, Verdict, denied, not_applicable, passed, waiting
 from lockflight.policy.gates.assumed_change import assume_complete
-from lockflight.policy.gates.fixes import unaccepted_losses
 from lockflight.policy.gates.gate import Cause, Gate
-from lockflight.policy.gates.unknown import plan_missing
-from lockflight.policy.gates.without_change import no_change_yet, unless_for_another_release
+from lockflight.policy.gates.unknown import no_change_yet, plan_missing, unless_for_another_release
+from lockflight.policy.gates.version import unaccepted_losses
 from lockflight.policy.history.helm import target_history
-from lockflight.policy.observed import if_read
+from lockflight.policy.history.way_back import way_back
 from lockflight.policy.plans.canary_problems import irreversible_canaries
-from lockflight.policy.snapshot import GateInput
-from lockflight.policy.terms.gate_steps import ask_again, edit_change, new_version, platform_repairs, team_repairs
-from lockflight.policy.terms.plan import Plan
-from lockflight.policy.terms.status_text import join_names
-from lockflight.policy.terms.verdicts import RECHECK_INTERVAL, Verdict, denied, not_applicable, passed, waiting
+from lockflight.policy.plans.model import Plan
+from lockflight.policy.promotions.gate_input import GateInput
+from lockflight.policy.promotions.observed import if_read
+from lockflight.policy.promotions.status_text import join_names
+from lockflight.policy.promotions.urgency import serves_emergency
 
 STEPS_MISSING = Reason("StepsMissing", "Needs rollback steps", Awaits.PEOPLE)
 NOT_A_ROLLBACK = Reason("NotARollback", "Higher version, no rollback", Awaits.PEOPLE)

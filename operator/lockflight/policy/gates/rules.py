@@ -20,27 +20,27 @@ from lockflight.api.models import Rule
 from lockflight.api.next_steps import DELIVERY_TEAM, PLATFORM_TEAM, NextStep, StepAction
 from lockflight.api.standardchange import StandardChange
 from lockflight.formats import spellings
-from lockflight.policy.analysis.rules import invalid_queries
-from lockflight.policy.approvals.chart_values import approved_chart_values, approved_persons
 from lockflight.policy.approvals.decisions import rule_approvals
-from lockflight.policy.approvals.in_force import count_as_sealed
 from lockflight.policy.approvals.required import Count, RuleObject, required_rule_approvals, rules_needing_approval
 from lockflight.policy.audit.chain import json_differences, rule_spec_as_written
-from lockflight.policy.changes.repairs import Repair, repair_of, unapproved_servers, with_problems_for
-from lockflight.policy.environments.urgency import is_emergency
+from lockflight.policy.common.commands import edit_environment_command
+from lockflight.policy.common.digests import canonical_digest
+from lockflight.policy.common.gate_steps import in_progress, platform_repairs
+from lockflight.policy.common.kubectl import approve_command, how_to_approve
+from lockflight.policy.common.steps import step
+from lockflight.policy.common.verdicts import RECHECK_INTERVAL, Verdict, denied, passed, waiting
 from lockflight.policy.gates.gate import Cause, Gate
-from lockflight.policy.snapshot import (
+from lockflight.policy.plans.values.secrecy import mask_secrets, numbered_mask
+from lockflight.policy.promotions.analysis.rules import invalid_queries
+from lockflight.policy.promotions.gate_input import (
     EffectiveEnvironment,
     GateInput,
     once_per_snapshot,
 )
-from lockflight.policy.terms.approving import approve_command, how_to_approve
-from lockflight.policy.terms.commands import edit_environment_command
-from lockflight.policy.terms.digests import canonical_digest
-from lockflight.policy.terms.gate_steps import in_progress, platform_repairs
-from lockflight.policy.terms.secrecy import mask_secrets, numbered_mask
-from lockflight.policy.terms.steps import step
-from lockflight.policy.terms.verdicts import RECHECK_INTERVAL, Verdict, denied, passed, waiting
+from lockflight.policy.promotions.urgency import is_emergency
+from lockflight.policy.rules.chart_values import approved_chart_values, approved_persons
+from lockflight.policy.rules.in_force import count_as_sealed
+from lockflight.policy.rules.repairs import Repair, repair_of, unapproved_servers, with_problems_for
 
 
 def evaluate(inputs: GateInput, now: datetime) -> Verdict:

@@ -4,7 +4,7 @@ from collections.abc import Mapping, Sequence
 from dataclasses import replace
 
 from lockflight.api.promotion import Outcome
-from lockflight.policy.terms.verdicts import NamedVerdict, Verdict
+from lockflight.policy.common.verdicts import NamedVerdict, Verdict
 
 _WORST_FIRST = (Outcome.DENIED, Outcome.WAITING, Outcome.PASSED, Outcome.NOT_APPLICABLE)
 

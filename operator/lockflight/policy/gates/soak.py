@@ -3,50 +3,69 @@
 Time in which it did not serve does not count. With spec.soakMetrics, it was healthy for that long, too.
 """
 
-from collections.abc import Iterable, Mapping, Sequence
+from collections.abc import Iterable, Iterator, Mapping, Sequence
 from dataclasses import replace
-from datetime import datetime, timedelta
+from datetime import UTC, datetime, timedelta
 from itertools import chain
 from typing import Final
 
 from lockflight.api import reasons
 from lockflight.api.analysis import Analysis, AnalysisState
 from lockflight.api.change_records import Bypass
-from lockflight.api.common import format_duration, parse_duration
+from lockflight.api.common import ChangeType, Tier, format_duration, parse_duration
 from lockflight.api.health import InterruptionCause
-from lockflight.api.next_steps import NextStep
+from lockflight.api.next_steps import NextStep, StepAction
 from lockflight.api.promotion import Action, Promotion
 from lockflight.api.reasons import Reason
 from lockflight.api.release import Passage
-from lockflight.policy.analysis.measuring import expected_end, time_to_measure, why_blind
-from lockflight.policy.analysis.soak import deciding_analyses, result_of, soak_checks
+from lockflight.policy.approvals.decisions import change_approvals_for_target
+from lockflight.policy.approvals.required import barred_from_approving
 from lockflight.policy.calendar.windows import FOREVER
-from lockflight.policy.environments.soak_time import current_interruption, resumed, soak_ends_at, soaked_time
-from lockflight.policy.gates.crashes import with_crashes
+from lockflight.policy.changes.dead_end_steps import normal_change_step
+from lockflight.policy.common.gate_steps import (
+    in_progress,
+    platform_repairs,
+    team_repairs,
+    wait_until,
+)
+from lockflight.policy.common.kubectl import approve_command, how_to_approve
+from lockflight.policy.common.steps import step
+from lockflight.policy.common.verdicts import Verdict, format_utc, not_applicable, passed, waiting
 from lockflight.policy.gates.gate import ONLY_DEPLOY, Bearing, Gate, Opening, Skip
-from lockflight.policy.snapshot import (
+from lockflight.policy.history.passed_environments import (
+    UpstreamPath,
+    find_passage,
+    passed_environments,
+    upstream_path,
+    with_passage,
+)
+from lockflight.policy.history.soak_time import (
+    crashing_since,
+    crashing_until_gone,
+    current_interruption,
+    resumed,
+    soak_ends_at,
+    soaked_time,
+)
+from lockflight.policy.promotions.analysis.measuring import expected_end, time_to_measure, why_blind
+from lockflight.policy.promotions.analysis.soak import deciding_analyses, result_of, soak_checks
+from lockflight.policy.promotions.gate_input import (
     Assumption,
     EffectiveEnvironment,
     GateInput,
     PartialInput,
 )
-from lockflight.policy.terms.build_steps import (
+from lockflight.policy.promotions.progress import start_order
+from lockflight.policy.promotions.status_text import describe_analysis, describe_missing_soak
+from lockflight.policy.promotions.urgency import is_emergency
+from lockflight.policy.releases.build_steps import (
     after_ill_health,
     environment_named,
     pass_first,
     promote_to,
     with_steps_of,
 )
-from lockflight.policy.terms.gate_steps import (
-    in_progress,
-    platform_repairs,
-    team_repairs,
-    wait_until,
-)
-from lockflight.policy.terms.progress import start_order
-from lockflight.policy.terms.status_text import describe_analysis, describe_missing_soak
-from lockflight.policy.terms.verdicts import Verdict, not_applicable, passed, waiting
-from lockflight.policy.upstream import UpstreamPath, find_passage, passed_environments, upstream_path, with_passage
+from lockflight.policy.releases.fixes.acceptance import accepting_roles
 
 CRASHING_UPSTREAM = Reason("CrashingUpstream", "Keeps crashing upstream")
 
@@ -293,3 +312,94 @@ GATE: Final = Gate(
     assume_done=_assume_done,
     bearings={reasons.UNHEALTHY_UPSTREAM: Bearing.CANNOT_BE_MADE_UP},
 )
+
+
+# The part of gate Soak for tier Production: a release that keeps crashing upstream enters only if a person says so.
+#
+# The crashes void no approval, because the test environment may be at fault. One approval since they began is enough,
+# and the gate opens without it when they stop.
+
+
+_LONG_AGO: Final = datetime.min.replace(tzinfo=UTC)
+
+
+def with_crashes(soaked: Verdict, inputs: GateInput, now: datetime) -> Verdict:
+    """The verdict of gate Soak, given the open one about the time alone."""
+    change, roles = inputs.change, accepting_roles(inputs.effective)
+    if inputs.effective.spec.tier is not Tier.PRODUCTION or (change is not None and is_emergency(change)):
+        return soaked
+    crashes = sorted(_crashes_upstream(inputs))
+    if not crashes:
+        return soaked
+    since, places = crashes[-1][0], ", ".join(dict.fromkeys(name for _, name in crashes))
+    problem = f"{inputs.release.metadata.name} has kept crashing in {places} since {format_utc(since)}"
+    if any(each.name == crashes[-1][1] and each.running_since is None for each in inputs.release.status.environments):
+        problem = f"{inputs.release.metadata.name} kept crashing in {places} from {format_utc(since)} until it left"
+    repair = "get it running there without crashes"
+    # Gate ChangeControl waits for approvals that are still to come, and their authors read of the crashes.
+    undecided = passed(f"{soaked.message}; {problem}, so only an approval since then lets it in")
+    if change is None:
+        return undecided
+    if change.spec.type is ChangeType.STANDARD:
+        message = f"{problem}, which a standard change does not cover: {repair}, or create a normal change"
+        return waiting(reasons.CRASHES_UNSEEN, message, normal_change_step(change, message))
+    ballot = change_approvals_for_target(inputs, change, (), change.status.plan_digest, now=now)
+    deciding = {*roles, *(need.role for need in change.status.required_approvals or ())}
+    if person := ballot.approver_since(since, "", deciding, inputs.observed.rights, now):
+        return passed(f"{soaked.message}; {problem}, and {person} has approved it since")
+    if not roles or not ballot.approver_since(_LONG_AGO, "", deciding, inputs.observed.rights, now):
+        return undecided
+    whole, role = inputs.objects.bulk_change or change, roles[0]
+    name = whole.metadata.name
+    command = approve_command(whole, f"--role {role}")
+    approval = step(
+        StepAction.APPROVE,
+        role,
+        f"approve change {name}",
+        whole,
+        count=1,
+        barred=tuple(barred_from_approving(change, inputs.release)) or None,
+        command=command,
+        kubectl=how_to_approve(whole, role, whole.status.plan_digest),
+    )
+    message = (
+        f"{problem}, and nobody has approved it since: {repair}, or, if the release is not at fault, have it "
+        "approved once more"
+    )
+    return waiting(reasons.CRASHES_UNSEEN, message, approval)
+
+
+def _crashes_upstream(inputs: GateInput) -> Iterator[tuple[datetime, str]]:
+    """Since when, and in which environment, for each cluster in which it was not seen to stop crashing.
+
+    While it runs there, its proof only tells where to look, because that joins the interruptions of all clusters.
+    """
+    release = inputs.release.metadata.name
+    shared = {
+        name: each.environment for name, each in inputs.objects.upstream.items() if each.spec.tier is not Tier.LOCAL
+    }
+    passages = list(filter(None, (find_passage(inputs, name) for name in shared)))
+    last_verified = max((each.verified_at for each in passages if each.verified_at), default=_LONG_AGO)
+    for passage in passages:
+        found: Iterable[datetime | None] = ()
+        if passage.running_since is None:
+            found = [_crashing_until_replaced(passage, last_verified)]
+        elif current_interruption(passage) and (environment := shared[passage.name]) is not None:
+            targets = (each for each in environment.status.targets if each.release == release)
+            found = map(crashing_since, filter(None, map(environment.health_of, targets)))
+        yield from ((since, passage.name) for since in found if since is not None)
+
+
+def _crashing_until_replaced(passage: Passage, last_verified: datetime) -> datetime | None:
+    """Nor does a rollback, or the deployment of its fix. A later test in any upstream environment takes over."""
+    if passage.replaced_at is None or passage.replaced_at < last_verified:
+        return None
+    if passage.crashing_since is not None or not passage.interruptions:
+        return passage.crashing_since
+    # A proof from before version 0.6.0 only has its interruptions, in which those of all clusters are joined.
+    last = passage.interruptions[-1]
+    if last.until is not None and last.until < passage.replaced_at:
+        return None
+    if last.cause is InterruptionCause.GONE:
+        return crashing_until_gone(passage.interruptions, last.since)
+    return last.since if last.cause is InterruptionCause.CRASHING else None

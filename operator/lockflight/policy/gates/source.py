@@ -10,23 +10,22 @@ from lockflight.api.environment import Entry
 from lockflight.api.reasons import Awaits, Reason
 from lockflight.api.release import Source
 from lockflight.api.reviews import branch_ref
-from lockflight.policy.changes.base_release import has_reached_production
-from lockflight.policy.changes.route import route_of
-from lockflight.policy.changes.route_steps import for_lack_of_route
-from lockflight.policy.gates.gate import ONLY_DEPLOY, Cause, Gate, Skip, denials
-from lockflight.policy.snapshot import GateInput
-from lockflight.policy.source.claims import refs_to_confirm, refuse_claims
-from lockflight.policy.source.judgment import reading_of
-from lockflight.policy.source.messages import describe_unread, step_to_read
-from lockflight.policy.source.origin import claimed_commit, origin_of, source_of
-from lockflight.policy.terms.commands import create_release_command
-from lockflight.policy.terms.gate_steps import (
+from lockflight.policy.common.commands import create_release_command
+from lockflight.policy.common.gate_steps import (
     new_version,
     team_repairs,
 )
-from lockflight.policy.terms.git_links import repository_name
-from lockflight.policy.terms.git_refs import is_fix_branch
-from lockflight.policy.terms.verdicts import Verdict, denied, not_applicable, passed, waiting
+from lockflight.policy.common.verdicts import Verdict, denied, not_applicable, passed, waiting
+from lockflight.policy.gates.gate import ONLY_DEPLOY, Cause, Gate, Skip, denials
+from lockflight.policy.promotions.gate_input import GateInput
+from lockflight.policy.releases.base_release import has_reached_production
+from lockflight.policy.releases.routes.advice import for_lack_of_route
+from lockflight.policy.releases.routes.route import route_of
+from lockflight.policy.supply_chain.git import is_fix_branch, repository_name
+from lockflight.policy.supply_chain.reviews.claims import refs_to_confirm, refuse_claims
+from lockflight.policy.supply_chain.reviews.judgment import reading_of
+from lockflight.policy.supply_chain.reviews.messages import describe_unread, step_to_read
+from lockflight.policy.supply_chain.reviews.origin import claimed_commit, origin_of, source_of
 
 BRANCH_ONLY_FOR_FIXES = Reason("BranchOnlyForFixes", "Not confirmed as a fix")
 NOT_ON_BRANCH = Reason("NotOnBranch", "Commit not on its branch", Awaits.PEOPLE)

@@ -6,18 +6,17 @@ from typing import Final
 from lockflight.api import reasons
 from lockflight.api.common import ChangeType
 from lockflight.policy.approvals.decisions import pattern_approvals
-from lockflight.policy.changes.adverse import standard_objection
-from lockflight.policy.changes.leaving import needs_normal_change
+from lockflight.policy.changes.adverse_events import standard_objection
+from lockflight.policy.changes.dead_end_steps import needs_normal_change
 from lockflight.policy.changes.risk import target_difference, target_risk
 from lockflight.policy.changes.standard import PatternTarget, check_pattern
+from lockflight.policy.common.verdicts import Verdict, not_applicable
 from lockflight.policy.gates.gate import UNLESS_BACK_OUT, Bearing, Gate
-from lockflight.policy.gates.unknown import plan_missing
-from lockflight.policy.gates.without_change import unless_for_another_release
-from lockflight.policy.observed import if_read
+from lockflight.policy.gates.unknown import plan_missing, unless_for_another_release
+from lockflight.policy.plans.model import Plan
 from lockflight.policy.plans.pattern_fields import chart_effects
-from lockflight.policy.snapshot import GateInput
-from lockflight.policy.terms.plan import Plan
-from lockflight.policy.terms.verdicts import Verdict, not_applicable
+from lockflight.policy.promotions.gate_input import GateInput
+from lockflight.policy.promotions.observed import if_read
 
 
 def evaluate(inputs: GateInput, now: datetime) -> Verdict:

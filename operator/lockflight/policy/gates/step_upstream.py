@@ -6,25 +6,25 @@ from datetime import datetime
 from lockflight.api import reasons
 from lockflight.api.next_steps import PLATFORM_TEAM, NextStep
 from lockflight.api.promotion import Action, Outcome, Phase
-from lockflight.policy.changes.expected_route import destination_name, lacks_only_a_change
-from lockflight.policy.changes.route import route_of
-from lockflight.policy.changes.route_steps import for_lack_of_route, raise_for_route
-from lockflight.policy.environments.queue import creation_order
+from lockflight.policy.approvals.standing_rejections import standing_rejections
+from lockflight.policy.common.gate_steps import (
+    in_progress,
+)
+from lockflight.policy.common.verdicts import Verdict
 from lockflight.policy.gates import data_policy, evidence, source
-from lockflight.policy.snapshot import GateInput
-from lockflight.policy.terms.build_steps import (
+from lockflight.policy.history.passed_environments import check_environment, check_nothing_withdrawn
+from lockflight.policy.promotions.gate_input import GateInput
+from lockflight.policy.promotions.queue import creation_order
+from lockflight.policy.releases.build_steps import (
     environment_named,
     pass_first,
     promote_to,
 )
-from lockflight.policy.terms.gate_steps import (
-    in_progress,
-)
-from lockflight.policy.terms.rejections import standing_rejections
-from lockflight.policy.terms.verdicts import Verdict
-from lockflight.policy.terms.versions import runs_higher_version
-from lockflight.policy.upstream import check_environment, check_nothing_withdrawn
-from lockflight.policy.way_ahead import expected_path, missing_environments, seen_from, with_sign_offs_owed
+from lockflight.policy.releases.routes.advice import for_lack_of_route, raise_for_route
+from lockflight.policy.releases.routes.expected import destination_name, lacks_only_a_change
+from lockflight.policy.releases.routes.route import route_of
+from lockflight.policy.releases.versions import runs_higher_version
+from lockflight.policy.releases.way_ahead import expected_path, missing_environments, seen_from, with_sign_offs_owed
 
 _SETBACKS = (reasons.UPSTREAM_RESULT_WITHDRAWN, reasons.UPSTREAM_SIGN_OFF_REJECTED, reasons.UNHEALTHY_UPSTREAM)
 

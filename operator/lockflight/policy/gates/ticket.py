@@ -14,17 +14,12 @@ from lockflight.api.promotion import Action
 from lockflight.api.reasons import Awaits, Reason
 from lockflight.api.tickets import RoleBasis, TicketApproval, TicketReading, TicketRecord, TicketStage
 from lockflight.policy.approvals.required import required_rule_approvals
-from lockflight.policy.changes.leaving import make_way
-from lockflight.policy.changes.repairs import repair_of
+from lockflight.policy.changes.dead_end_steps import make_way
 from lockflight.policy.changes.ticket_roles import how_to_name_members, unprovable_roles
 from lockflight.policy.changes.tickets import current_ticket, describe_ticket, fresh_until, required_system
-from lockflight.policy.gates.gate import UNLESS_BACK_OUT, Cause, Gate, Skip
-from lockflight.policy.gates.rules import rule_status
-from lockflight.policy.gates.without_change import no_change_yet
-from lockflight.policy.snapshot import Assumption, GateInput, PartialInput
-from lockflight.policy.terms.gate_steps import in_progress, platform_repairs, raise_change, repair, wait_until
-from lockflight.policy.terms.request import Request
-from lockflight.policy.terms.verdicts import (
+from lockflight.policy.common.gate_steps import in_progress, platform_repairs, raise_change, repair, wait_until
+from lockflight.policy.common.request import Request
+from lockflight.policy.common.verdicts import (
     RECHECK_INTERVAL,
     Verdict,
     denied,
@@ -33,6 +28,11 @@ from lockflight.policy.terms.verdicts import (
     passed,
     waiting,
 )
+from lockflight.policy.gates.gate import UNLESS_BACK_OUT, Cause, Gate, Skip
+from lockflight.policy.gates.rules import rule_status
+from lockflight.policy.gates.unknown import no_change_yet
+from lockflight.policy.promotions.gate_input import Assumption, GateInput, PartialInput
+from lockflight.policy.rules.repairs import repair_of
 
 TICKET_CANCELED = Reason("TicketCanceled", "Ticket canceled")
 TICKET_CLOSED = Reason("TicketClosed", "Ticket already closed")

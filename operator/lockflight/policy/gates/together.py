@@ -12,12 +12,15 @@ from lockflight.api import reasons
 from lockflight.api.next_steps import REQUESTER, NextStep, StepAction
 from lockflight.api.promotion import GateStatus, Outcome, Phase
 from lockflight.api.release import Release
-from lockflight.policy.changes.replacement import current_train, replacement_of
-from lockflight.policy.environments.related_applications import required_version
+from lockflight.policy.approvals.standing_rejections import standing_rejections
+from lockflight.policy.common.gate_steps import in_progress, repair, team_repairs, wait_until
+from lockflight.policy.common.internal_errors import internal_error_of
+from lockflight.policy.common.request import Request
+from lockflight.policy.common.verdicts import RECHECK_INTERVAL, Verdict, waiting
 from lockflight.policy.gates.requires import promote_other
-from lockflight.policy.snapshot import PartialInput
-from lockflight.policy.terms.build_steps import fixed_version, unhold_step
-from lockflight.policy.terms.companions import (
+from lockflight.policy.promotions.gate_input import PartialInput
+from lockflight.policy.releases.build_steps import fixed_version, unhold_step
+from lockflight.policy.releases.groups import (
     Companion,
     Companions,
     Progress,
@@ -26,12 +29,9 @@ from lockflight.policy.terms.companions import (
     has_opened,
     opening_time,
 )
-from lockflight.policy.terms.gate_steps import in_progress, repair, team_repairs, wait_until
-from lockflight.policy.terms.internal_errors import internal_error_of
-from lockflight.policy.terms.rejections import standing_rejections
-from lockflight.policy.terms.request import Request
-from lockflight.policy.terms.verdicts import RECHECK_INTERVAL, Verdict, waiting
-from lockflight.policy.terms.versions import in_version_range
+from lockflight.policy.releases.related_applications import required_version
+from lockflight.policy.releases.routes.replacement import current_train, replacement_of
+from lockflight.policy.releases.versions import in_version_range
 
 
 def wait_for_companions(s: PartialInput, verdicts: Mapping[str, Verdict], now: datetime) -> Verdict | None:

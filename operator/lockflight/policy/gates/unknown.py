@@ -5,11 +5,11 @@ from typing import Final
 
 from lockflight.api import reasons
 from lockflight.api.next_steps import NextStep
-from lockflight.policy.environments.outage import CLUSTER_PROBLEMS
-from lockflight.policy.snapshot import GateInput
-from lockflight.policy.terms.gate_steps import READING_AGAIN, in_progress, repair
-from lockflight.policy.terms.plan import PlanProblem
-from lockflight.policy.terms.verdicts import Verdict, waiting
+from lockflight.policy.common.gate_steps import READING_AGAIN, in_progress, raise_change, repair
+from lockflight.policy.common.verdicts import Verdict, waiting
+from lockflight.policy.plans.model import PlanProblem
+from lockflight.policy.promotions.gate_input import GateInput
+from lockflight.policy.targets.clusters.outage import CLUSTER_PROBLEMS
 
 _NO_PLAN: Final = "it is not known yet what would be applied: see gate Binding"
 PLANNING: Final = "the operator to plan it"
@@ -38,3 +38,21 @@ def not_read(
     verdict, plan = waiting(reasons.CANNOT_EVALUATE, message, step, retry_at=retry_at), inputs.observed.plan
     is_down = isinstance(plan, PlanProblem) and plan.reason in CLUSTER_PROBLEMS
     return verdict.consequence_of(reasons.BINDING) if own is None or is_down else verdict
+
+
+# For the gates that judge a change, while there is none, or only one that gate ChangeControl refuses.
+
+
+def no_change_yet(inputs: GateInput, problem: str) -> Verdict:
+    """The gate cannot judge anything before there is a change."""
+    raising = raise_change(inputs.request, inputs.release.spec.application)
+    closed = waiting(reasons.NO_MATCHING_CHANGE, f"{problem}: see gate ChangeControl", raising)
+    return closed.consequence_of(reasons.CHANGE_CONTROL)
+
+
+def unless_for_another_release(verdict: Verdict, inputs: GateInput) -> Verdict:
+    """Nobody has to correct the change of another release, such as one that no longer covers its rollback."""
+    change = inputs.change
+    if verdict.open or change is None or change.spec.release in ("", inputs.release.metadata.name):
+        return verdict
+    return verdict.consequence_of(*verdict.follows_from, reasons.CHANGE_CONTROL)

@@ -9,10 +9,10 @@ from lockflight.api.freezewindow import FreezeWindow, versions_in_force
 from lockflight.api.in_force import as_written
 from lockflight.api.known_names import KnownName, NameKind
 from lockflight.api.next_steps import PLATFORM_TEAM, NextStep, StepAction
-from lockflight.policy.calendar.aboard import describe_stop, lift_command
+from lockflight.policy.calendar.on_train import describe_stop, lift_command
 from lockflight.policy.calendar.unplaced import UnplacedStop, corrected, holds_in
-from lockflight.policy.terms.steps import patch_spec, step
-from lockflight.policy.terms.verdicts import Verdict, waiting
+from lockflight.policy.common.steps import patch_spec, step
+from lockflight.policy.common.verdicts import Verdict, waiting
 
 _STOPS_MORE = "it stops more than it names in UAT and Production, because"
 _RIGHT_NAME = "NAME"

@@ -9,18 +9,18 @@ from lockflight.api.changerequest import ChangeRequest
 from lockflight.api.configuration import ConfigurationState
 from lockflight.api.environment import Require
 from lockflight.api.promotion import Action, Phase, Promotion
-from lockflight.policy.changes.leaving import cancel_step
-from lockflight.policy.environments.urgency import is_emergency
-from lockflight.policy.snapshot import PartialInput
-from lockflight.policy.terms.build_steps import (
-    promote_to,
-)
-from lockflight.policy.terms.gate_steps import (
+from lockflight.policy.changes.dead_end_steps import cancel_step
+from lockflight.policy.common.gate_steps import (
     in_progress,
 )
-from lockflight.policy.terms.progress import start_order
-from lockflight.policy.terms.verdicts import Verdict, waiting
-from lockflight.policy.upstream import find_passage
+from lockflight.policy.common.verdicts import Verdict, waiting
+from lockflight.policy.history.passed_environments import find_passage
+from lockflight.policy.promotions.gate_input import PartialInput
+from lockflight.policy.promotions.progress import start_order
+from lockflight.policy.promotions.urgency import is_emergency
+from lockflight.policy.releases.build_steps import (
+    promote_to,
+)
 
 
 def with_values_in_order(order: Verdict, s: PartialInput) -> Verdict:

@@ -6,38 +6,55 @@ from typing import Final
 
 from lockflight.api import reasons
 from lockflight.api.common import Tier
+from lockflight.api.fixes import UndoneFix
 from lockflight.api.next_steps import DELIVERY_TEAM, NextStep, StepAction
+from lockflight.api.promotion import Phase
 from lockflight.api.reasons import Awaits, Reason
 from lockflight.api.release import ReleaseType
 from lockflight.api.release_record import RecordedPromotion
 from lockflight.api.services import Departure
-from lockflight.policy.changes.base_release import describe_return, is_behind_production, wrong_base
-from lockflight.policy.changes.expected_route import destination_name, lacks_only_a_change
-from lockflight.policy.changes.route import route_of
-from lockflight.policy.changes.route_advice import (
-    how_to_replace,
-    ways_past_a_higher_version,
-)
-from lockflight.policy.changes.route_steps import for_lack_of_route, raise_for_route, step_to_right_base
-from lockflight.policy.changes.two_lines import later_migrations, right_to_displace
-from lockflight.policy.environments.absence import service_in
-from lockflight.policy.environments.migrations import base_older_than
-from lockflight.policy.gates.fixes import with_fixes
-from lockflight.policy.gates.gate import ONLY_DEPLOY, Bearing, Cause, Gate
-from lockflight.policy.history.helm import target_history
-from lockflight.policy.observed import if_read
-from lockflight.policy.snapshot import GateInput
-from lockflight.policy.terms.commands import promote_command
-from lockflight.policy.terms.gate_steps import (
+from lockflight.policy.common.commands import promote_command
+from lockflight.policy.common.gate_steps import (
     new_version,
     platform_repairs,
+    raise_change,
     team_repairs,
 )
-from lockflight.policy.terms.helm_history import running_revisions
-from lockflight.policy.terms.services import describe_absence
-from lockflight.policy.terms.steps import create_object, step
-from lockflight.policy.terms.verdicts import Verdict, denied, passed, waiting
-from lockflight.policy.terms.versions import is_version, version_order
+from lockflight.policy.common.steps import create_object, step
+from lockflight.policy.common.verdicts import Verdict, denied, passed, waiting
+from lockflight.policy.gates.gate import ONLY_DEPLOY, Bearing, Cause, Gate
+from lockflight.policy.history.helm import target_history
+from lockflight.policy.history.migrations import base_older_than
+from lockflight.policy.history.running_revisions import running_revisions
+from lockflight.policy.plans.model import short_digest, version_label
+from lockflight.policy.promotions.gate_input import GateInput
+from lockflight.policy.promotions.observed import if_read
+from lockflight.policy.promotions.urgency import is_emergency
+from lockflight.policy.releases.base_release import describe_return, is_behind_production, wrong_base
+from lockflight.policy.releases.fixes.acceptance import undone_fixes
+from lockflight.policy.releases.fixes.undone_text import (
+    accept_command,
+    describe_blocking,
+    describe_losses,
+    describe_undone,
+    how_to_accept,
+    includes_options,
+    waiting_reason,
+    what_it_would_do,
+)
+from lockflight.policy.releases.routes.advice import (
+    for_lack_of_route,
+    how_to_replace,
+    raise_for_route,
+    step_to_right_base,
+    ways_past_a_higher_version,
+)
+from lockflight.policy.releases.routes.expected import destination_name, lacks_only_a_change
+from lockflight.policy.releases.routes.route import route_of
+from lockflight.policy.releases.routes.two_lines import later_migrations, right_to_displace
+from lockflight.policy.releases.services import describe_absence
+from lockflight.policy.releases.versions import is_version, version_order
+from lockflight.policy.targets.absence import service_in
 
 VERSION_REUSED = Reason("VersionReused", "Reuses a version")
 NOT_A_HOTFIX = Reason("NotAHotfix", "Hotfix not confirmed", Awaits.PEOPLE)
@@ -258,3 +275,83 @@ GATE: Final = Gate(
     asks_for=lambda _spec: ("no lower version than the one running", "the delivery team"),
     bearings={reasons.DOWNGRADE: Bearing.IS_BEHIND, reasons.BASE_NOT_RUNNING: Bearing.MAY_FOLLOW_MIGRATION},
 )
+
+
+# The part of gate Version for tier Production: no fix and no rollback is undone unseen.
+#
+# A promotion that was waiting before a hotfix keeps waiting, or it would miss its train if the hotfix is rolled back. A
+# new one is rejected, so that no pipeline waits for something so rare.
+
+
+_MAX_MESSAGE: Final = 4096
+
+
+def with_fixes(otherwise: Verdict, inputs: GateInput, now: datetime) -> Verdict:
+    """The verdict of gate Version, given the open one about the version alone."""
+    if inputs.effective.spec.tier is not Tier.PRODUCTION:
+        return otherwise
+    if version := _running_without_release(inputs):
+        return waiting(
+            reasons.CANNOT_EVALUATE,
+            f"the Release of version {version}, which runs here, was deleted, so it is not known whether it is a "
+            "hotfix",
+            team_repairs(inputs.request, f"create the Release of {version} again as it was"),
+        )
+    undone = undone_fixes(inputs, now)
+    if not undone:
+        return otherwise
+    message = describe_losses(undone)
+    if not message:
+        reason = otherwise.reason if all(each.is_rollback for each in undone) else reasons.FIX_UNDONE
+        return passed("; ".join(map(describe_undone, undone))[:_MAX_MESSAGE], reason, otherwise.retry_at)
+    if any(each.refused for each in undone):
+        closed = waiting if _outlasts_hotfix(inputs) else denied
+        hotfixes = (inputs.objects.releases_by_name.get(each.fix) for each in undone if each.refused)
+        merging = new_version(
+            inputs.request, inputs.release.spec.application, "merge the hotfix", includes_options(undone)
+        )
+        return closed(reasons.HOTFIX_NOT_INCLUDED, message, merging).because_of(*filter(None, hotfixes))
+    return _awaiting_acceptance(inputs, undone, message)
+
+
+def _outlasts_hotfix(s: GateInput) -> bool:
+    """Whether the promotion was already waiting, and is still wanted if the hotfix is rolled back."""
+    is_urgent = s.change is not None and is_emergency(s.change)
+    status = s.request.status
+    return bool(status.gates) and status.phase in (Phase.WAITING, Phase.ON_HOLD) and not is_urgent
+
+
+def unaccepted_losses(inputs: GateInput, now: datetime) -> Verdict | None:
+    """For a rollback, which gate Version does not judge: a closed verdict if it is older than a fix that it undoes."""
+    undone = undone_fixes(inputs, now)
+    message = describe_losses(undone)
+    return _awaiting_acceptance(inputs, undone, message) if message else None
+
+
+def _awaiting_acceptance(inputs: GateInput, undone: Sequence[UndoneFix], losses: str) -> Verdict:
+    asked, reason = [each for each in undone if each.roles], waiting_reason(undone)
+    if (change := inputs.objects.bulk_change or inputs.change) is None:
+        raising = raise_change(inputs.request, inputs.release.spec.application)
+        message = describe_blocking(inputs.release, undone, None)
+        return waiting(reason, message, raising).consequence_of(reasons.CHANGE_CONTROL)
+    role = next(role for each in asked for role in each.roles or ())
+    decision = step(
+        StepAction.ACCEPT_LOSS,
+        role,
+        f"decide whether change {change.metadata.name} may {what_it_would_do(undone)}",
+        change,
+        command=accept_command(change, asked, role),
+        kubectl=how_to_accept(change, undone),
+    )
+    message = f"{losses}: unless the team replaces the release, somebody with the role {role} has to accept that"
+    return waiting(reason, message, decision).behind(change)
+
+
+def _running_without_release(inputs: GateInput) -> str | None:
+    known = {
+        (version_label(each.spec.version), short_digest(each.status.digest or ""))
+        for each in inputs.observed.running_releases
+    }
+    labeled = (each for each in running_revisions(inputs.replaced_revisions) if each.version)
+    unknown = (each.version for each in labeled if (each.version, each.release_digest) not in known)
+    return next((version.replace("_", "+") for version in unknown), None)

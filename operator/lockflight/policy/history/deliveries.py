@@ -30,7 +30,7 @@ DELIVERY_ACTIONS: Final = (*_OF_PROMOTIONS, *_LINKS)
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class DeliveryHistory:
-    """The deployments of one stack, as ``policy.delivery`` takes them."""
+    """The deployments of one stack, as ``policy.history.delivery_figures`` takes them."""
 
     targets: Sequence[History]
     rolled_back: frozenset[str]

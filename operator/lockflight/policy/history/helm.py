@@ -12,12 +12,18 @@ from lockflight.api.release import Release
 from lockflight.api.running import MAX_RUNNING, RunningComponent
 from lockflight.policy.history.deployment import Deployment
 from lockflight.policy.history.history import History
+from lockflight.policy.history.running_revisions import is_complete, revisions_since_complete, running_revisions
 from lockflight.policy.history.sources import started
-from lockflight.policy.observed import if_read
-from lockflight.policy.snapshot import ApplicationReleases, BuildId, PartialInput, TargetPromotions, once_per_snapshot
-from lockflight.policy.terms.helm_history import is_complete, revisions_since_complete, running_revisions
-from lockflight.policy.terms.plan import Revision, short_digest
-from lockflight.policy.terms.versions import is_version, version_order
+from lockflight.policy.plans.model import Revision, short_digest
+from lockflight.policy.promotions.gate_input import (
+    ApplicationReleases,
+    BuildId,
+    PartialInput,
+    TargetPromotions,
+    once_per_snapshot,
+)
+from lockflight.policy.promotions.observed import if_read
+from lockflight.policy.releases.versions import is_version, version_order
 
 _RECENT_RELEASES = 3
 

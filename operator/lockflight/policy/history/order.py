@@ -6,7 +6,7 @@ from datetime import datetime
 from itertools import groupby
 
 from lockflight.api.promotion import Action, ComponentStatus, Promotion
-from lockflight.policy.terms.progress import execution_start, start_order
+from lockflight.policy.promotions.progress import execution_start, start_order
 
 
 def in_start_order(promotions: Iterable[Promotion]) -> list[Promotion]:

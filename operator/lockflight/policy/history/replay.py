@@ -13,8 +13,8 @@ from lockflight.api.promotion import Action, Phase
 from lockflight.api.release import Passage, Release, ReleaseType
 from lockflight.policy.history.deployment import Deployment
 from lockflight.policy.history.outcome import Outcome, State
-from lockflight.policy.terms.progress import DONE_WAVE_STATES, PARTLY_REMOVED
-from lockflight.policy.terms.versions import is_version, version_order
+from lockflight.policy.promotions.progress import DONE_WAVE_STATES, PARTLY_REMOVED
+from lockflight.policy.releases.versions import is_version, version_order
 
 _EVERYWHERE: Final = ""
 """The cluster of a deployment to an environment that has only one, or of which no more is known."""

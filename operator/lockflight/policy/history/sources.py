@@ -16,7 +16,7 @@ from lockflight.api.release import Passage, Release
 from lockflight.api.release_record import RecordedPromotion
 from lockflight.policy.history.deployment import Deployment, Origin
 from lockflight.policy.history.order import in_start_order
-from lockflight.policy.terms.progress import execution_start, failed_watch, has_left_changes, is_backed_out
+from lockflight.policy.promotions.progress import execution_start, failed_watch, has_left_changes, is_backed_out
 
 _STARTED_AT: Final = attrgetter("started_at")
 

@@ -13,8 +13,8 @@ from lockflight.api.release import Release
 from lockflight.api.running import RunningComponent
 from lockflight.policy.history.deployment import Deployment
 from lockflight.policy.history.history import History
-from lockflight.policy.terms.plan import short_digest
-from lockflight.policy.terms.progress import PARTLY_REMOVED
+from lockflight.policy.plans.model import short_digest
+from lockflight.policy.promotions.progress import PARTLY_REMOVED
 
 _MIXED: Final = "Mixed"
 """The state of a target whose components are not those of one release."""

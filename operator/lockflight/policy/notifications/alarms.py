@@ -14,10 +14,10 @@ from lockflight.api.next_steps import NextStep, StepAction
 from lockflight.api.notifier import News
 from lockflight.api.promotion import Action, Promotion
 from lockflight.api.release import Release
-from lockflight.policy.environments.health_text import describe_health
+from lockflight.policy.common.verdicts import format_utc
 from lockflight.policy.notifications.message import Item, item_id, plain
 from lockflight.policy.steps.started import work_of
-from lockflight.policy.terms.verdicts import format_utc
+from lockflight.policy.targets.health.text import describe_health
 
 _RECOVERED_AFTER: Final = timedelta(hours=1)
 """For how long a release has to serve until its next failure is another outage."""

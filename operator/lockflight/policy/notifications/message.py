@@ -1,16 +1,20 @@
 """Messages, independent of the channel."""
 
 import re
-from collections.abc import Mapping
+from collections.abc import Iterable, Mapping
 from dataclasses import dataclass, field, replace
 from datetime import datetime, timedelta
 from hashlib import sha256
 from typing import Any, Final
 from urllib.parse import quote
 
+from lockflight.api.changerequest import ChangeRequest
 from lockflight.api.common import shortened
-from lockflight.api.notifier import News
-from lockflight.policy.calendar.schedule import Entry
+from lockflight.api.freezewindow import FreezeWindow
+from lockflight.api.notifier import MOST_THREADS, News, NotifierStatus, Thread
+from lockflight.api.release import Release
+from lockflight.api.releasecalendar import ReleaseCalendar
+from lockflight.policy.calendar.schedule import Entry, EntryKind, build_schedule
 
 _UNWANTED: Final = re.compile(r"[\x00-\x1f\x7f-\x9f\u2028\u2029\u202a-\u202e\u2066-\u2069]+")
 """Control characters, line breaks, and marks that reverse the direction of text."""
@@ -120,3 +124,70 @@ def link(base: str, item: Item) -> str:
     if not base or not item.page:
         return ""
     return "/".join((base.rstrip("/"), *(quote(part, safe="") for part in item.page)))
+
+
+# In which thread of a channel a message belongs.
+
+
+def thread_for(status: NotifierStatus, message: Message) -> str | None:
+    """The thread about the only object in the message; None if there is none yet, or for several objects."""
+    objects = _objects(message.covered)
+    return next((row.id for row in status.threads if {row.about} == objects), None)
+
+
+def with_thread(status: NotifierStatus, message: Message, thread: str | None) -> NotifierStatus:
+    """Remember that the message is in this thread, or has begun it. Threads without messages for long are forgotten.
+
+    A message about several objects begins the threads of those that have none.
+    """
+    objects = _objects(message.items)
+    if len(_objects(message.covered)) > 1:
+        objects -= {row.about for row in status.threads}
+    if not thread or not objects:
+        return status
+    other_threads = (row for row in status.threads if row.about not in objects)
+    return status.with_fields(
+        threads=(*other_threads, *(Thread(about=each, id=thread) for each in sorted(objects)))[-MOST_THREADS:]
+    )
+
+
+def _objects(items: Iterable[Item]) -> set[str]:
+    return {item_id(item.kind, item.stack, item.name) for item in items}
+
+
+# Calendar entries for mails.
+
+
+_AHEAD: Final = timedelta(days=366)
+_MEETING_SOON: Final = timedelta(days=2)
+
+
+def appointment(
+    source: ChangeRequest | FreezeWindow | ReleaseCalendar, release: Release | None, now: datetime
+) -> Entry | None:
+    """The schedule of a change, else the time in which its release train goes to production; the next time of a freeze;
+    or the next meeting of the CAB. None if there is none ahead."""
+    match source:
+        case ChangeRequest():
+            found = build_schedule((), (), (source,), now, now + _AHEAD).entries
+            if not found and source.spec.schedule is None and not (source.status.phase and source.status.phase.ended):
+                return _train(source, release, now)
+        case FreezeWindow():
+            found = build_schedule((), (source,), (), now, now + _AHEAD).entries
+        case ReleaseCalendar():
+            entries = build_schedule((source,), (), (), now, now + _MEETING_SOON).entries
+            found = tuple(entry for entry in entries if entry.kind is EntryKind.MEETING)
+    return found[0] if found else None
+
+
+def _train(change: ChangeRequest, release: Release | None, now: datetime) -> Entry | None:
+    for row in release.status.trains if release else ():
+        if row.production_until > now and change.status.train is not None:
+            return Entry(
+                EntryKind.PRODUCTION,
+                f"{row.calendar.replace('/', '.')}.{row.name}.production",
+                f"Train {row.name} to production, with {change.metadata.name}: {change.spec.title}",
+                row.production,
+                row.production_until,
+            )
+    return None

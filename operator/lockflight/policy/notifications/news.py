@@ -11,12 +11,12 @@ from lockflight.api.freezewindow import FreezePhase, FreezeWindow
 from lockflight.api.notifier import News
 from lockflight.api.promotion import Action, Promotion
 from lockflight.api.releasecalendar import ReleaseCalendar
+from lockflight.policy.approvals import ratifications
 from lockflight.policy.audit import events
 from lockflight.policy.audit.events import Decided, Finished, Measured, RuleEvent, RulesChanged
 from lockflight.policy.audit.facts import UnreadableRecordError
-from lockflight.policy.changes import ratifications
+from lockflight.policy.common.verdicts import format_utc
 from lockflight.policy.notifications.message import Item, item_id, plain
-from lockflight.policy.terms.verdicts import format_utc
 
 _AHEAD: Final = timedelta(days=1)
 """How long before a freeze or a meeting it is announced."""

@@ -17,15 +17,14 @@ from lockflight.api.notifier import News
 from lockflight.api.promotion import Phase, Promotion
 from lockflight.api.release import Release
 from lockflight.policy.approvals.required import same_person
-from lockflight.policy.changes.unfit import steps_to_complete
-from lockflight.policy.environments.outage import OUTAGE_ADVICE, outage_of
-from lockflight.policy.notifications.holds import hold_news
+from lockflight.policy.changes.approval_reasons import steps_to_complete
+from lockflight.policy.common.kubectl import approve_command
+from lockflight.policy.common.verdicts import format_utc
 from lockflight.policy.notifications.message import Item, item_id, plain
-from lockflight.policy.notifications.requests import environments_of
-from lockflight.policy.terms.approving import approve_command
-from lockflight.policy.terms.services import service_of
-from lockflight.policy.terms.undone_text import awaiting_acceptance, what_is_undone
-from lockflight.policy.terms.verdicts import format_utc
+from lockflight.policy.notifications.requests import environments_of, hold_news
+from lockflight.policy.releases.fixes.undone_text import awaiting_acceptance, what_is_undone
+from lockflight.policy.releases.services import service_of
+from lockflight.policy.targets.clusters.outage import OUTAGE_ADVICE, outage_of
 
 _AFTER_END: Final = timedelta(days=7)
 """How long after a change expired its approvers are still told."""

@@ -11,11 +11,11 @@ from datetime import UTC, datetime
 from typing import Any, Final
 
 from lockflight.api.notifier import MAX_ACCOUNTS, Account, News, Notifier
-from lockflight.policy.access.rbac import RbacSubject, binding_subjects, role_rules
+from lockflight.policy.approvals.persons import Persons
 from lockflight.policy.approvals.required import is_certainly
+from lockflight.policy.approvals.rights import APPROVAL_ROLES
 from lockflight.policy.notifications.message import Item
-from lockflight.policy.terms.persons import Persons
-from lockflight.policy.terms.rights import APPROVAL_ROLES
+from lockflight.policy.targets.access.rbac import RbacSubject, binding_subjects, role_rules
 
 _NEVER: Final = datetime.min.replace(tzinfo=UTC)
 _Objects = Sequence[Mapping[str, Any]]

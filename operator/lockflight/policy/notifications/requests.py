@@ -13,38 +13,38 @@ from lockflight.api.coverage import Coverage
 from lockflight.api.environment import Environment
 from lockflight.api.environment_rules import RATIFICATION
 from lockflight.api.history import EventType
+from lockflight.api.in_force import as_approved, as_written
 from lockflight.api.models import Rule
 from lockflight.api.next_steps import NextStep, StepAction
 from lockflight.api.promotion import Phase, Promotion
 from lockflight.api.release import Release
-from lockflight.policy.account import account_of
-from lockflight.policy.account.request import subject
-from lockflight.policy.account.statements import HISTORY, Account, Part, Weight
+from lockflight.policy.approvals.asked_roles import asks_again, decide_by, why_not_ready
 from lockflight.policy.approvals.coverage import describe_comparison, describe_work_items
+from lockflight.policy.approvals.decision_steps import review_step
 from lockflight.policy.approvals.decisions import reviews
-from lockflight.policy.approvals.failures import replaced_failures
-from lockflight.policy.approvals.replaced import describe_replacement
+from lockflight.policy.approvals.persons import Persons
 from lockflight.policy.approvals.required import same_person
+from lockflight.policy.approvals.rights import AssumedRights
 from lockflight.policy.calendar.meetings import Meeting
-from lockflight.policy.changes.asked import asks_again, decide_by
-from lockflight.policy.changes.back_out import review_waits_until
-from lockflight.policy.changes.decision_steps import review_step
+from lockflight.policy.calendar.unplaced import holds_in
+from lockflight.policy.changes.account import account_of
+from lockflight.policy.changes.account.request import subject
+from lockflight.policy.changes.account.statements import HISTORY, Account, Part, Weight
+from lockflight.policy.changes.covered_rollback import review_waits_until
+from lockflight.policy.changes.debts import describe_debt, open_debts
 from lockflight.policy.changes.emergency import owes_ratification
-from lockflight.policy.changes.readiness import why_not_ready
 from lockflight.policy.changes.review import reviewing_role
-from lockflight.policy.changes.route_warnings import route_warnings
-from lockflight.policy.changes.rule_steps import rule_steps
-from lockflight.policy.notifications.holds import hold_news
+from lockflight.policy.common.verdicts import format_utc
 from lockflight.policy.notifications.message import Item, item_id, plain
-from lockflight.policy.promotion.attesting import results_to_report
-from lockflight.policy.promotion.canaries.requests import running_canaries
-from lockflight.policy.snapshot import EffectiveEnvironment
-from lockflight.policy.terms.debts import describe_debt, open_debts
-from lockflight.policy.terms.persons import Persons
-from lockflight.policy.terms.rights import AssumedRights
-from lockflight.policy.terms.status_text import describe_versions, is_in_stack
-from lockflight.policy.terms.undone_text import awaiting_acceptance, undone_rows, what_it_would_do
-from lockflight.policy.terms.verdicts import format_utc
+from lockflight.policy.promotions.attesting import results_to_report
+from lockflight.policy.promotions.canaries.progress import running_canaries
+from lockflight.policy.promotions.gate_input import EffectiveEnvironment
+from lockflight.policy.promotions.replaced_results import describe_replacement
+from lockflight.policy.promotions.status_text import describe_versions, is_in_stack
+from lockflight.policy.releases.failed_evidence import replaced_failures
+from lockflight.policy.releases.fixes.undone_text import awaiting_acceptance, undone_rows, what_it_would_do
+from lockflight.policy.releases.routes.status import route_warnings
+from lockflight.policy.rules.approval_steps import rule_steps
 
 DUE_SOON: Final = timedelta(days=1)
 """How long before the deadline a decision is requested for the second and last time."""
@@ -443,3 +443,26 @@ def canary_requests(promotion: Promotion) -> Iterator[Item]:
             environments=((meta.namespace, spec.environment_ref.name),),
             data={"canary": canary.name},
         )
+
+
+# Says that an edit of an Environment sets or ends a hold, in the messages that ask people to approve it.
+
+
+def hold_news(rule: Rule) -> tuple[str, str] | None:
+    """What the waiting edit does to holds, and what an approval of it means; None if it touches none."""
+    if not isinstance(rule, Environment):
+        return None
+    before, after = _holds(as_approved(rule)), _holds(as_written(rule))
+    if new := [f"{what} was put on hold ({reason})" for what, reason in after.items() if before.get(what) != reason]:
+        meaning = "The hold counts already, without an approval. If you approve it, ending it needs approval, too."
+        return "; ".join(new), meaning
+    if ended := [f"the hold of {what} ({reason}) is to end" for what, reason in before.items() if what not in after]:
+        return "; ".join(ended), "It stays on hold until this is approved."
+    return None
+
+
+def _holds(environment: Environment) -> dict[str, str]:
+    """The reasons, by what is held."""
+    name, hold = environment.metadata.name, environment.spec.hold
+    of_applications = {f"{each} in {name}": held.reason for each, held in holds_in(environment).items()}
+    return ({name: hold.reason} if hold else {}) | of_applications

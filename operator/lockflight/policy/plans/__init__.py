@@ -1,1 +1,1 @@
-"""Plans: values, rendered manifests, and the differences between two plans."""
+"""Plans: what a promotion would apply, and how that differs from what runs."""

@@ -14,10 +14,10 @@ from lockflight.api.add_ons import AUTOSCALER_ACCOUNT, IMPERSONATION_ROLES, SECR
 from lockflight.api.address import namespace_in
 from lockflight.api.common import Manifest
 from lockflight.api.deployer import tool_account
-from lockflight.policy.live.facts import has_pods, is_test_hook
 from lockflight.policy.plans.cluster_scoped import ClusterScope, cluster_scoped, group_of, resource_name, resources_of
-from lockflight.policy.terms.placement import further_namespace, qualified_name
-from lockflight.policy.terms.plan import PlanProblem
+from lockflight.policy.plans.model import PlanProblem
+from lockflight.policy.plans.placement import further_namespace, qualified_name
+from lockflight.policy.targets.drift.facts import has_pods, is_test_hook
 
 RBAC: Final = "rbac.authorization.k8s.io"
 ADMINISTRATOR: Final = "ClusterRole/cluster-admin"

@@ -16,15 +16,22 @@ from lockflight.api import reasons
 from lockflight.api.common import Manifest
 from lockflight.api.release import WITHHELD, Release
 from lockflight.policy.plans.approved_objects import ApprovedObjects, identity_of
-from lockflight.policy.plans.argo_hooks import SKIP, argo_phases, as_helm_hook, with_helm_hooks
 from lockflight.policy.plans.definitions import is_definition
 from lockflight.policy.plans.difference import PlanDifference, VersionChange, VersionStep
-from lockflight.policy.plans.hooks import hook_events, is_hook, name_of
+from lockflight.policy.plans.hooks import (
+    SKIP,
+    argo_phases,
+    as_helm_hook,
+    hook_events,
+    is_hook,
+    name_of,
+    with_helm_hooks,
+)
 from lockflight.policy.plans.images import images_of
-from lockflight.policy.plans.stand_ins import scalars
-from lockflight.policy.terms.plan import PlanProblem
-from lockflight.policy.terms.secrecy import has_stored_mask
-from lockflight.policy.terms.status_text import join_names
+from lockflight.policy.plans.model import PlanProblem
+from lockflight.policy.plans.values.secrecy import has_stored_mask
+from lockflight.policy.plans.values.stand_ins import scalars
+from lockflight.policy.promotions.status_text import join_names
 
 _WITHHELD_IN_BASE64: Final = tuple(b64encode(WITHHELD[start : start + 24].encode()).decode() for start in range(3))
 """Base64 encodes three bytes at a time, so a longer text with the placeholder contains one of these."""

@@ -12,10 +12,10 @@ from dataclasses import dataclass, replace
 from typing import Any, Final
 
 from lockflight.api.common import Manifest
+from lockflight.policy.common.numbers import is_same_number
 from lockflight.policy.plans.images import images_of
+from lockflight.policy.plans.placement import further_namespace
 from lockflight.policy.plans.same_text import is_same_text
-from lockflight.policy.terms.numbers import is_same_number
-from lockflight.policy.terms.placement import further_namespace
 
 Objects = Sequence[Manifest]
 Pair = tuple[Manifest, Manifest]

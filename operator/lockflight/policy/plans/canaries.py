@@ -8,8 +8,8 @@ from typing import Any, Final
 
 from lockflight.api.common import Manifest
 from lockflight.api.schema import at
-from lockflight.policy.live.canary_objects import is_canary, is_rollout, workload_of
-from lockflight.policy.terms.plan import PlannedCanary
+from lockflight.policy.plans.model import PlannedCanary
+from lockflight.policy.targets.drift.canary_objects import is_canary, is_rollout, workload_of
 
 _SECONDS: Final[Mapping[str, float]] = {"ms": 0.001, "s": 1, "m": 60, "h": 3600}
 _MAX_SECONDS: Final = timedelta(days=365).total_seconds()

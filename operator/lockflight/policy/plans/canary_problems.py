@@ -5,7 +5,7 @@ from fnmatch import fnmatchcase
 
 from lockflight.api.canaries import MAX_CANARIES
 from lockflight.api.environment import EnvironmentSpec
-from lockflight.policy.terms.plan import Footprint, Plan, PlannedCanary
+from lockflight.policy.plans.model import Footprint, Plan, PlannedCanary
 
 
 def is_awaited(name: str, spec: EnvironmentSpec | None) -> bool:

@@ -11,12 +11,12 @@ from dataclasses import dataclass, field, replace
 from typing import Any, Final, NamedTuple
 
 from lockflight.api.common import Manifest
+from lockflight.policy.common.digests import child_path, shorten_path
 from lockflight.policy.plans.chance import could_render
 from lockflight.policy.plans.hooks import with_name
+from lockflight.policy.plans.model import Footprint, Plan, RenderedObject
 from lockflight.policy.plans.same_text import is_same_text
-from lockflight.policy.terms.digests import child_path, shorten_path
-from lockflight.policy.terms.plan import Footprint, Plan, RenderedObject
-from lockflight.policy.terms.status_text import join_names
+from lockflight.policy.promotions.status_text import join_names
 
 ABSENT = sentinel("ABSENT")
 """The value of a field that an object does not have."""

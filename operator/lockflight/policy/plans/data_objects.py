@@ -14,7 +14,7 @@ from lockflight.api.release import Release
 from lockflight.api.replacing import NEVER_REPLACED
 from lockflight.api.schema import at
 from lockflight.policy.plans.approved_objects import identity_of
-from lockflight.policy.terms.placement import qualified_name
+from lockflight.policy.plans.placement import qualified_name
 
 BUILT_IN_KINDS: Final[Mapping[str, str]] = {
     "v1": "ConfigMap Endpoints LimitRange Namespace PersistentVolume PersistentVolumeClaim Pod ResourceQuota Secret "

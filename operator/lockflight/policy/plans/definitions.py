@@ -9,8 +9,8 @@ from typing import Final
 
 from lockflight.api.common import GROUP, Manifest
 from lockflight.policy.plans.footprint import rendered_objects
-from lockflight.policy.terms.plan import Footprint, Plan, Ref, RenderedObject
-from lockflight.policy.terms.versions import version_order
+from lockflight.policy.plans.model import Footprint, Plan, Ref, RenderedObject
+from lockflight.policy.releases.versions import version_order
 
 KIND: Final = "CustomResourceDefinition"
 DIGEST_LABEL: Final = f"{GROUP}/manifest-digest"

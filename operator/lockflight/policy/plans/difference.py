@@ -10,12 +10,12 @@ import semver
 from lockflight.api.deployer import describe_deployer
 from lockflight.api.services import Departure
 from lockflight.api.standardchange import VersionBump
+from lockflight.policy.history.running_revisions import running_revisions
 from lockflight.policy.plans.comparison import ObjectChange, changed_objects, parts_to_apply
-from lockflight.policy.terms.helm_history import running_revisions
-from lockflight.policy.terms.plan import Footprint, Plan, Revision
-from lockflight.policy.terms.services import describe_absence
-from lockflight.policy.terms.status_text import join_names
-from lockflight.policy.terms.versions import is_same_chart_version, is_version, parse_chart_version, parse_version
+from lockflight.policy.plans.model import Footprint, Plan, Revision
+from lockflight.policy.promotions.status_text import join_names
+from lockflight.policy.releases.services import describe_absence
+from lockflight.policy.releases.versions import is_same_chart_version, is_version, parse_chart_version, parse_version
 
 _NONE: Final = "nothing"
 

@@ -13,18 +13,18 @@ from typing import Any, Final
 
 from lockflight.api.common import Manifest
 from lockflight.api.environment_rules import DATA_CLASS_LABEL
-from lockflight.policy.live.facts import has_pods, is_test_hook, pod_specs, ref_of
+from lockflight.policy.common.digests import shorten_path
+from lockflight.policy.common.numbers import rounded
 from lockflight.policy.plans.add_ons import in_further_namespaces, wildcard_role
 from lockflight.policy.plans.approved_objects import pairs_of
 from lockflight.policy.plans.canaries import planned_canaries
 from lockflight.policy.plans.cluster_scoped import ClusterScope
 from lockflight.policy.plans.hooks import Objects, hook_events, is_hook, name_of, with_name
 from lockflight.policy.plans.images import images_of, other_images, repository_of
-from lockflight.policy.plans.stand_ins import CHECKSUM
-from lockflight.policy.terms.digests import shorten_path
-from lockflight.policy.terms.numbers import rounded
-from lockflight.policy.terms.placement import further_namespace, qualified_name
-from lockflight.policy.terms.plan import LABELED_KINDS, DataUse, Footprint, Ref, RenderedObject
+from lockflight.policy.plans.model import LABELED_KINDS, DataUse, Footprint, Ref, RenderedObject
+from lockflight.policy.plans.placement import further_namespace, qualified_name
+from lockflight.policy.plans.values.stand_ins import CHECKSUM
+from lockflight.policy.targets.drift.facts import has_pods, is_test_hook, pod_specs, ref_of
 
 _HARMLESS: Final = frozenset(
     {

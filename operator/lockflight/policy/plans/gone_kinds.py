@@ -8,11 +8,11 @@ that is only down.
 from collections.abc import Collection, Iterable, Sequence
 
 from lockflight.api.common import Manifest
-from lockflight.policy.live.facts import has_pods
 from lockflight.policy.plans.approved_objects import identity_of
 from lockflight.policy.plans.cluster_scoped import definitions
 from lockflight.policy.plans.immutable import kind_and_name
-from lockflight.policy.terms.status_text import join_names
+from lockflight.policy.promotions.status_text import join_names
+from lockflight.policy.targets.drift.facts import has_pods
 
 GroupKind = tuple[str, str]
 

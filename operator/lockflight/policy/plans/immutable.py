@@ -13,13 +13,13 @@ from lockflight.api.replacing import (
     Replacement,
 )
 from lockflight.api.schema import at
+from lockflight.policy.history.running_revisions import revisions_since_complete, running_revisions
 from lockflight.policy.plans.approved_objects import ApprovedObjects, Objects, identity_of
-from lockflight.policy.plans.stand_ins import CHECKSUM
-from lockflight.policy.terms.helm_history import revisions_since_complete, running_revisions
-from lockflight.policy.terms.placement import further_namespace
-from lockflight.policy.terms.plan import Revision, short_digest
-from lockflight.policy.terms.status_text import join_names
-from lockflight.policy.terms.versions import version_order
+from lockflight.policy.plans.model import Revision, short_digest
+from lockflight.policy.plans.placement import further_namespace
+from lockflight.policy.plans.values.stand_ins import CHECKSUM
+from lockflight.policy.promotions.status_text import join_names
+from lockflight.policy.releases.versions import version_order
 
 _RBAC: Final = "rbac.authorization.k8s.io"
 _SELECTOR: Final = ("spec.selector",)

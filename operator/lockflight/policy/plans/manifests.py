@@ -3,7 +3,7 @@
 from collections.abc import Iterator, Mapping
 from typing import Any, Final
 
-from lockflight.policy.plans.yaml import Budget, YamlError, read_documents
+from lockflight.policy.common.yaml import Budget, YamlError, read_documents
 
 MOST_OBJECTS: Final = 2_000
 

@@ -14,13 +14,12 @@ from lockflight.api.common import Manifest
 from lockflight.api.promotion import PromotionStatus
 from lockflight.api.replacing import MAX_FIELD_LENGTH, KeptField
 from lockflight.api.schema import at
-from lockflight.policy.live.facts import has_pods, is_deployers_field
-from lockflight.policy.live.manifest_comparison import fulfills
 from lockflight.policy.plans.approved_objects import identity_of
 from lockflight.policy.plans.data_objects import has_keys
 from lockflight.policy.plans.hooks import is_hook
-from lockflight.policy.plans.stored_fields import versions_with_later_fields
-from lockflight.policy.terms.status_text import join_names
+from lockflight.policy.promotions.status_text import join_names
+from lockflight.policy.targets.drift.facts import has_pods, is_deployers_field
+from lockflight.policy.targets.drift.manifest_comparison import fulfills
 
 FieldPath = tuple[str, ...]
 
@@ -216,3 +215,35 @@ def _names_in(value: Any) -> Iterator[str]:
         yield from map(str, value)
     for member in value.values() if isinstance(value, Mapping) else value if isinstance(value, list) else ():
         yield from _names_in(member)
+
+
+# The fields that a later schema has added to a CRD. Without them, the next write erases their values.
+
+
+def versions_with_later_fields(earlier: Manifest, live: Manifest) -> list[Any] | None:
+    """The versions of the earlier CRD, with the fields that the live one has added; None if it has added none."""
+    before = list(at(earlier, "spec", "versions") or ())
+    is_converted = at(live, "spec", "conversion", "strategy") == "Webhook"
+    versions = []
+    for version in before:
+        schema = at(version, "schema", "openAPIV3Schema")
+        for later in at(live, "spec", "versions") or ():
+            # Without a webhook, objects are written to the storage version with the fields of any other.
+            if later.get("name") == version.get("name") or (version.get("storage") and not is_converted):
+                schema = _with_fields_of(schema, at(later, "schema", "openAPIV3Schema"))
+        versions.append({**version, "schema": {"openAPIV3Schema": schema}} if schema is not None else version)
+    return versions if versions != before else None
+
+
+def _with_fields_of(schema: Any, later: Any) -> Any:
+    """The added fields are optional, because ``required`` stays as it was."""
+    if not isinstance(schema, Mapping) or not isinstance(later, Mapping) or schema.get("type") != later.get("type"):
+        return schema
+    for nested in ("items", "additionalProperties"):
+        if nested in schema:
+            return {**schema, nested: _with_fields_of(schema[nested], later.get(nested))}
+    own, added = schema.get("properties") or {}, later.get("properties") or {}
+    if schema.get("x-kubernetes-preserve-unknown-fields"):
+        added = {name: each for name, each in added.items() if name in own}
+    properties = {**added, **{name: _with_fields_of(each, added.get(name)) for name, each in own.items()}}
+    return {**schema, "properties": properties} if properties else schema

@@ -8,9 +8,9 @@ from typing import Final
 from lockflight.policy.plans.comparison import FieldDifference, ObjectChange, changed_objects, parts_to_apply
 from lockflight.policy.plans.difference import PlanDifference
 from lockflight.policy.plans.images import images_of, other_images, repository_of, tag_of
+from lockflight.policy.plans.model import Footprint, Plan
 from lockflight.policy.plans.same_text import without_times
-from lockflight.policy.terms.plan import Footprint, Plan
-from lockflight.policy.terms.versions import is_same_chart_version
+from lockflight.policy.releases.versions import is_same_chart_version
 
 _WORD: Final = re.compile(r"[A-Z]?[a-z0-9]+|[A-Z]+(?![a-z])")
 _IMAGE_WORDS: Final = frozenset({"image", "images", "tag", "digest", "sha"})

@@ -13,8 +13,6 @@ from lockflight.api.common import Manifest
 from lockflight.api.promotion import Action
 from lockflight.api.removals import MAX_DETAIL, MAX_NAME, Effect, Removal
 from lockflight.api.schema import at
-from lockflight.policy.live.facts import autoscaled, is_test_hook, ref_of
-from lockflight.policy.live.ownership import SPARED
 from lockflight.policy.plans.approved_objects import Objects, identity_of
 from lockflight.policy.plans.data_objects import (
     KINDS_WITH_DATA,
@@ -29,10 +27,12 @@ from lockflight.policy.plans.data_objects import (
 )
 from lockflight.policy.plans.definitions import is_definition
 from lockflight.policy.plans.difference import PlanDifference
-from lockflight.policy.plans.generated import Generated, Keys, secrets_in, values_of
 from lockflight.policy.plans.hooks import hook_events, is_hook
-from lockflight.policy.terms.plan import Ref
-from lockflight.policy.terms.status_text import join_names
+from lockflight.policy.plans.model import Ref
+from lockflight.policy.plans.values.generated import Generated, Keys, secrets_in, values_of
+from lockflight.policy.promotions.status_text import join_names
+from lockflight.policy.targets.drift.facts import autoscaled, is_test_hook, ref_of
+from lockflight.policy.targets.drift.ownership import SPARED
 
 _Identity = tuple[str, str]
 """API group, and the name in the form of ``object_name``."""

@@ -7,13 +7,13 @@ from typing import Any
 
 from lockflight.api.common import Manifest
 from lockflight.api.schema import at
-from lockflight.policy.live.facts import Path
-from lockflight.policy.live.ignored import ABSENT, changes_what_runs, is_ignored
-from lockflight.policy.live.manifest_comparison import all_differences
+from lockflight.policy.common.digests import IgnoredFields
 from lockflight.policy.plans.approved_objects import identity_of
 from lockflight.policy.plans.one_way import KeptValue
 from lockflight.policy.plans.writers import Writers
-from lockflight.policy.terms.digests import IgnoredFields
+from lockflight.policy.targets.drift.facts import Path
+from lockflight.policy.targets.drift.ignored import ABSENT, changes_what_runs, is_ignored
+from lockflight.policy.targets.drift.manifest_comparison import all_differences
 
 
 @dataclass(frozen=True, slots=True)

@@ -4,11 +4,11 @@ from collections import defaultdict
 from collections.abc import Mapping, Sequence
 
 from lockflight.api.common import Manifest
-from lockflight.policy.live.facts import has_pods, is_temporary, ref_of
-from lockflight.policy.live.manifest_comparison import NOTHING_IGNORED, possible_drift
-from lockflight.policy.live.readiness import not_ready
-from lockflight.policy.terms.plan import Ref
-from lockflight.policy.terms.status_text import join_names
+from lockflight.policy.plans.model import Ref
+from lockflight.policy.promotions.status_text import join_names
+from lockflight.policy.targets.drift.facts import has_pods, is_temporary, ref_of
+from lockflight.policy.targets.drift.manifest_comparison import NOTHING_IGNORED, possible_drift
+from lockflight.policy.targets.health.readiness import not_ready
 
 _MAX_NAMED = 3
 

@@ -16,7 +16,7 @@ from lockflight.api.changerequest import FieldChange
 from lockflight.policy.plans.chance import could_render, outline
 from lockflight.policy.plans.comparison import ABSENT, FieldDifference, ObjectChange, as_json
 from lockflight.policy.plans.same_text import count_equal
-from lockflight.policy.terms.secrecy import MASKED
+from lockflight.policy.plans.values.secrecy import MASKED
 
 RANDOM: Final = "(differs each time)"
 MAX_EXCERPT: Final = 200

@@ -8,11 +8,13 @@ from lockflight.api.consequences import ConsequenceKind
 from lockflight.api.next_steps import DELIVERY_TEAM, NextStep, StepAction
 from lockflight.api.promotion import Action, Promotion
 from lockflight.api.release import Release
-from lockflight.policy.approvals.failures import failed_evidence
-from lockflight.policy.changes.asked import roles_for_next_start
-from lockflight.policy.changes.back_out import review_waits_until
-from lockflight.policy.changes.decision_request import DecisionRequest
-from lockflight.policy.changes.decision_steps import approval_step, confirmation_step
+from lockflight.policy.approvals.asked_roles import DecisionRequest, roles_for_next_start, why_not_ready
+from lockflight.policy.approvals.decision_steps import approval_step, confirmation_step
+from lockflight.policy.approvals.pauses import answer_steps, inherited_hold_steps, is_planned_work, unhold_step
+from lockflight.policy.approvals.standing_rejections import standing_rejections
+from lockflight.policy.changes.approval_reasons import steps_to_complete
+from lockflight.policy.changes.covered_rollback import review_waits_until
+from lockflight.policy.changes.dead_end_steps import cancel_step
 from lockflight.policy.changes.edit_steps import (
     planning_step,
 )
@@ -22,25 +24,25 @@ from lockflight.policy.changes.emergency import (
     owes_ratification,
     ratification_refused_by,
 )
-from lockflight.policy.changes.following import Follower
-from lockflight.policy.changes.leaving import cancel_step
 from lockflight.policy.changes.lifecycle import asked_to_accept, asked_to_approve, asked_to_confirm
-from lockflight.policy.changes.pause_steps import answer_steps, inherited_hold_steps, unhold_step
-from lockflight.policy.changes.pauses import is_planned_work
-from lockflight.policy.changes.readiness import why_not_ready
 from lockflight.policy.changes.revisions import FAILURES, revisions_of
-from lockflight.policy.changes.unfit import steps_to_complete
-from lockflight.policy.history.helm import target_history
-from lockflight.policy.steps.deadlines import train_missed_by
-from lockflight.policy.steps.destinations import unused_in
-from lockflight.policy.steps.objects import Objects
-from lockflight.policy.terms.progress import is_in_all_clusters
-from lockflight.policy.terms.rejections import standing_rejections
-from lockflight.policy.terms.steps import (
+from lockflight.policy.common.steps import (
     step,
     under_way,
 )
-from lockflight.policy.terms.undone_text import accept_command, awaiting_acceptance, describe_undone, what_it_would_do
+from lockflight.policy.history.helm import target_history
+from lockflight.policy.promotions.progress import is_in_all_clusters
+from lockflight.policy.releases.failed_evidence import failed_evidence
+from lockflight.policy.releases.fixes.undone_text import (
+    accept_command,
+    awaiting_acceptance,
+    describe_undone,
+    what_it_would_do,
+)
+from lockflight.policy.releases.routes.automatic import Follower
+from lockflight.policy.steps.deadlines import train_missed_by
+from lockflight.policy.steps.destinations import unused_in
+from lockflight.policy.steps.objects import Objects
 
 
 def steps_to_authorize(

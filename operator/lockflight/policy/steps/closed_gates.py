@@ -10,11 +10,11 @@ from lockflight.api.next_steps import NextStep, StepAction
 from lockflight.api.promotion import GateStatus, Promotion
 from lockflight.api.release import Release
 from lockflight.api.routes import RouteKind
-from lockflight.policy.changes.route_status import train_gone_by
+from lockflight.policy.common.verdicts import Verdict
 from lockflight.policy.gates import GATES
 from lockflight.policy.gates.gate import Bearing, Gate
-from lockflight.policy.snapshot import GateInput
-from lockflight.policy.terms.verdicts import Verdict
+from lockflight.policy.promotions.gate_input import GateInput
+from lockflight.policy.releases.routes.status import train_gone_by
 
 _BEARINGS: Final = {reason: each for gate in GATES.values() for reason, each in gate.bearings.items()}
 

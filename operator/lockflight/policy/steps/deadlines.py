@@ -12,12 +12,12 @@ from lockflight.api.freezewindow import FreezeWindow
 from lockflight.api.release import Boarded, Release
 from lockflight.api.releasecalendar import ReleaseCalendar
 from lockflight.api.routes import RouteKind
-from lockflight.policy.calendar.aboard import place_of
 from lockflight.policy.calendar.meetings import MEETING_LENGTH, changes_due, meetings
+from lockflight.policy.calendar.on_train import place_of
 from lockflight.policy.calendar.times import InvalidTime
-from lockflight.policy.changes.replacement import current_train
-from lockflight.policy.changes.route_status import has_own_route, takes_train, train_gone_by
-from lockflight.policy.snapshot import EffectiveEnvironment
+from lockflight.policy.promotions.gate_input import EffectiveEnvironment
+from lockflight.policy.releases.routes.replacement import current_train
+from lockflight.policy.releases.routes.status import has_own_route, takes_train, train_gone_by
 
 _MARGIN: Final = timedelta(hours=1)
 """At the end of a train's time or of a schedule, nothing starts anymore."""

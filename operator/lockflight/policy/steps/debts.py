@@ -9,12 +9,17 @@ from lockflight.api.environment import Environment
 from lockflight.api.environment_rules import Debt
 from lockflight.api.next_steps import NextStep, StepAction
 from lockflight.api.release import Release
-from lockflight.policy.changes.fixes.acceptance import undone_fixes
-from lockflight.policy.changes.following import Follower
-from lockflight.policy.changes.lapses import same_debts
+from lockflight.policy.changes.debts import debt_title, in_working_order, lost_release_digest
+from lockflight.policy.changes.lapsed_debts import same_debts
+from lockflight.policy.common.steps import step, under_way
 from lockflight.policy.gates import GATES
 from lockflight.policy.gates.gate import Bearing, Gate, Opening
-from lockflight.policy.promotion.refusals import release_refusal
+from lockflight.policy.gates.in_advance.refusals import release_refusal
+from lockflight.policy.releases.build_steps import attest
+from lockflight.policy.releases.fixes.acceptance import undone_fixes
+from lockflight.policy.releases.routes.automatic import Follower
+from lockflight.policy.releases.versions import version_order
+from lockflight.policy.releases.way_ahead import environments_ahead
 from lockflight.policy.steps.changes import with_news
 from lockflight.policy.steps.closed_gates import bearing_of
 from lockflight.policy.steps.destinations import (
@@ -23,11 +28,6 @@ from lockflight.policy.steps.destinations import (
 )
 from lockflight.policy.steps.due_dates import DueDates
 from lockflight.policy.steps.objects import Objects, look_up
-from lockflight.policy.terms.build_steps import attest
-from lockflight.policy.terms.debts import debt_title, in_working_order, lost_release_digest
-from lockflight.policy.terms.steps import step, under_way
-from lockflight.policy.terms.versions import version_order
-from lockflight.policy.way_ahead import environments_ahead
 
 _Passing = Callable[[Follower, str, str], Sequence[NextStep]]
 

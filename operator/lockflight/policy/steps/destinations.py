@@ -7,9 +7,9 @@ from lockflight.api.common import Tier
 from lockflight.api.next_steps import NextStep
 from lockflight.api.promotion import Phase
 from lockflight.api.release import Release
-from lockflight.policy.changes.following import Follower, leading_to
-from lockflight.policy.terms.steps import under_way
-from lockflight.policy.upstream import updated_passages
+from lockflight.policy.common.steps import under_way
+from lockflight.policy.history.passed_environments import updated_passages
+from lockflight.policy.releases.routes.automatic import Follower, leading_to
 
 
 def unused_in(change: ChangeRequest) -> list[str]:

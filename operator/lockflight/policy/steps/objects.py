@@ -10,9 +10,9 @@ from lockflight.api.next_steps import StepObject
 from lockflight.api.promotion import Action, Promotion
 from lockflight.api.release import Release
 from lockflight.api.releasecalendar import ReleaseCalendar
-from lockflight.policy.changes.following import Follower
-from lockflight.policy.snapshot import EffectiveEnvironment, GateInput, PartialInput
-from lockflight.policy.terms.persons import Persons
+from lockflight.policy.approvals.persons import Persons
+from lockflight.policy.promotions.gate_input import EffectiveEnvironment, GateInput, PartialInput
+from lockflight.policy.releases.routes.automatic import Follower
 
 
 class Objects(Protocol):

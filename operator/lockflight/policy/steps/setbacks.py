@@ -10,11 +10,15 @@ from lockflight.api.next_steps import DELIVERY_TEAM, NextStep, StepAction
 from lockflight.api.promotion import Promotion
 from lockflight.api.release import Boarded, Release, ReleaseType
 from lockflight.api.routes import Replacement
-from lockflight.policy.approvals.failures import failed_evidence
-from lockflight.policy.changes.following import Follower
-from lockflight.policy.changes.route_advice import change_command, place_to_take
-from lockflight.policy.changes.route_status import is_past_cut_off
-from lockflight.policy.changes.rule_steps import purpose_of_edit
+from lockflight.policy.common.commands import create_release_command
+from lockflight.policy.releases.build_steps import fixed_version
+from lockflight.policy.releases.failed_evidence import failed_evidence
+from lockflight.policy.releases.routes.advice import change_command, place_to_take
+from lockflight.policy.releases.routes.automatic import Follower
+from lockflight.policy.releases.routes.status import is_past_cut_off
+from lockflight.policy.releases.versions import build_order, parse_version, version_order
+from lockflight.policy.rules.approval_steps import purpose_of_edit
+from lockflight.policy.rules.edits import rejection_of
 from lockflight.policy.steps.changes import (
     with_news,
 )
@@ -29,10 +33,6 @@ from lockflight.policy.steps.entering import (
 )
 from lockflight.policy.steps.objects import Objects, release_named, release_of
 from lockflight.policy.steps.order import in_order
-from lockflight.policy.terms.build_steps import fixed_version
-from lockflight.policy.terms.commands import create_release_command
-from lockflight.policy.terms.edits import rejection_of
-from lockflight.policy.terms.versions import build_order, parse_version, version_order
 
 _IN_VAIN = (
     StepAction.APPROVE,

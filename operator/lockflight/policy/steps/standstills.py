@@ -8,18 +8,18 @@ from lockflight.api.environment import Require
 from lockflight.api.next_steps import DELIVERY_TEAM, NextStep, StepAction
 from lockflight.api.promotion import Action, Phase
 from lockflight.api.release import Release
-from lockflight.policy.changes.automatic import was_deployed_to
-from lockflight.policy.changes.expected_route import may_take_a_route
-from lockflight.policy.changes.following import Follower, leading_to
+from lockflight.policy.changes.debts import open_debts
+from lockflight.policy.common.commands import plan_command
+from lockflight.policy.common.steps import step
+from lockflight.policy.promotions.automatic import was_deployed_to
+from lockflight.policy.releases.groups import has_ended
+from lockflight.policy.releases.routes.automatic import Follower, leading_to
+from lockflight.policy.releases.routes.expected import may_take_a_route
+from lockflight.policy.releases.versions import runs_higher_version
+from lockflight.policy.releases.way_ahead import environments_ahead
 from lockflight.policy.steps.destinations import destinations_of
 from lockflight.policy.steps.objects import Objects
 from lockflight.policy.steps.walk import steps_to_pass
-from lockflight.policy.terms.commands import plan_command
-from lockflight.policy.terms.companions import has_ended
-from lockflight.policy.terms.debts import open_debts
-from lockflight.policy.terms.steps import step
-from lockflight.policy.terms.versions import runs_higher_version
-from lockflight.policy.way_ahead import environments_ahead
 
 
 def standstills(release: Release, destination: str, objects: Objects, now: datetime) -> list[NextStep]:

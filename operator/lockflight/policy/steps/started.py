@@ -3,13 +3,13 @@
 from lockflight.api.next_steps import NextStep, StepAction
 from lockflight.api.promotion import Action, Promotion
 from lockflight.api.release import Release
+from lockflight.policy.approvals.asked_roles import DecisionRequest
 from lockflight.policy.approvals.decisions import how_to_sign_off
-from lockflight.policy.approvals.failures import replaced_failures
-from lockflight.policy.approvals.replaced import describe_replacement
-from lockflight.policy.changes.decision_request import DecisionRequest
-from lockflight.policy.changes.route_warnings import route_warnings
-from lockflight.policy.promotion.attesting import reports
-from lockflight.policy.terms.steps import step, under_way
+from lockflight.policy.common.steps import step, under_way
+from lockflight.policy.promotions.attesting import reports
+from lockflight.policy.promotions.replaced_results import describe_replacement
+from lockflight.policy.releases.failed_evidence import replaced_failures
+from lockflight.policy.releases.routes.status import route_warnings
 
 _WORK = {
     Action.DEPLOY: "the deployment of {} to {}",

@@ -13,11 +13,12 @@ from aiohttp import web
 from lockflight.api.auditrecord import AuditAction, AuditRecord
 from lockflight.api.common import Tier
 from lockflight.api.kinds import AUDIT_RECORD
-from lockflight.insight.audit import records_of_change, rule_version, rules_on
-from lockflight.insight.documents.change import with_holds
-from lockflight.insight.documents.model import Table
-from lockflight.insight.documents.rules import author_of, changed_rules
-from lockflight.insight.population import (
+from lockflight.insight.approvals.ratifications import Ratifications
+from lockflight.insight.audit import queries as view
+from lockflight.insight.audit.events import event, grounds
+from lockflight.insight.audit.exceptions import figures
+from lockflight.insight.audit.packs import records_of_change, rule_version, rules_on
+from lockflight.insight.audit.population import (
     HEADERS,
     count_by_kind,
     describe_approval,
@@ -25,20 +26,19 @@ from lockflight.insight.population import (
     people_in,
     recorded_changes,
 )
-from lockflight.insight.pruned import archived_before
-from lockflight.insight.ratifications import Ratifications
-from lockflight.insight.record_choice import Choice, about_change, about_rules
-from lockflight.insight.views import audit as view
-from lockflight.insight.views.audit_events import event, grounds
-from lockflight.insight.views.exceptions import figures
-from lockflight.insight.views.wording import Fact
-from lockflight.operations.pruned import described_change
-from lockflight.operations.reports import AuditReport, quarter_period
-from lockflight.operations.trail import read_trail
-from lockflight.policy.account import account_of
-from lockflight.policy.account.statements import by_label
+from lockflight.insight.audit.pruned import archived_before
+from lockflight.insight.audit.record_choice import Choice, about_change, about_rules
+from lockflight.insight.changes.record import with_holds
+from lockflight.insight.common.document import Table
+from lockflight.insight.common.wording import Fact
+from lockflight.insight.rules.changed_rules import author_of, changed_rules
+from lockflight.operations.audit.pruned import described_change
+from lockflight.operations.audit.reports import AuditReport, quarter_period
+from lockflight.operations.audit.trail import read_trail
 from lockflight.policy.audit.events import Decided, name_in
-from lockflight.policy.retention.descriptions import Description
+from lockflight.policy.audit.retention.descriptions import Description
+from lockflight.policy.changes.account import account_of
+from lockflight.policy.changes.account.statements import by_label
 from lockflight.web import trail
 from lockflight.web.visit import Visit
 

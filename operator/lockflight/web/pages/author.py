@@ -13,23 +13,23 @@ from lockflight.api.common import ChangeType, Tier
 from lockflight.api.environment import Environment
 from lockflight.api.promotion import Promotion
 from lockflight.api.release import Release
-from lockflight.insight.views.headline import change_waited_for
-from lockflight.operations import changes
-from lockflight.operations.builds import list_present
-from lockflight.operations.change_states import (
+from lockflight.insight.promotions.headline import change_waited_for
+from lockflight.operations.changes import raising as changes
+from lockflight.operations.changes.states import (
     why_no_hold_to_end,
     why_not_answerable,
     why_not_cancelable,
     why_not_editable,
 )
-from lockflight.operations.errors import ForbiddenError, NotFoundError
-from lockflight.operations.objects import get, list_all, parse
+from lockflight.operations.common.errors import ForbiddenError, NotFoundError
+from lockflight.operations.common.objects import get, list_all, parse
+from lockflight.operations.releases.builds import list_present
+from lockflight.policy.approvals.answers import inherited_holds, standing_deferrals
 from lockflight.policy.approvals.required import lacks_submission
-from lockflight.policy.changes.answers import inherited_holds, standing_deferrals
-from lockflight.policy.changes.leaving import can_become_normal
+from lockflight.policy.approvals.rights import APPROVAL_ROLES
+from lockflight.policy.changes.dead_end_steps import can_become_normal
 from lockflight.policy.changes.tickets import current_ticket
-from lockflight.policy.terms.companions import has_ended
-from lockflight.policy.terms.rights import APPROVAL_ROLES
+from lockflight.policy.releases.groups import has_ended
 from lockflight.web import actions, change_fields, forms
 from lockflight.web.actions import Action
 from lockflight.web.forms import Field, FieldError, Form, Line, Values

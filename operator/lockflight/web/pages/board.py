@@ -9,9 +9,9 @@ from aiohttp import web
 
 from lockflight.api.changerequest import ChangeRequest
 from lockflight.api.environment import Environment
-from lockflight.insight.views.board import Cell, Stack
-from lockflight.insight.views.pipeline import Pipeline, Place
-from lockflight.policy.changes.past import releases_of
+from lockflight.insight.promotions.board import Cell, Stack
+from lockflight.insight.promotions.pipeline import Pipeline, Place
+from lockflight.policy.changes.background.collecting import releases_of
 from lockflight.web import offers, waiting
 from lockflight.web.pipelines import banners, pipeline_of
 from lockflight.web.visit import Visit

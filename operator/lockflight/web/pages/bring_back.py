@@ -2,7 +2,7 @@
 
 from aiohttp import web
 
-from lockflight.operations.bring_back import bring_back, missing_hotfixes
+from lockflight.operations.releases.bring_back import bring_back, missing_hotfixes
 from lockflight.web import actions, forms
 from lockflight.web.actions import Action
 from lockflight.web.forms import Form, Line, Values

@@ -14,23 +14,23 @@ from lockflight.api.common import Decision
 from lockflight.api.kinds import CHANGE_REQUEST
 from lockflight.api.next_steps import StepAction
 from lockflight.api.releasecalendar import ReleaseCalendar
-from lockflight.insight.decisions import DEFERRED
-from lockflight.insight.documents.model import Document
-from lockflight.insight.views import agenda as view
-from lockflight.insight.views import brief
-from lockflight.insight.views import rule as rule_view
-from lockflight.insight.views.minutes import minutes_document
-from lockflight.operations.agenda import read_agenda
-from lockflight.policy.account.request import risk_reasons
+from lockflight.insight.approvals import agenda as view
+from lockflight.insight.approvals import brief
+from lockflight.insight.approvals.decisions import DEFERRED
+from lockflight.insight.approvals.minutes import minutes_document
+from lockflight.insight.common.document import Document
+from lockflight.insight.rules import rule as rule_view
+from lockflight.operations.approvals.agenda import read_agenda
+from lockflight.policy.approvals.answers import standing_deferrals
+from lockflight.policy.approvals.asked_roles import DecisionRequest
+from lockflight.policy.approvals.ratifications import decision_words
+from lockflight.policy.approvals.rights import APPROVE
 from lockflight.policy.calendar.meetings import Meeting, meetings
 from lockflight.policy.calendar.times import InvalidTime, read_day
-from lockflight.policy.changes.answers import standing_deferrals
-from lockflight.policy.changes.decision_request import DecisionRequest
+from lockflight.policy.changes.account.request import risk_reasons
+from lockflight.policy.changes.debts import open_debts
 from lockflight.policy.changes.emergency import owes_ratification
-from lockflight.policy.changes.ratifications import decision_words
-from lockflight.policy.scans.summary import scan_rows
-from lockflight.policy.terms.debts import open_debts
-from lockflight.policy.terms.rights import APPROVE
+from lockflight.policy.supply_chain.scans.summary import scan_rows
 from lockflight.ports.errors import PortError, RefusedError
 from lockflight.web import decisions
 from lockflight.web.decisions import Given, Unsent, Version

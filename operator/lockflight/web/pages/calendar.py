@@ -13,15 +13,15 @@ from lockflight.api.common import ChangeType, Meta, Tier
 from lockflight.api.environment import Environment
 from lockflight.api.freezewindow import FreezePhase, FreezeWindow
 from lockflight.api.releasecalendar import ReleaseCalendar
-from lockflight.insight.views import calendar as view
-from lockflight.insight.views.train_dates import name_or_day
-from lockflight.operations.freezes import freeze_spec
-from lockflight.policy.calendar.aboard import describe_stop, is_drop, stops_in_force
+from lockflight.insight.calendar import month as view
+from lockflight.insight.calendar.train_dates import name_or_day
+from lockflight.operations.calendar.freezes import freeze_spec
 from lockflight.policy.calendar.icalendar import icalendar
+from lockflight.policy.calendar.on_train import describe_stop, is_drop, stops_in_force
 from lockflight.policy.calendar.schedule import Entry, EntryKind, Schedule, build_schedule, change_uid
 from lockflight.policy.calendar.times import read_day
-from lockflight.policy.environments.effective import merge_baseline
-from lockflight.policy.terms.baselines import baseline_for_tier
+from lockflight.policy.rules.baselines import baseline_for_tier
+from lockflight.policy.rules.effective import merge_baseline
 from lockflight.web import offers
 from lockflight.web.pages.freeze import held_by
 from lockflight.web.readable import ReadableObjects

@@ -13,12 +13,14 @@ from lockflight.api.environment import Environment
 from lockflight.api.kinds import CHANGE_REQUEST
 from lockflight.api.promotion import Promotion
 from lockflight.api.release import Release
-from lockflight.insight.decisions import drift_of_record
-from lockflight.insight.views import brief, measurements
-from lockflight.insight.views import change as view
-from lockflight.insight.views.agenda import risk, why_board_waits
-from lockflight.insight.views.drift import FINDING_HEADERS, drift_lines, finding_rows
-from lockflight.operations.matters import (
+from lockflight.insight.approvals import brief
+from lockflight.insight.approvals.agenda import risk, why_board_waits
+from lockflight.insight.approvals.decisions import drift_of_record
+from lockflight.insight.changes import view
+from lockflight.insight.promotions import measurements
+from lockflight.insight.targets.drift import FINDING_HEADERS, drift_lines, finding_rows
+from lockflight.operations.approvals.rejections import rejections_to_accept
+from lockflight.operations.approvals.subjects import (
     APPROVALS,
     REJECTED,
     REVIEW,
@@ -28,22 +30,20 @@ from lockflight.operations.matters import (
     review_warning,
     why_closed,
 )
-from lockflight.operations.rejections import rejections_to_accept
-from lockflight.policy.account.decisions import review_acts
-from lockflight.policy.account.request import SKIPPED, subject
-from lockflight.policy.account.statements import HISTORY, Part, by_label
-from lockflight.policy.changes.answers import open_deferrals, rejecting_entry
-from lockflight.policy.changes.asked import roles_to_accept_rejections
-from lockflight.policy.changes.decision_request import DecisionRequest
+from lockflight.policy.approvals.answers import open_deferrals, rejecting_entry
+from lockflight.policy.approvals.asked_roles import DecisionRequest, roles_to_accept_rejections
+from lockflight.policy.approvals.pauses import is_carried_out
+from lockflight.policy.approvals.ratifications import RATIFIED, decision_words
+from lockflight.policy.approvals.rights import APPROVE
+from lockflight.policy.changes.account.decisions import review_acts
+from lockflight.policy.changes.account.request import SKIPPED, subject
+from lockflight.policy.changes.account.statements import HISTORY, Part, by_label
+from lockflight.policy.changes.debts import open_debts
 from lockflight.policy.changes.emergency import owes_ratification
 from lockflight.policy.changes.lifecycle import asked_to_accept, asked_to_approve, asked_to_confirm
 from lockflight.policy.changes.outcome import actual_outcome
-from lockflight.policy.changes.pauses import is_carried_out
-from lockflight.policy.changes.ratifications import RATIFIED, decision_words
 from lockflight.policy.changes.review import owes_security_impact, review_command_for
-from lockflight.policy.terms.debts import open_debts
-from lockflight.policy.terms.rights import APPROVE
-from lockflight.policy.terms.undone_text import awaiting_acceptance
+from lockflight.policy.releases.fixes.undone_text import awaiting_acceptance
 from lockflight.web import decisions, offers, waiting
 from lockflight.web.absence import not_in_cluster
 from lockflight.web.buttons import with_main

@@ -15,15 +15,15 @@ from lockflight.api.environment import Environment
 from lockflight.api.kinds import AUDIT_RECORD
 from lockflight.api.promotion import Promotion
 from lockflight.api.release import Release
-from lockflight.insight.documents.cadence import WITHOUT_TRAIL, cadence_document, describe_gap, first_counted
-from lockflight.insight.documents.model import Document
-from lockflight.insight.maturity import Thresholds, counted_since, maturity
-from lockflight.insight.views import delivery as view
-from lockflight.insight.views.board import ordered
+from lockflight.insight.common.document import Document
+from lockflight.insight.history import delivery as view
+from lockflight.insight.history.cadence import WITHOUT_TRAIL, cadence_document, describe_gap, first_counted
+from lockflight.insight.history.maturity import Thresholds, counted_since, maturity
+from lockflight.insight.promotions.board import ordered
 from lockflight.policy.calendar.times import InvalidTime
 from lockflight.policy.calendar.trains import past_trains
-from lockflight.policy.delivery import deliveries, recent_figures, recoveries, rollbacks
 from lockflight.policy.history.deliveries import DeliveryHistory, DeliveryRecords
+from lockflight.policy.history.delivery_figures import deliveries, recent_figures, recoveries, rollbacks
 from lockflight.ports.errors import PortError
 from lockflight.web.details import with_details
 from lockflight.web.pages.calendar import followed_calendars

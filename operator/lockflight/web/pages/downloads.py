@@ -9,15 +9,15 @@ from zoneinfo import ZoneInfo
 from aiohttp import web
 
 from lockflight.api.common import Tier
-from lockflight.insight.documents.cover import with_cover
-from lockflight.insight.documents.environment import period_text
-from lockflight.insight.documents.model import Document, Table
-from lockflight.insight.strategy.document import PERIOD, SIGNATURES
+from lockflight.insight.common.cover import with_cover
+from lockflight.insight.common.document import Document, Table
+from lockflight.insight.rules.environment_history import period_text
+from lockflight.insight.rules.strategy.document import PERIOD, SIGNATURES
 from lockflight.memory import MIB
-from lockflight.operations import reports
-from lockflight.operations.packs import Pack, pack_period, pack_whole_chains
-from lockflight.operations.shelf import using_temporary_files
-from lockflight.operations.strategy import process_document
+from lockflight.operations.audit import reports
+from lockflight.operations.audit.packs import Pack, pack_period, pack_whole_chains
+from lockflight.operations.audit.record_spool import using_temporary_files
+from lockflight.operations.rules.strategy import process_document
 from lockflight.web.pages.cab import minutes_of
 from lockflight.web.session import PageSession
 from lockflight.web.trail import Query, named_stacks, read_query

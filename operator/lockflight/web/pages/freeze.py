@@ -15,17 +15,17 @@ from lockflight.api.environment import Environment
 from lockflight.api.freezewindow import FreezePhase, FreezeWindow, FreezeWindowSpec
 from lockflight.api.promotion import Promotion
 from lockflight.api.release import Release
-from lockflight.insight.views.next_steps import role_name
-from lockflight.insight.views.wording import at
-from lockflight.operations import freezes
-from lockflight.operations.errors import AlreadyExistsError, InputError
-from lockflight.operations.objects import create, get
-from lockflight.operations.reading import readable_objects
-from lockflight.operations.stop_names import check_freeze
+from lockflight.insight.common.wording import at
+from lockflight.insight.steps.wording import role_name
+from lockflight.operations.calendar import freezes
+from lockflight.operations.calendar.stop_names import check_freeze
+from lockflight.operations.common.errors import AlreadyExistsError, InputError
+from lockflight.operations.common.objects import create, get
+from lockflight.operations.common.reading import readable_objects
 from lockflight.policy.calendar.freezes import ActiveFreeze
 from lockflight.policy.calendar.held_releases import held_releases
 from lockflight.policy.calendar.windows import FOREVER, Target, freeze_selects
-from lockflight.policy.terms.names import numbered
+from lockflight.policy.common.object_names import numbered
 from lockflight.web import actions, forms, offers
 from lockflight.web.actions import Action
 from lockflight.web.forms import Field, FieldError, Form, Line, Values

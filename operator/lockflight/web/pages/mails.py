@@ -12,7 +12,7 @@ from aiohttp import web
 from lockflight.api.common import API_VERSION, find
 from lockflight.api.kinds import NOTIFIER
 from lockflight.api.notifier import Notifier
-from lockflight.policy.terms.rights import APPROVE, SIGN_OFF
+from lockflight.policy.approvals.rights import APPROVE, SIGN_OFF
 from lockflight.ports.errors import RefusedError
 from lockflight.web.person import Right
 from lockflight.web.protection import go_to

@@ -6,8 +6,8 @@ from zoneinfo import available_timezones
 
 from aiohttp import web
 
-from lockflight.insight.whoami import Permission, StackDuties, duties_in, permissions_to_check
-from lockflight.policy.terms.persons import Identity
+from lockflight.insight.approvals.whoami import Permission, StackDuties, duties_in, permissions_to_check
+from lockflight.policy.approvals.persons import Identity
 from lockflight.web import waiting
 from lockflight.web.pages import mails
 from lockflight.web.person import Person, Right

@@ -12,19 +12,21 @@ from lockflight.api.environment import Environment, TargetStatus
 from lockflight.api.kinds import CHANGE_REQUEST
 from lockflight.api.promotion import Action as PromotionAction
 from lockflight.api.release import Release
-from lockflight.insight.stack_objects import StackObjects
-from lockflight.operations import changes, emergencies, rollbacks
-from lockflight.operations.builds import Scope
-from lockflight.operations.consequences import consequences_in
-from lockflight.operations.objects import get
-from lockflight.operations.promotions import ensure_promotion, requires_change
-from lockflight.operations.repeated_rollbacks import EarlierOrder, rolled_back_already, waiting_rollback
-from lockflight.operations.stacks import read_stack
-from lockflight.policy.account.consequences import Order
+from lockflight.insight.steps.stack_objects import StackObjects
+from lockflight.operations.changes import emergencies
+from lockflight.operations.changes import raising as changes
+from lockflight.operations.changes.consequences import consequences_in
+from lockflight.operations.common.objects import get
+from lockflight.operations.common.stacks import read_stack
+from lockflight.operations.promotions import rollbacks
+from lockflight.operations.promotions.promoting import ensure_promotion, requires_change
+from lockflight.operations.promotions.repeated_rollbacks import EarlierOrder, rolled_back_already, waiting_rollback
+from lockflight.operations.releases.builds import Scope
 from lockflight.policy.calendar.freezes import freezes_for_target
 from lockflight.policy.calendar.windows import Target
-from lockflight.policy.environments.migrations import may_follow
-from lockflight.policy.terms.versions import version_order
+from lockflight.policy.changes.account.consequences import Order
+from lockflight.policy.history.migrations import may_follow
+from lockflight.policy.releases.versions import version_order
 from lockflight.web import actions, change_fields, forms
 from lockflight.web.actions import Action
 from lockflight.web.change_fields import rollback_plan

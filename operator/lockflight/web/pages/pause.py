@@ -6,15 +6,15 @@ from aiohttp import web
 
 from lockflight.api.promotion import Promotion
 from lockflight.api.release import Release
-from lockflight.operations.builds import list_present
-from lockflight.operations.canaries import choose_paused, resume_canary
-from lockflight.operations.freezes import hold_release
-from lockflight.operations.objects import get
-from lockflight.operations.promotions import abort_promotion
-from lockflight.operations.successors import successors_that_go_on
-from lockflight.operations.under_way import left_by_abort
-from lockflight.policy.terms.companions import has_ended
-from lockflight.policy.terms.progress import DEPLOYED_AND_WAITING
+from lockflight.operations.calendar.freezes import hold_release
+from lockflight.operations.calendar.under_way import left_by_abort
+from lockflight.operations.common.objects import get
+from lockflight.operations.promotions.canaries import choose_paused, resume_canary
+from lockflight.operations.promotions.promoting import abort_promotion
+from lockflight.operations.releases.builds import list_present
+from lockflight.operations.releases.successors import successors_that_go_on
+from lockflight.policy.promotions.progress import DEPLOYED_AND_WAITING
+from lockflight.policy.releases.groups import has_ended
 from lockflight.web import actions, forms
 from lockflight.web.actions import Action
 from lockflight.web.forms import Field, Form, Line, Values

@@ -20,8 +20,7 @@ from lockflight.api.promotion import Promotion
 from lockflight.api.release import Release
 from lockflight.api.releasecalendar import ReleaseCalendar
 from lockflight.api.standardchange import StandardChange
-from lockflight.insight.stack_objects import StackObjects
-from lockflight.insight.views.headline import (
+from lockflight.insight.promotions.headline import (
     Headline,
     change_waited_for,
     closed_gates,
@@ -29,10 +28,11 @@ from lockflight.insight.views.headline import (
     gate_headline,
     goes_without_saying,
 )
-from lockflight.insight.views.pipeline import Pipeline, graph
-from lockflight.insight.views.timeline import earlier_setbacks, progress, timeline
-from lockflight.policy.changes.route_status import route_lines
-from lockflight.policy.terms.versions import version_order
+from lockflight.insight.promotions.pipeline import Pipeline, graph
+from lockflight.insight.releases.timeline import earlier_setbacks, progress, timeline
+from lockflight.insight.steps.stack_objects import StackObjects
+from lockflight.policy.releases.routes.status import route_lines
+from lockflight.policy.releases.versions import version_order
 from lockflight.web import offers, waiting
 from lockflight.web.absence import not_in_cluster
 from lockflight.web.buttons import with_main

@@ -15,20 +15,20 @@ from lockflight.api.promotion import Action as PromotionAction
 from lockflight.api.release import Release
 from lockflight.api.routes import Replacement
 from lockflight.api.standardchange import StandardChange
-from lockflight.operations import changes
-from lockflight.operations.builds import Scope
-from lockflight.operations.errors import CliError
-from lockflight.operations.foresight import Foresight, Prospect
-from lockflight.operations.objects import create, edit, get
-from lockflight.operations.promotions import ensure_promotion
-from lockflight.operations.replacements import find_replacement, group_of_candidate
-from lockflight.operations.stacks import read_stack
-from lockflight.policy.account.consequences import Order
-from lockflight.policy.changes.answers import last_rejected, rejecting_entry
+from lockflight.operations.changes import raising as changes
+from lockflight.operations.common.errors import CliError
+from lockflight.operations.common.objects import create, edit, get
+from lockflight.operations.common.stacks import read_stack
+from lockflight.operations.promotions.dry_run import Foresight, Prospect
+from lockflight.operations.promotions.promoting import ensure_promotion
+from lockflight.operations.releases.builds import Scope
+from lockflight.operations.releases.replacements import find_replacement, group_of_candidate
+from lockflight.policy.approvals.answers import last_rejected, rejecting_entry
+from lockflight.policy.approvals.rights import APPROVAL_ROLES
+from lockflight.policy.changes.account.consequences import Order
 from lockflight.policy.changes.bulk import change_name_in_stack
 from lockflight.policy.changes.lifecycle import missing_statements
-from lockflight.policy.promotion.refusals import only_waits
-from lockflight.policy.terms.rights import APPROVAL_ROLES
+from lockflight.policy.gates.in_advance.refusals import only_waits
 from lockflight.web import actions, change_fields, forms
 from lockflight.web.actions import Action
 from lockflight.web.change_fields import rollback_plan

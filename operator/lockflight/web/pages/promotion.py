@@ -12,10 +12,9 @@ from lockflight.api.environment import Environment
 from lockflight.api.freezewindow import FreezeWindow
 from lockflight.api.promotion import GateStatus, Phase, Promotion
 from lockflight.api.release import Release
-from lockflight.insight.views import measurements, standing
-from lockflight.insight.views import promotion as view
-from lockflight.insight.views.board import overview
-from lockflight.insight.views.headline import (
+from lockflight.insight.promotions import measurements, progress, view
+from lockflight.insight.promotions.board import overview
+from lockflight.insight.promotions.headline import (
     Headline,
     Tone,
     change_waited_for,
@@ -24,18 +23,18 @@ from lockflight.insight.views.headline import (
     headline,
     since_then,
 )
-from lockflight.insight.views.next_steps import role_name
-from lockflight.insight.views.pipeline import owing_changes
-from lockflight.insight.views.tools import AppliedByTool, applied_by_tools
-from lockflight.operations.matters import SIGN_OFFS, WITHDRAWN, why_closed
-from lockflight.operations.rejections import roles_to_take_back
-from lockflight.policy.changes.answers import last_rejected
-from lockflight.policy.changes.route_status import route_lines
-from lockflight.policy.environments.health_text import health_of_promotion
+from lockflight.insight.promotions.pipeline import owing_changes
+from lockflight.insight.steps.wording import role_name
+from lockflight.insight.targets.applied_artifacts import AppliedByTool, applied_by_tools
+from lockflight.operations.approvals.rejections import roles_to_take_back
+from lockflight.operations.approvals.subjects import SIGN_OFFS, WITHDRAWN, why_closed
+from lockflight.policy.approvals.answers import last_rejected
+from lockflight.policy.changes.debts import debt_title, open_debts
 from lockflight.policy.history.outcome import Outcome
-from lockflight.policy.terms.companions import has_ended
-from lockflight.policy.terms.debts import debt_title, open_debts
-from lockflight.policy.terms.status_text import describe_canary, describe_versions
+from lockflight.policy.promotions.status_text import describe_canary, describe_versions
+from lockflight.policy.releases.groups import has_ended
+from lockflight.policy.releases.routes.status import route_lines
+from lockflight.policy.targets.health.text import health_of_promotion
 from lockflight.web import decisions, offers, waiting
 from lockflight.web.absence import not_in_cluster
 from lockflight.web.buttons import Offer, with_main
@@ -47,7 +46,7 @@ from lockflight.web.visit import Visit
 class _ClosedGate:
     gate: GateStatus
     headline: Headline
-    sentences: Sequence[standing.Sentence]
+    sentences: Sequence[progress.Sentence]
     next_step: str
     links: Sequence[Offer]
 
@@ -83,7 +82,7 @@ async def show(visit: Visit) -> web.Response:
         promotion=promotion,
         found=overview(promotion, release),
         headline=headline(promotion, visit.now, visit.zone, [change] if change else (), outcome=outcome),
-        sentence=standing.describe_phase(promotion),
+        sentence=progress.describe_phase(promotion),
         message=view.current_result(promotion),
         notes=[*route_lines(release, promotion), *health_of_promotion(promotion, environment), *view.notes(promotion)],
         outcome=outcome,
@@ -127,18 +126,18 @@ def _with_one_red(offered: Sequence[Offer]) -> list[Offer]:
 
 def _steps(
     visit: Visit, objects: ReadableObjects, promotion: Promotion, change: ChangeRequest | None, outcome: Outcome | None
-) -> list[standing.Step]:
+) -> list[progress.Step]:
     rules = objects.rules_for(promotion)
     needs_sign_off = bool(rules and rules.spec.exit and rules.spec.exit.sign_offs)
     own_headline = headline(promotion, visit.now, visit.zone, [change] if change else ())
-    steps = standing.steps(promotion, own_headline, needs_sign_off=needs_sign_off)
+    steps = progress.steps(promotion, own_headline, needs_sign_off=needs_sign_off)
     if outcome is None or not outcome.is_taken_back or outcome.ended_by is None:
         return steps
     if outcome.ended_by.metadata.name == promotion.metadata.name:
         return steps
     removed = "Handed over" if outcome.ended_by.spec.hands_over else "Removed"
     taken_back = Headline("Rolled back" if outcome.is_rolled_back else removed, Tone.ROLLBACK)
-    return [*steps, standing.Step("Afterward", taken_back, outcome.at)]
+    return [*steps, progress.Step("Afterward", taken_back, outcome.at)]
 
 
 async def _closed_gate(
@@ -157,7 +156,7 @@ async def _closed_gate(
         for freeze in freezes
         for offer in await offers.for_freeze(visit, freeze)
     ]
-    return _ClosedGate(gate, why, standing.explain_gate(gate, change, freezes), shown.next_step, links)
+    return _ClosedGate(gate, why, progress.explain_gate(gate, change, freezes), shown.next_step, links)
 
 
 async def _applied(visit: Visit, promotion: Promotion) -> list[tuple[AppliedByTool, str | None]]:

@@ -13,12 +13,12 @@ from lockflight.api.common import Tier
 from lockflight.api.environment import Environment
 from lockflight.api.promotion import Promotion
 from lockflight.api.release import Release
-from lockflight.insight.documents.environment import environment_history
-from lockflight.insight.documents.model import NOTHING, Block, Document, Material, Section, Table
-from lockflight.insight.documents.release import release_note
-from lockflight.insight.documents.sources import Source, about_environment, about_release, read_material
-from lockflight.insight.views.standing import Step
-from lockflight.insight.views.timeline import progress
+from lockflight.insight.common.document import NOTHING, Block, Document, Material, Section, Table
+from lockflight.insight.common.document_sources import Source, about_environment, about_release, read_material
+from lockflight.insight.promotions.progress import Step
+from lockflight.insight.releases.note import release_note
+from lockflight.insight.releases.timeline import progress
+from lockflight.insight.rules.environment_history import environment_history
 from lockflight.web.absence import not_in_cluster
 from lockflight.web.pipelines import pipeline_of
 from lockflight.web.readable import ReadableObjects

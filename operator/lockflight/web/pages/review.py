@@ -10,10 +10,10 @@ from lockflight.api.change_records import Bypass, ReviewOutcome
 from lockflight.api.environment import Environment
 from lockflight.api.kinds import CHANGE_REQUEST
 from lockflight.api.release import Release
-from lockflight.insight.decisions import accept_drift_spec
-from lockflight.insight.views.drift import drift_in
-from lockflight.operations.decisions import DRIFT_CHANGED, Assessment
-from lockflight.operations.matters import REVIEW
+from lockflight.insight.approvals.decisions import accept_drift_spec
+from lockflight.insight.targets.drift import drift_in
+from lockflight.operations.approvals.decisions import DRIFT_CHANGED, Assessment
+from lockflight.operations.approvals.subjects import REVIEW
 from lockflight.ports.errors import RefusedError
 from lockflight.web import decisions
 from lockflight.web.decisions import INCOMPLETE, Unsent, generation_of, text_of, texts_of

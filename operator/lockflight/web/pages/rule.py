@@ -13,13 +13,20 @@ from lockflight.api.kinds import BY_NAME, Kind
 from lockflight.api.models import RULE_MODELS, Rule
 from lockflight.api.release import Release
 from lockflight.api.releasecalendar import ReleaseCalendar
-from lockflight.insight.views import rule as view
-from lockflight.insight.views.train_move import pending_moves
-from lockflight.operations.matters import APPROVALS, APPROVED, REJECTED, WITHDRAWN, asked_to_approve_rule, why_closed
+from lockflight.insight.calendar.train_move import pending_moves
+from lockflight.insight.rules import rule as view
+from lockflight.operations.approvals.subjects import (
+    APPROVALS,
+    APPROVED,
+    REJECTED,
+    WITHDRAWN,
+    asked_to_approve_rule,
+    why_closed,
+)
 from lockflight.policy.changes.bound_rules import open_targets
-from lockflight.policy.changes.rule_effects import Voided, changes_at_stake, may_void_approvals, voided_by_rule
-from lockflight.policy.environments.upstream import declared_upstream
-from lockflight.policy.terms.edits import rejection_of
+from lockflight.policy.rules.edits import rejection_of
+from lockflight.policy.rules.effects_of_decisions import Voided, changes_at_stake, may_void_approvals, voided_by_rule
+from lockflight.policy.rules.upstream_environments import declared_upstream
 from lockflight.web import decisions
 from lockflight.web.decisions import Unsent, Version
 from lockflight.web.person import Right

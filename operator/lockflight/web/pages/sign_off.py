@@ -18,24 +18,23 @@ from lockflight.api.kinds import PROMOTION
 from lockflight.api.next_steps import StepAction
 from lockflight.api.promotion import Phase, Promotion
 from lockflight.api.release import Release
-from lockflight.insight.views.headline import not_yet
-from lockflight.insight.views.next_steps import describe_step
-from lockflight.operations.matters import SIGN_OFFS, WITHDRAWN, why_closed
-from lockflight.operations.rejections import roles_to_take_back
-from lockflight.policy.approvals.evidence import evidence_failed_by
-from lockflight.policy.approvals.failures import replaced_failures
-from lockflight.policy.changes.decision_request import DecisionRequest
+from lockflight.insight.promotions.headline import not_yet
+from lockflight.insight.steps.wording import describe_step
+from lockflight.operations.approvals.rejections import roles_to_take_back
+from lockflight.operations.approvals.subjects import SIGN_OFFS, WITHDRAWN, why_closed
+from lockflight.policy.approvals.asked_roles import DecisionRequest
+from lockflight.policy.approvals.standing_rejections import standing_rejections
+from lockflight.policy.changes.debts import open_debts
 from lockflight.policy.changes.lifecycle import asked_to_sign_off
-from lockflight.policy.changes.route_status import describe_route
-from lockflight.policy.changes.route_warnings import route_warnings
-from lockflight.policy.forecast.path import forecast_path
-from lockflight.policy.terms.debts import open_debts
-from lockflight.policy.terms.rejections import standing_rejections
+from lockflight.policy.gates.forecast.path import forecast_path
+from lockflight.policy.releases.evidence import evidence_failed_by
+from lockflight.policy.releases.failed_evidence import replaced_failures
+from lockflight.policy.releases.routes.status import describe_route, route_warnings
 from lockflight.web import decisions
 from lockflight.web.decisions import Unsent, Version
 from lockflight.web.readable import ReadableObjects
 from lockflight.web.visit import Visit
-from lockflight.workflow.gather.steps import steps_beyond
+from lockflight.workflow.steps.objects import steps_beyond
 
 _HEALTH_WARNINGS: Final = {
     HealthState.DEGRADED: "parts of this version are not running right now",

@@ -11,14 +11,14 @@ from aiohttp import web
 from lockflight.api.common import Tier
 from lockflight.api.environment import Environment
 from lockflight.api.next_steps import NextStep, StepAction
-from lockflight.insight.roles import required_roles
-from lockflight.insight.views.train import AT_RISK_MEANS, Standing
-from lockflight.insight.views.train_dates import name_or_day
-from lockflight.insight.views.train_meeting import Meeting, Point
-from lockflight.insight.views.train_steps import AFTER_TROUBLE, TrainStep
-from lockflight.operations.train.listing import Step
-from lockflight.operations.train.steps import STEPS
-from lockflight.policy.terms.rights import APPROVAL_ROLES, RELEASE_MANAGER
+from lockflight.insight.approvals.roles import required_roles
+from lockflight.insight.calendar.train import AT_RISK_MEANS, Standing
+from lockflight.insight.calendar.train_dates import name_or_day
+from lockflight.insight.calendar.train_meeting import Meeting, Point
+from lockflight.insight.calendar.train_steps import AFTER_TROUBLE, TrainStep
+from lockflight.operations.calendar.train.listing import Step
+from lockflight.operations.calendar.train.steps import STEPS
+from lockflight.policy.approvals.rights import APPROVAL_ROLES, RELEASE_MANAGER
 from lockflight.web.buttons import Offer
 from lockflight.web.pages.calendar import followed_calendars
 from lockflight.web.person import Right

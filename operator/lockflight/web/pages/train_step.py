@@ -12,11 +12,19 @@ from aiohttp import web
 
 from lockflight.adapters.api_client import UnauthenticatedError
 from lockflight.api.environment import Environment
-from lockflight.operations.decisions import MAX_COMMENT
-from lockflight.operations.errors import InputError
-from lockflight.operations.train.listing import Answers, Listing, Outcome, Result, Step, carry_out, read_listing
-from lockflight.operations.train.steps import STEPS
-from lockflight.policy.terms.placeholders import placeholder_error
+from lockflight.operations.approvals.decisions import MAX_COMMENT
+from lockflight.operations.calendar.train.listing import (
+    Answers,
+    Listing,
+    Outcome,
+    Result,
+    Step,
+    carry_out,
+    read_listing,
+)
+from lockflight.operations.calendar.train.steps import STEPS
+from lockflight.operations.common.errors import InputError
+from lockflight.policy.common.placeholders import placeholder_error
 from lockflight.ports.errors import GoneError, PortError, RefusedError
 from lockflight.web.forms import Values
 from lockflight.web.session import PageSession

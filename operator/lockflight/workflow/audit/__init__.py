@@ -1,1 +1,1 @@
-"""Sealing records, archiving and pruning."""
+"""Seals and archives audit records, and computes figures from all objects."""

@@ -7,7 +7,7 @@ from lockflight.api.environment import Environment
 from lockflight.api.promotion import Promotion
 from lockflight.api.release import Release
 from lockflight.api.release_record import AdverseEvent
-from lockflight.policy.changes.adverse import events_in_objects
+from lockflight.policy.changes.adverse_events import events_in_objects
 from lockflight.policy.history.outcome import Outcome
 from lockflight.policy.history.outcomes import Outcomes
 from lockflight.workflow.runtime.context import ReadContext

@@ -43,19 +43,19 @@ from lockflight.policy.audit.archive import (
     stack_folder,
     verify_next,
 )
+from lockflight.policy.audit.backup.proof import revived
 from lockflight.policy.audit.chain import AuditEntry, Head, checkpoint_content, genesis, head_of
 from lockflight.policy.audit.losses import Gap, Loss, unaccepted, with_loss
 from lockflight.policy.audit.release_records import ReleaseRecords
-from lockflight.policy.backup.proof import revived
-from lockflight.policy.terms.companions import ended_at
+from lockflight.policy.releases.groups import ended_at
 from lockflight.ports.audit import Archive, ChainStore, Checkpoints, Span, archived_numbers
 from lockflight.ports.errors import PortError, TamperedError
 from lockflight.workflow.audit.continuity import ContinuityCheck
 from lockflight.workflow.audit.reading import stream_records
-from lockflight.workflow.audit.signatures import note_missing_documents
 from lockflight.workflow.audit.unsealed import recorded_late_decisions
 from lockflight.workflow.runtime.deps import Deps
 from lockflight.workflow.runtime.status import write_status
+from lockflight.workflow.supply_chain.archiving_signatures import note_missing_documents
 
 log = structlog.get_logger()
 _SLACK: Final = timedelta(days=1)

@@ -27,7 +27,7 @@ from lockflight.policy.audit.losses import (
     is_lost,
     unaccepted,
 )
-from lockflight.policy.retention.archived import RELEASES_FOLDER, archived_path, pruned_entries
+from lockflight.policy.audit.retention.archived import RELEASES_FOLDER, archived_path, pruned_entries
 from lockflight.ports.audit import Archive, Span, read_archive, read_files, read_pruned, stacks_in_archive
 from lockflight.ports.errors import TamperedError
 from lockflight.workflow.audit.reading import stream_records

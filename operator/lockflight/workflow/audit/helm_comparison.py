@@ -11,7 +11,7 @@ from lockflight.api.address import cluster_of
 from lockflight.api.common import ENVIRONMENT_LABEL, STACK_LABEL
 from lockflight.api.environment import Environment
 from lockflight.policy.audit.chain import Finding
-from lockflight.policy.record_comparison import ActualState, ChainComparison, Deployed, comparison_entry
+from lockflight.policy.audit.record_comparison import ActualState, ChainComparison, Deployed, comparison_entry
 from lockflight.ports.audit import ChainStore, Span
 from lockflight.ports.errors import PortError, RefusedError, UnreachableError
 from lockflight.workflow.audit.reading import stream_records

@@ -13,10 +13,10 @@ from lockflight.api.environment import Environment
 from lockflight.api.promotion import Action, Promotion
 from lockflight.api.release import RESTORED_FROM_ANNOTATION, EarlierPassage, Release, ReleaseType, ResolvedImage
 from lockflight.api.release_record import AdverseEvent, RecordedPromotion, UsedVersion
-from lockflight.policy.approvals.lasting import earlier_passage, passages_of_pruned
-from lockflight.policy.changes.adverse import adverse_entries, standing_events
-from lockflight.policy.changes.pauses import forerunners, passed_on_by
-from lockflight.policy.terms.services import names_in_stack, service_of
+from lockflight.policy.approvals.pauses import forerunners, passed_on_by
+from lockflight.policy.changes.adverse_events import adverse_entries, standing_events
+from lockflight.policy.releases.lasting_record import earlier_passage, passages_of_pruned
+from lockflight.policy.releases.services import names_in_stack, service_of
 from lockflight.ports.audit import read_pruned
 from lockflight.ports.errors import PortError, TamperedError
 from lockflight.workflow.audit.adverse_events import outcomes_of, shown_events

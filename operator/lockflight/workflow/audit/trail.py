@@ -33,7 +33,7 @@ from lockflight.api.models import AnyObject, Living
 from lockflight.api.notifier import Account
 from lockflight.api.promotion import Promotion
 from lockflight.api.release import Release
-from lockflight.policy.approvals.lasting import RELEASE_DIGEST_KIND, is_rejection, rejection_entry
+from lockflight.policy.approvals.persons import Persons
 from lockflight.policy.audit.archive import (
     ArchiveLink,
     LegalHold,
@@ -63,21 +63,21 @@ from lockflight.policy.audit.chain import (
     rule_deleted,
     with_earliest_time,
 )
-from lockflight.policy.audit.events import Compared, read
-from lockflight.policy.audit.facts import LOST_KEY, describe_unreadable
-from lockflight.policy.audit.losses import Loss, losses_after
-from lockflight.policy.audit.release_records import ReleaseRecords
-from lockflight.policy.history.deliveries import DeliveryRecords
-from lockflight.policy.record_comparison import FirstDeployments
-from lockflight.policy.records import (
+from lockflight.policy.audit.due_entries import (
     abort_entry,
     change_entries,
     expected_change_entries,
     promotion_entries,
     rule_entries,
 )
-from lockflight.policy.retention.descriptions import description_entry, is_worth_describing, state_of
-from lockflight.policy.terms.persons import Persons
+from lockflight.policy.audit.events import Compared, read
+from lockflight.policy.audit.facts import LOST_KEY, describe_unreadable
+from lockflight.policy.audit.losses import Loss, losses_after
+from lockflight.policy.audit.record_comparison import FirstDeployments
+from lockflight.policy.audit.release_records import ReleaseRecords
+from lockflight.policy.audit.retention.descriptions import description_entry, is_worth_describing, state_of
+from lockflight.policy.history.deliveries import DeliveryRecords
+from lockflight.policy.releases.lasting_record import RELEASE_DIGEST_KIND, is_rejection, rejection_entry
 from lockflight.ports.audit import Archive, Span, TimeLimit, archived_numbers
 from lockflight.ports.errors import PortError, UnreachableError
 from lockflight.ports.kubernetes import Hub

@@ -11,9 +11,9 @@ from lockflight.api.auditrecord import AuditAction
 from lockflight.api.changerequest import ChangePhase, ChangeRequest
 from lockflight.api.promotion import Promotion
 from lockflight.policy.audit.chain import identity
-from lockflight.policy.records import expected_change_entries, expected_promotion_entries, late_decisions
-from lockflight.policy.retention.descriptions import state_of
-from lockflight.policy.terms.companions import ended_at
+from lockflight.policy.audit.due_entries import expected_change_entries, expected_promotion_entries, late_decisions
+from lockflight.policy.audit.retention.descriptions import state_of
+from lockflight.policy.releases.groups import ended_at
 from lockflight.workflow.runtime.deps import Deps
 
 EntryKey = tuple[AuditAction, str]

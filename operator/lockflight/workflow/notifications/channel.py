@@ -14,6 +14,7 @@ from lockflight.api.common import condition, merge
 from lockflight.api.notifier import Notifier
 from lockflight.api.text import NotTextError, text_of
 from lockflight.policy.calendar.times import InvalidTime
+from lockflight.policy.common.verdicts import format_utc
 from lockflight.policy.notifications import payloads
 from lockflight.policy.notifications.addresses import (
     HTTP,
@@ -25,10 +26,8 @@ from lockflight.policy.notifications.addresses import (
     parse_token_address,
 )
 from lockflight.policy.notifications.deferred import deferred_mails
-from lockflight.policy.notifications.message import Message
+from lockflight.policy.notifications.message import Message, thread_for
 from lockflight.policy.notifications.outbox import last_digest_time
-from lockflight.policy.notifications.threads import thread_for
-from lockflight.policy.terms.verdicts import format_utc
 from lockflight.ports.errors import RefusedError
 from lockflight.ports.operator import Notify
 from lockflight.workflow.runtime.deps import Deps

@@ -38,7 +38,7 @@ from lockflight.policy.notifications.deferred import (
     repetition,
     with_deferred,
 )
-from lockflight.policy.notifications.message import Item, Message
+from lockflight.policy.notifications.message import Item, Message, with_thread
 from lockflight.policy.notifications.news import HOLDING, news_item, with_held_releases
 from lockflight.policy.notifications.outbox import (
     MOST_REQUESTS,
@@ -53,7 +53,6 @@ from lockflight.policy.notifications.outbox import (
 from lockflight.policy.notifications.payloads import Post
 from lockflight.policy.notifications.readers import EVERYTHING, Reach
 from lockflight.policy.notifications.requests import REVIEW_REQUESTED, environments_of, ticket_link
-from lockflight.policy.notifications.threads import with_thread
 from lockflight.ports.audit import ChainStore, Span
 from lockflight.ports.errors import BusyError, PartlyDeliveredError, PortError, RecipientsRefusedError
 from lockflight.ports.operator import Notify, Severity

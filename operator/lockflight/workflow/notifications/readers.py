@@ -8,14 +8,14 @@ from typing import Final
 from lockflight.api.common import MAX_GROUPS
 from lockflight.api.kinds import CHANGE_REQUEST
 from lockflight.api.notifier import Account, Notifier, NotifierStatus
+from lockflight.policy.approvals.rights import Question
 from lockflight.policy.notifications.readers import EVERYTHING, Bound, Reach, creator_account, latest_accounts
-from lockflight.policy.terms.rights import Question
 from lockflight.ports.audit import Span
 from lockflight.ports.errors import PortError
-from lockflight.workflow.gather.ladder import read_cluster_rbac
-from lockflight.workflow.gather.rule_objects import review_access
 from lockflight.workflow.notifications import requests
+from lockflight.workflow.rules.approvals import review_access
 from lockflight.workflow.runtime.deps import Deps
+from lockflight.workflow.targets.access.ladder import read_cluster_rbac
 
 _AUTHENTICATED: Final = "system:authenticated"
 _AGAIN_AFTER: Final = timedelta(minutes=1)

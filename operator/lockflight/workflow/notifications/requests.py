@@ -18,9 +18,9 @@ from lockflight.policy.calendar.held_releases import held_releases
 from lockflight.policy.calendar.meetings import Meeting, meetings
 from lockflight.policy.calendar.schedule import Entry
 from lockflight.policy.calendar.times import InvalidTime
+from lockflight.policy.changes.debts import open_debts
 from lockflight.policy.notifications.alarms import cannot_start_alarms, not_serving_alarms
-from lockflight.policy.notifications.appointments import appointment
-from lockflight.policy.notifications.message import Item
+from lockflight.policy.notifications.message import Item, appointment
 from lockflight.policy.notifications.news import announcements
 from lockflight.policy.notifications.notices import (
     change_notices,
@@ -38,13 +38,12 @@ from lockflight.policy.notifications.requests import (
     review_requests_among,
     rule_requests,
 )
-from lockflight.policy.terms.companions import has_ended
-from lockflight.policy.terms.debts import open_debts
-from lockflight.workflow.gather.rule_lookup import calendar_of
-from lockflight.workflow.gather.snapshot import effective_environment
-from lockflight.workflow.gather.steps import next_steps_of, stored_steps
+from lockflight.policy.releases.groups import has_ended
+from lockflight.workflow.gates.stored_input import effective_environment
+from lockflight.workflow.rules.lookup import calendar_of
 from lockflight.workflow.runtime.deps import Deps
 from lockflight.workflow.runtime.keys import Index
+from lockflight.workflow.steps.objects import next_steps_of, stored_steps
 
 _MEETINGS_WITHIN: Final = timedelta(days=100)
 _WITH_TIME: Final[Mapping[str, type[ChangeRequest] | type[FreezeWindow] | type[ReleaseCalendar]]] = {

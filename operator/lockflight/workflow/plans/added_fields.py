@@ -6,12 +6,12 @@ from typing import Final
 from lockflight.api.environment import Environment, EnvironmentSpec
 from lockflight.api.environment_rules import DriftMode
 from lockflight.api.removals import MAX_DETAIL, MAX_NAME, Effect, Removal
-from lockflight.policy.environments.settings import drift_mode
+from lockflight.policy.common.digests import to_pointer
+from lockflight.policy.history.running_revisions import running_revisions
 from lockflight.policy.plans.data_objects import object_name
-from lockflight.policy.terms.digests import to_pointer
-from lockflight.policy.terms.helm_history import running_revisions
-from lockflight.policy.terms.plan import Revision
-from lockflight.policy.terms.status_text import join_names
+from lockflight.policy.plans.model import Revision
+from lockflight.policy.promotions.status_text import join_names
+from lockflight.policy.rules.tightening import drift_mode
 from lockflight.ports.errors import PortError
 from lockflight.workflow.plans.writers import read_removed_fields
 from lockflight.workflow.runtime.caches import Planned, RemovalCheck

@@ -6,9 +6,9 @@ from dataclasses import replace
 
 from lockflight.api.deployer import DeployerType
 from lockflight.policy.plans.renderings import Renderings
-from lockflight.policy.plans.stand_ins import StandIns, mask_stand_ins
-from lockflight.policy.tools.artifact import unsupported_objects
-from lockflight.policy.tools.leaks import find_leak
+from lockflight.policy.plans.values.stand_ins import StandIns, mask_stand_ins
+from lockflight.policy.targets.deployers.artifact import unsupported_objects
+from lockflight.policy.targets.deployers.leaks import find_leak
 from lockflight.ports.helm import HelmJob, RenderError
 from lockflight.workflow.plans.rendering import render
 from lockflight.workflow.runtime.deps import Deps

@@ -1,4 +1,4 @@
-"""Read what decides the fate of generated values, and rehearse the deployment. See policy/plans/rehearsal.py.
+"""Read what decides the fate of generated values, and rehearse the deployment. See policy/plans/values/rehearsal.py.
 
 All raise PortError.
 """
@@ -12,19 +12,18 @@ from datetime import timedelta
 from typing import Final
 
 from lockflight.api.common import Manifest
-from lockflight.policy.environments.revisions import revision_for_charts
-from lockflight.policy.live.facts import ref_of
+from lockflight.policy.common.digests import canonical_digest
+from lockflight.policy.history.revisions import revision_for_charts
+from lockflight.policy.history.running_revisions import running_revisions
 from lockflight.policy.plans.approved_objects import Objects
-from lockflight.policy.plans.argo_hooks import with_helm_hooks
 from lockflight.policy.plans.cluster_scoped import defined_apis
-from lockflight.policy.plans.generated import Generated, Keys, generated_by, merged, secrets_in, values_of
-from lockflight.policy.plans.hooks import is_hook
-from lockflight.policy.plans.rehearsal import Fates, Rehearsal
+from lockflight.policy.plans.hooks import is_hook, with_helm_hooks
+from lockflight.policy.plans.model import PlannedComponent, Ref, Revision
 from lockflight.policy.plans.removals import hook_runs, is_scratch
-from lockflight.policy.plans.stand_ins import restore_secrets
-from lockflight.policy.terms.digests import canonical_digest
-from lockflight.policy.terms.helm_history import running_revisions
-from lockflight.policy.terms.plan import PlannedComponent, Ref, Revision
+from lockflight.policy.plans.values.generated import Generated, Keys, generated_by, merged, secrets_in, values_of
+from lockflight.policy.plans.values.rehearsal import Fates, Rehearsal
+from lockflight.policy.plans.values.stand_ins import restore_secrets
+from lockflight.policy.targets.drift.facts import ref_of
 from lockflight.ports.charts import ChartError
 from lockflight.ports.errors import RefusedError, UnreachableError
 from lockflight.ports.helm import HelmJob, Rendered, RenderError

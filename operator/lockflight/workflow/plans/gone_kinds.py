@@ -6,12 +6,12 @@ from collections.abc import Iterable, Sequence
 from lockflight.api.changerequest import Strategy
 from lockflight.api.common import Manifest
 from lockflight.api.promotion import Action
-from lockflight.policy.changes.strategies import reversal_of
-from lockflight.policy.environments.revisions import revision_for_charts, rollback_targets
+from lockflight.policy.changes.rollback_strategies import reversal_of
+from lockflight.policy.history.revisions import revision_for_charts, rollback_targets
 from lockflight.policy.plans.approved_objects import identity_of
 from lockflight.policy.plans.gone_kinds import kinds_of_add_ons, why_cannot_return
-from lockflight.policy.snapshot import PartialInput
-from lockflight.policy.terms.plan import Revision
+from lockflight.policy.plans.model import Revision
+from lockflight.policy.promotions.gate_input import PartialInput
 from lockflight.ports.errors import PortError
 from lockflight.ports.helm import KnowsKinds
 from lockflight.workflow.runtime.caches import Planned

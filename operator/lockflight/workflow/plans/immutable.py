@@ -11,12 +11,10 @@ import structlog
 from lockflight.api.common import Manifest, shown
 from lockflight.api.release import Release
 from lockflight.api.replacing import MAX_FIELDS, ImmutableChange, Replacement
-from lockflight.policy.environments.pruning import Identity, by_identity
-from lockflight.policy.environments.revisions import revision_for_charts
-from lockflight.policy.environments.targets import obsolete_helm_releases
-from lockflight.policy.live.manifest_comparison import as_helm_applies
+from lockflight.policy.history.revisions import revision_for_charts
+from lockflight.policy.history.target_status import obsolete_helm_releases
 from lockflight.policy.plans.approved_objects import Objects, PackedApproval
-from lockflight.policy.plans.data_objects import is_data
+from lockflight.policy.plans.data_objects import data_finalizers, is_data
 from lockflight.policy.plans.immutable import (
     Candidate,
     allowed_replacements,
@@ -26,13 +24,14 @@ from lockflight.policy.plans.immutable import (
     kind_and_name,
     revisions_in_place,
 )
-from lockflight.policy.plans.one_way import is_replaced_to_return
-from lockflight.policy.plans.stand_ins import SecretsRepeatedError, StandIns, restore_secrets
-from lockflight.policy.terms.plan import PlannedComponent, Revision
-from lockflight.ports.errors import PortError
+from lockflight.policy.plans.model import PlannedComponent, Revision
+from lockflight.policy.plans.one_way import KeptValue, is_replaced_to_return, values_to_keep, with_kept
+from lockflight.policy.plans.values.stand_ins import SecretsRepeatedError, StandIns, restore_secrets
+from lockflight.policy.promotions.pruning import Identity, by_identity
+from lockflight.policy.targets.drift.manifest_comparison import as_helm_applies
+from lockflight.ports.errors import GoneError, PortError, RefusedError
 from lockflight.ports.kubernetes import RefusedUpdate
 from lockflight.workflow.plans.generated import render_in_place
-from lockflight.workflow.plans.one_way import find_kept_values
 from lockflight.workflow.plans.rendering import redact
 from lockflight.workflow.runtime.caches import ImmutableCheck, Planned
 from lockflight.workflow.runtime.deps import Deps
@@ -190,3 +189,27 @@ async def _in_rollback(
         fields = shown((each.status.field for each in kept), MAX_FIELDS)
         return change.with_fields(fields=fields, replacement=Replacement.KEPT)
     return change.with_fields(replacement=Replacement.ALLOWED) if is_replaced_to_return(refusal.live) else change
+
+
+# Find out by dry runs which fields of an object a rollback has to leave as they are.
+
+
+async def find_kept_values(deps: Deps, namespace: str, obj: Manifest, refusal: RefusedUpdate) -> Sequence[KeptValue]:
+    """The fewest values with which the API server accepts ``obj``; empty if none will do. Raises PortError."""
+
+    async def is_accepted(values: Sequence[KeptValue]) -> bool:
+        try:
+            await deps.target.reapplied(namespace, with_kept(obj, values))
+        except RefusedError, GoneError:
+            return False
+        return True
+
+    has_data = bool(data_finalizers(obj, refusal.live, deps.options.stateless_kinds))
+    kept = values_to_keep(obj, refusal.live, refusal.fields, is_data=has_data)
+    if not kept or not await is_accepted(kept):
+        return ()
+    for value in tuple(kept):
+        others = [each for each in kept if each is not value]
+        if others and await is_accepted(others):
+            kept = others
+    return kept

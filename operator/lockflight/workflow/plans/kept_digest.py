@@ -13,8 +13,8 @@ from lockflight.formats.statuses import VERSION_1
 from lockflight.policy.changes import risk
 from lockflight.policy.changes.bound_rules import rules_of, with_starting_commit_of
 from lockflight.policy.plans.cluster_scoped import defined_apis
-from lockflight.policy.snapshot import EffectiveEnvironment
-from lockflight.policy.terms.plan import DIGEST_VERSION, PlannedComponent, PlanProblem
+from lockflight.policy.plans.model import DIGEST_VERSION, PlannedComponent, PlanProblem
+from lockflight.policy.promotions.gate_input import EffectiveEnvironment
 from lockflight.ports.charts import ChartError
 from lockflight.ports.errors import PortError
 from lockflight.ports.helm import RenderError

@@ -17,23 +17,23 @@ from lockflight.api.environment import Environment
 from lockflight.api.release import ChartComponent, Release
 from lockflight.api.removals import RemovalOptions
 from lockflight.policy.changes.bound_rules import rules_for
-from lockflight.policy.environments.places import why_nothing_to_remove
-from lockflight.policy.environments.revisions import removal_plan
+from lockflight.policy.common.digests import canonical_digest, has_its_digest
+from lockflight.policy.history.revisions import removal_plan
 from lockflight.policy.plans.adoption import adopted_elsewhere, withheld_secret
+from lockflight.policy.plans.building import build_plan, external_steps
 from lockflight.policy.plans.cluster_scoped import ClusterScope, defined_apis
 from lockflight.policy.plans.footprint import data_uses
 from lockflight.policy.plans.images import BY_DIGEST, PlannedImages, images_of
-from lockflight.policy.plans.plan import build_plan, external_steps
+from lockflight.policy.plans.model import DataUse, Plan, PlannedComponent, PlanProblem, Revision
 from lockflight.policy.plans.renderings import Renderings
-from lockflight.policy.plans.secret_values import secret_paths
-from lockflight.policy.plans.stand_ins import StandIns
-from lockflight.policy.plans.values import MergedValues, ValuesSourceError, merge_layers, missing_overlay
-from lockflight.policy.plans.values_file import merge_values
-from lockflight.policy.snapshot import EffectiveEnvironment
-from lockflight.policy.terms.digests import canonical_digest, has_its_digest
-from lockflight.policy.terms.plan import DataUse, Plan, PlannedComponent, PlanProblem, Revision
-from lockflight.policy.tools.artifact import unsupported_services, unsupported_values
-from lockflight.policy.tools.leaks import other_examples
+from lockflight.policy.plans.values.file import merge_values
+from lockflight.policy.plans.values.merging import MergedValues, ValuesSourceError, merge_layers, missing_overlay
+from lockflight.policy.plans.values.secret_values import secret_paths
+from lockflight.policy.plans.values.stand_ins import StandIns
+from lockflight.policy.promotions.gate_input import EffectiveEnvironment
+from lockflight.policy.targets.deployers.artifact import unsupported_services, unsupported_values
+from lockflight.policy.targets.deployers.leaks import other_examples
+from lockflight.policy.targets.places import why_nothing_to_remove
 from lockflight.ports.charts import ChartError, PulledChart
 from lockflight.ports.helm import HelmJob, RenderError
 from lockflight.workflow.plans import rendering

@@ -8,13 +8,13 @@ from typing import Any
 from lockflight.api import reasons
 from lockflight.api.promotion import PlannedComponentStatus
 from lockflight.api.release import ChartComponent, Release
+from lockflight.policy.common.digests import canonical_digest
 from lockflight.policy.plans.approved_objects import pack_approval
+from lockflight.policy.plans.building import component_plan
 from lockflight.policy.plans.cluster_scoped import ClusterScope
 from lockflight.policy.plans.footprint import data_uses
-from lockflight.policy.plans.plan import component_plan
-from lockflight.policy.plans.secret_values import DeployedValues, pointer_of
-from lockflight.policy.terms.digests import canonical_digest
-from lockflight.policy.terms.plan import Footprint, PlannedComponent, PlanProblem, Revision
+from lockflight.policy.plans.model import Footprint, PlannedComponent, PlanProblem, Revision
+from lockflight.policy.plans.values.secret_values import DeployedValues, pointer_of
 from lockflight.ports.helm import Recorded
 from lockflight.workflow.plans.rendering import PlannedPart
 from lockflight.workflow.runtime.deps import Deps

@@ -12,16 +12,16 @@ from lockflight.api.common import Manifest
 from lockflight.api.promotion import Action
 from lockflight.api.release import Release
 from lockflight.api.removals import Removal
-from lockflight.policy.environments.revisions import revision_for_charts
-from lockflight.policy.environments.targets import obsolete_helm_releases
-from lockflight.policy.live.facts import ref_of
+from lockflight.policy.history.revisions import revision_for_charts
+from lockflight.policy.history.running_revisions import running_revisions
+from lockflight.policy.history.target_status import obsolete_helm_releases
 from lockflight.policy.plans.approved_objects import Objects
 from lockflight.policy.plans.data_objects import KINDS_WITH_DATA, allowed_deletions, object_name
 from lockflight.policy.plans.immutable import revisions_in_place
+from lockflight.policy.plans.model import HelmStatus, PlanProblem, Ref, Revision
 from lockflight.policy.plans.removals import ANY_OBJECT, InPlace, LiveData, ToApply, Transition, owning_stateful_sets
-from lockflight.policy.terms.helm_history import running_revisions
-from lockflight.policy.terms.plan import HelmStatus, PlanProblem, Ref, Revision
-from lockflight.policy.tools.handover import revisions_in_effect
+from lockflight.policy.targets.deployers.handover import revisions_in_effect
+from lockflight.policy.targets.drift.facts import ref_of
 from lockflight.ports.errors import PortError, RefusedError
 from lockflight.workflow.plans.generated import find_fates, keys_of_revision
 from lockflight.workflow.runtime.caches import Planned, RemovalCheck

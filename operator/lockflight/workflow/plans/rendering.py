@@ -13,23 +13,23 @@ from typing import Any, Final
 from lockflight.api import reasons
 from lockflight.api.environment import ValuesSource
 from lockflight.api.release import ChartComponent, Release
-from lockflight.policy.live.facts import is_test_hook
-from lockflight.policy.live.manifest_comparison import affects_pods
 from lockflight.policy.plans import footprint
 from lockflight.policy.plans.approved_objects import PackedApproval, pack_approval, random_names
-from lockflight.policy.plans.argo_hooks import with_helm_hooks
+from lockflight.policy.plans.building import component_plan
 from lockflight.policy.plans.cluster_scoped import ClusterScope
 from lockflight.policy.plans.footprint import data_uses
-from lockflight.policy.plans.generated import generated_keys, merged
+from lockflight.policy.plans.hooks import with_helm_hooks
 from lockflight.policy.plans.images import with_images
-from lockflight.policy.plans.plan import component_plan
+from lockflight.policy.plans.model import DataUse, Footprint, PlannedComponent, PlanProblem
 from lockflight.policy.plans.renderings import Renderings
-from lockflight.policy.plans.stand_ins import SecretsRepeatedError, StandIns, mask_stand_ins, restore_secrets
-from lockflight.policy.plans.values import MergedValues, ValuesSourceError, how_to_create, parse_source
-from lockflight.policy.plans.values_file import merge_values
-from lockflight.policy.snapshot import EffectiveEnvironment
-from lockflight.policy.terms.plan import DataUse, Footprint, PlannedComponent, PlanProblem
-from lockflight.policy.terms.secrecy import hide_secrets, secrets_among
+from lockflight.policy.plans.values.file import merge_values
+from lockflight.policy.plans.values.generated import generated_keys, merged
+from lockflight.policy.plans.values.merging import MergedValues, ValuesSourceError, how_to_create, parse_source
+from lockflight.policy.plans.values.secrecy import hide_secrets, secrets_among
+from lockflight.policy.plans.values.stand_ins import SecretsRepeatedError, StandIns, mask_stand_ins, restore_secrets
+from lockflight.policy.promotions.gate_input import EffectiveEnvironment
+from lockflight.policy.targets.drift.facts import is_test_hook
+from lockflight.policy.targets.drift.manifest_comparison import affects_pods
 from lockflight.ports.helm import HelmJob, RenderError
 from lockflight.workflow.runtime.deps import Deps
 

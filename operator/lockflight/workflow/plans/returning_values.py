@@ -8,11 +8,11 @@ from collections.abc import Mapping, Sequence
 from lockflight.api import reasons
 from lockflight.api.configuration import ReturningValues
 from lockflight.api.release import Release
-from lockflight.policy.environments.configuration import Values, ValuesOverTime, returning_values
-from lockflight.policy.environments.revisions import earlier_revisions, newest_revision
-from lockflight.policy.plans.values import ValuesSourceError, merge_layers
-from lockflight.policy.snapshot import EffectiveEnvironment, PartialInput
-from lockflight.policy.terms.plan import Footprint, PlanProblem, Revision
+from lockflight.policy.history.revisions import earlier_revisions, newest_revision
+from lockflight.policy.plans.model import Footprint, PlanProblem, Revision
+from lockflight.policy.plans.values.merging import ValuesSourceError, merge_layers
+from lockflight.policy.plans.values.pending import Values, ValuesOverTime, returning_values
+from lockflight.policy.promotions.gate_input import EffectiveEnvironment, PartialInput
 from lockflight.ports.errors import GoneError, PortError
 from lockflight.workflow.plans.rendering import Source, read_sources
 from lockflight.workflow.runtime.deps import Deps

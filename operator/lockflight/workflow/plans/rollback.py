@@ -1,4 +1,4 @@
-"""The plan of a rollback: exactly what it applies. ``policy/environments/rollback.py`` says how that is decided.
+"""The plan of a rollback: exactly what it applies. ``policy/promotions/rollback.py`` says how that is decided.
 
 A change and its promotion both get their plan here. The execution restores the revision of each component that
 ``Plan.rollback`` does not list as rendered.
@@ -16,21 +16,18 @@ from lockflight.api.deployer import tool_in
 from lockflight.api.environment import Environment
 from lockflight.api.release import WITHHELD, ChartComponent, Release
 from lockflight.api.rollbacks import RollbackWay, SecretsFate
-from lockflight.policy.environments.rollback import (
-    Return,
-    RollbackOrder,
-    returns_of,
-    running_before,
-    why_revisions_return,
-)
+from lockflight.policy.common.digests import canonical_digest
 from lockflight.policy.plans.adoption import withholds_secrets
 from lockflight.policy.plans.approved_objects import Objects
 from lockflight.policy.plans.cluster_scoped import defined_apis
 from lockflight.policy.plans.hooks import runs_in_rollback
 from lockflight.policy.plans.images import images_of
 from lockflight.policy.plans.immutable import kind_and_name
-from lockflight.policy.plans.release_values import by_path
-from lockflight.policy.plans.secret_values import (
+from lockflight.policy.plans.model import Plan, PlanProblem, Revision
+from lockflight.policy.plans.values.file import merge_values
+from lockflight.policy.plans.values.merging import ValuesSourceError, merge_layers
+from lockflight.policy.plans.values.of_release import by_path
+from lockflight.policy.plans.values.secret_values import (
     DeployedValues,
     Leaves,
     changed_generated,
@@ -41,13 +38,16 @@ from lockflight.policy.plans.secret_values import (
     pointer_of,
     rollback_way,
 )
-from lockflight.policy.plans.stand_ins import SecretsRepeatedError, StandIns, find_unapproved_difference
-from lockflight.policy.plans.values import ValuesSourceError, merge_layers
-from lockflight.policy.plans.values_file import merge_values
-from lockflight.policy.snapshot import EffectiveEnvironment
-from lockflight.policy.terms.digests import canonical_digest
-from lockflight.policy.terms.plan import Plan, PlanProblem, Revision
-from lockflight.policy.terms.progress import DONE_WAVE_STATES
+from lockflight.policy.plans.values.stand_ins import SecretsRepeatedError, StandIns, find_unapproved_difference
+from lockflight.policy.promotions.gate_input import EffectiveEnvironment
+from lockflight.policy.promotions.progress import DONE_WAVE_STATES
+from lockflight.policy.promotions.rollback import (
+    Return,
+    RollbackOrder,
+    returns_of,
+    running_before,
+    why_revisions_return,
+)
 from lockflight.ports.charts import ChartError
 from lockflight.ports.errors import PortError, RefusedError
 from lockflight.ports.helm import RenderError

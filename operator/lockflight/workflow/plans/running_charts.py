@@ -8,12 +8,12 @@ from collections.abc import Mapping, Sequence
 from dataclasses import replace
 
 from lockflight.api.release import Release
+from lockflight.policy.history.running_revisions import running_revision
 from lockflight.policy.plans.cluster_scoped import defined_apis
 from lockflight.policy.plans.footprint import rendered_objects
-from lockflight.policy.plans.stand_ins import SecretsRepeatedError, restore_secrets
-from lockflight.policy.snapshot import ApplicationReleases
-from lockflight.policy.terms.helm_history import running_revision
-from lockflight.policy.terms.plan import Footprint, PlannedComponent, RenderedObject, Revision
+from lockflight.policy.plans.model import Footprint, PlannedComponent, RenderedObject, Revision
+from lockflight.policy.plans.values.stand_ins import SecretsRepeatedError, restore_secrets
+from lockflight.policy.promotions.gate_input import ApplicationReleases
 from lockflight.ports.errors import PortError
 from lockflight.ports.helm import RenderError
 from lockflight.workflow.plans.planning import pull_chart, render_job

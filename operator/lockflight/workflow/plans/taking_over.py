@@ -14,14 +14,14 @@ from lockflight.api.common import Manifest
 from lockflight.api.promotion import Promotion
 from lockflight.api.release import Release
 from lockflight.api.schema import at
-from lockflight.policy.live.facts import ref_of
-from lockflight.policy.live.ownership import owner_of
+from lockflight.policy.history.running_revisions import is_complete
+from lockflight.policy.plans.model import PlanProblem, Ref, Revision
 from lockflight.policy.plans.removals import is_among_objects
-from lockflight.policy.terms.helm_history import is_complete
-from lockflight.policy.terms.plan import PlanProblem, Ref, Revision
-from lockflight.policy.terms.status_text import join_names
-from lockflight.policy.tools.artifact import is_kept
-from lockflight.policy.tools.outside import runs_once
+from lockflight.policy.promotions.status_text import join_names
+from lockflight.policy.targets.deployers.artifact import is_kept
+from lockflight.policy.targets.deployers.outside import runs_once
+from lockflight.policy.targets.drift.facts import ref_of
+from lockflight.policy.targets.drift.ownership import owner_of
 from lockflight.ports.errors import PortError, RefusedError
 from lockflight.workflow.plans.removals import objects_by_helm_release
 from lockflight.workflow.runtime.caches import Planned

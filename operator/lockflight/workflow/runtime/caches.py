@@ -15,12 +15,11 @@ from lockflight.api.replacing import ImmutableChange
 from lockflight.memory import MIB
 from lockflight.memory.caches import Packed, SizedCache
 from lockflight.memory.large_work import make_room
+from lockflight.policy.history.running_revisions import running_revisions
 from lockflight.policy.plans import footprint
 from lockflight.policy.plans.approved_objects import ApprovedObjects, Objects, PackedApproval
 from lockflight.policy.plans.images import PlannedImages
-from lockflight.policy.plans.stand_ins import NO_STAND_INS, StandIns
-from lockflight.policy.terms.helm_history import running_revisions
-from lockflight.policy.terms.plan import (
+from lockflight.policy.plans.model import (
     Footprint,
     Plan,
     PlannedComponent,
@@ -29,7 +28,8 @@ from lockflight.policy.terms.plan import (
     Revision,
     helm_labels,
 )
-from lockflight.policy.terms.secrecy import secrets_among
+from lockflight.policy.plans.values.secrecy import secrets_among
+from lockflight.policy.plans.values.stand_ins import NO_STAND_INS, StandIns
 from lockflight.ports.charts import PulledChart
 from lockflight.ports.errors import PortError
 from lockflight.ports.helm import Helm, HelmJob, Recorded

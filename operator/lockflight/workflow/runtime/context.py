@@ -9,10 +9,10 @@ from lockflight.api.common import Tier
 from lockflight.api.environment import Environment
 from lockflight.api.git_servers import GitServerEntry
 from lockflight.api.profiles import PodAdditions
-from lockflight.policy.access.profiles import STATELESS_KINDS
-from lockflight.policy.analysis.servers import MetricsServer
-from lockflight.policy.terms.persons import BUILT_IN, Persons
-from lockflight.policy.terms.references import applications_in
+from lockflight.policy.approvals.persons import BUILT_IN, Persons
+from lockflight.policy.promotions.analysis.servers import MetricsServer
+from lockflight.policy.rules.unknown_names import applications_in
+from lockflight.policy.targets.access.profiles import STATELESS_KINDS
 from lockflight.workflow.runtime.store import Store
 
 

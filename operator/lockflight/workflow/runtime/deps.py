@@ -12,7 +12,7 @@ from typing import Any
 
 from lockflight.memory.large_work import LargeWork
 from lockflight.memory.places import Places
-from lockflight.policy.access.selftest import AdmissionStatus, PolicyComparison
+from lockflight.policy.targets.access.selftest import AdmissionStatus, PolicyComparison
 from lockflight.ports.audit import Audit, DocumentArchive
 from lockflight.ports.charts import Charts, Images, NoImages, NoSignatures, Signatures
 from lockflight.ports.clusters import Clusters, NoClusters, NoTokens, Tokens
@@ -128,7 +128,7 @@ class Deps:
     free_worker: Callable[[], None] = lambda: None
     """Called before waiting for something slow, so that the work queue processes other objects meanwhile."""
     self_test: SelfTestResults = field(default_factory=SelfTestResults)
-    """Written only by gather/selftest.py."""
+    """Written only by targets/access/selftest.py."""
     executions: Executions = field(default_factory=Executions)
     comparisons: Comparisons = field(default_factory=Comparisons)
     drift: DriftResults = field(default_factory=DriftResults)

@@ -5,7 +5,7 @@ import structlog
 from lockflight.api import reasons
 from lockflight.api.auditrecord import AuditRecord
 from lockflight.api.common import condition, merge
-from lockflight.policy.terms.internal_errors import describe_exception, internal_error_of
+from lockflight.policy.common.internal_errors import describe_exception, internal_error_of
 from lockflight.ports.errors import PortError
 from lockflight.workflow.runtime.deps import Deps
 from lockflight.workflow.runtime.keys import Key

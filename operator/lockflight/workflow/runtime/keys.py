@@ -25,16 +25,16 @@ from lockflight.api.promotion import Phase, Promotion
 from lockflight.api.release import Release
 from lockflight.api.releasecalendar import ReleaseCalendar
 from lockflight.api.standardchange import StandardChange
-from lockflight.policy.analysis.rules import invalid_queries
+from lockflight.policy.changes.debts import open_debts
 from lockflight.policy.changes.emergency import environments_with_debts
-from lockflight.policy.changes.fixes.undoing import is_fix
-from lockflight.policy.environments.queue import gates_seen_by_peers
-from lockflight.policy.environments.soak_time import interruptions_of
-from lockflight.policy.environments.urgency import is_emergency
-from lockflight.policy.terms.companions import has_ended, is_open
-from lockflight.policy.terms.debts import open_debts
-from lockflight.policy.terms.undone_text import awaiting_acceptance
-lazy from lockflight.policy.promotion.obstacles import gates_closed_despite_approval
+from lockflight.policy.history.soak_time import interruptions_of
+from lockflight.policy.promotions.analysis.rules import invalid_queries
+from lockflight.policy.promotions.queue import gates_seen_by_peers
+from lockflight.policy.promotions.urgency import is_emergency
+from lockflight.policy.releases.fixes.undoing import is_fix
+from lockflight.policy.releases.fixes.undone_text import awaiting_acceptance
+from lockflight.policy.releases.groups import has_ended, is_open
+lazy from lockflight.policy.gates.in_advance.obstacles import gates_closed_despite_approval
 
 NAMESPACE = "Namespace"
 """A key kind that is not a Lockflight kind; its namespace is empty."""

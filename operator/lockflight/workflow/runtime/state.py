@@ -13,17 +13,17 @@ from lockflight.api.promotion import Promotion
 from lockflight.memory import MIB
 from lockflight.memory.caches import PackedCache, SizedCache, size_of
 from lockflight.memory.places import Work, current_work, working_for
-from lockflight.policy.access.guard import BreakGlassSession, TargetNamespace
-from lockflight.policy.access.rbac import Holding
-from lockflight.policy.access.selftest import AdmissionStatus
-from lockflight.policy.analysis.servers import MetricsServer
 from lockflight.policy.changes.unauthorized import Finding
-from lockflight.policy.live.expected import ExpectedObject
-from lockflight.policy.live.health import Workloads
-from lockflight.policy.live.manifest_comparison import Difference, Drift
-from lockflight.policy.observed import Observed
-from lockflight.policy.terms.plan import PlanProblem, Ref
-from lockflight.policy.terms.references import Named
+from lockflight.policy.plans.model import PlanProblem, Ref
+from lockflight.policy.promotions.analysis.servers import MetricsServer
+from lockflight.policy.promotions.observed import Observed
+from lockflight.policy.rules.unknown_names import Named
+from lockflight.policy.targets.access.guard import BreakGlassSession, TargetNamespace
+from lockflight.policy.targets.access.rbac import Holding
+from lockflight.policy.targets.access.selftest import AdmissionStatus
+from lockflight.policy.targets.drift.expected import ExpectedObject
+from lockflight.policy.targets.drift.manifest_comparison import Difference, Drift
+from lockflight.policy.targets.health.judgment import Workloads
 from lockflight.workflow.runtime.keys import Key
 
 TargetKey = tuple[str, str]

@@ -9,10 +9,10 @@ from lockflight.api.common import Schema, shortened
 from lockflight.api.models import Living, Rule
 from lockflight.api.promotion import Promotion, PromotionStatus
 from lockflight.policy.approvals.replanning import Planned, with_replanning
-from lockflight.policy.promotion.attesting import how_to_attest
+from lockflight.policy.common.long_lists import within_limits
+from lockflight.policy.promotions.attesting import how_to_attest
 from lockflight.policy.steps.order import for_status
 from lockflight.policy.steps.started import steps_while_running
-from lockflight.policy.terms.long_lists import within_limits
 from lockflight.ports.errors import PortError
 from lockflight.workflow.runtime.deps import Deps
 from lockflight.workflow.runtime.keys import Key

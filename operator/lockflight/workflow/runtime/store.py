@@ -1,6 +1,6 @@
 """An in-memory cache of all watched objects, with indexes.
 
-It can be stale: before anything irreversible, gather/confirm.py compares it with the API server.
+It can be stale: before anything irreversible, gates/confirm.py compares it with the API server.
 
 It notes what each reconciliation reads, also if nothing was found, and repeats that when one of these objects changes.
 A list of triggers would need an entry for every read, and a missing one would leave a release waiting. So read through
@@ -21,10 +21,10 @@ from lockflight.api.promotion import Promotion, VerificationStatus
 from lockflight.api.release import Boarded, Chart, Obstacle, Release, ResolvedComponent, Source
 from lockflight.api.restored import server_uid
 from lockflight.memory.sharing import Sharing
-from lockflight.policy.access.guard import TargetNamespace
-from lockflight.policy.analysis.watch import is_monitored, without_measurements
-from lockflight.policy.snapshot import ApplicationReleases, TargetPromotions
-from lockflight.policy.terms.request import Request
+from lockflight.policy.common.request import Request
+from lockflight.policy.promotions.analysis.watch import is_monitored, without_measurements
+from lockflight.policy.promotions.gate_input import ApplicationReleases, TargetPromotions
+from lockflight.policy.targets.access.guard import TargetNamespace
 from lockflight.workflow.runtime.keys import (
     NAMESPACE,
     Index,

@@ -3,8 +3,8 @@
 from pathlib import Path
 from tempfile import NamedTemporaryFile
 
-from lockflight.cli.readers.files import read_file
-from lockflight.cli.readers.kinds import Format
+from lockflight.readers.reports.files import read_file
+from lockflight.readers.reports.kinds import Format
 
 
 def _read(data, format_):

@@ -6,9 +6,9 @@ from pathlib import Path
 
 import pytest
 
-from lockflight.cli.readers import judge
-from lockflight.cli.readers.files import read_source
-from lockflight.cli.readers.text import ReportError
+from lockflight.readers.reports import judge
+from lockflight.readers.reports.files import read_source
+from lockflight.readers.reports.text import ReportError
 
 JUNIT = '<testsuite><testcase name="a"/></testsuite>'
 DATA = '{"payment": "p-1", "status": "FAILED"}'

@@ -7,11 +7,11 @@ from pathlib import Path
 
 import pytest
 
-from lockflight.cli.readers import jmeter, judge
-from lockflight.cli.readers.files import read_source
-from lockflight.cli.readers.kinds import Format
-from lockflight.cli.readers.text import ReportError
-from lockflight.cli.readers.totals import Totals
+from lockflight.readers.reports import jmeter, judge
+from lockflight.readers.reports.files import read_source
+from lockflight.readers.reports.kinds import Format
+from lockflight.readers.reports.text import ReportError
+from lockflight.readers.reports.totals import Totals
 from tests.unit.cli import fakes
 from tests.unit.cli.fakes import FakeApi
 from tests.unit.cli.readers.test_junit import OK, case, failsafe, suite

@@ -2,10 +2,10 @@
 
 import pytest
 
-from lockflight.cli.readers import xml_stream
-from lockflight.cli.readers.files import count_tests
-from lockflight.cli.readers.text import ReportError
-from lockflight.cli.readers.totals import Totals
+from lockflight.readers.reports import xml_stream
+from lockflight.readers.reports.files import count_tests
+from lockflight.readers.reports.text import ReportError
+from lockflight.readers.reports.totals import Totals
 from tests.unit.cli.readers import parse_junit
 
 OK = '<testcase name="a"/>'

@@ -9,9 +9,9 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
-from lockflight.cli.readers import json_stream
-from lockflight.cli.readers.sarif import count_findings
-from lockflight.cli.readers.text import ReportError
+from lockflight.readers.reports import json_stream
+from lockflight.readers.reports.sarif import count_findings
+from lockflight.readers.reports.text import ReportError
 from tests.exploring import examples
 from tests.unit.cli.readers import parse_junit, parse_sarif, test_junit, test_sarif
 from tests.unit.cli.readers.test_sarif import invoked, log, override, run

@@ -7,9 +7,9 @@ from itertools import chain, repeat
 
 import pytest
 
-from lockflight.cli.readers import sarif
-from lockflight.cli.readers.sarif import count_findings
-from lockflight.cli.readers.text import ReportError
+from lockflight.readers.reports import sarif
+from lockflight.readers.reports.sarif import count_findings
+from lockflight.readers.reports.text import ReportError
 from tests.unit.cli.readers import parse_sarif
 
 

@@ -6,9 +6,9 @@ from datetime import UTC, datetime
 import pytest
 
 from lockflight.api.scans import MAX_LISTED_FINDINGS
-from lockflight.cli.readers.scans import read_scan
-from lockflight.cli.readers.text import ReportError
-from lockflight.policy.scans.findings import describe_findings
+from lockflight.policy.supply_chain.scans.findings import describe_findings
+from lockflight.readers.reports.scans import read_scan
+from lockflight.readers.reports.text import ReportError
 from tests.scans import DIGEST, grype, trivy
 
 FINDINGS = {"CVE-1": "Critical", "CVE-2": "Low", "CVE-3": "Unknown"}

@@ -4,9 +4,9 @@ import pytest
 
 from lockflight.api.changerequest import ChangePhase
 from lockflight.api.promotion import Phase, SignOff
-from lockflight.insight.views.train import Standing
-from lockflight.operations.errors import NotFoundError, UnreachableError
-from lockflight.operations.train.listing import Listing, Outcome, carry_out
+from lockflight.insight.calendar.train import Standing
+from lockflight.operations.calendar.train.listing import Listing, Outcome, carry_out
+from lockflight.operations.common.errors import NotFoundError, UnreachableError
 from tests.unit.policy.builders import NOW, PLAN_DIGEST, approval, digest, environment, hours, passage, reviewed, use
 
 from .trains import API, LEDGER, WEB, Scene, aboard, build, cases, changed, edited, promoted, raising, setback

@@ -7,10 +7,10 @@ import pytest
 
 from lockflight.api.changerequest import ChangePhase
 from lockflight.api.promotion import Phase
-from lockflight.insight.views.train import Standing
-from lockflight.operations.errors import ForbiddenError, InputError
-from lockflight.operations.freezes import wall_clock
-from lockflight.operations.train.listing import Outcome
+from lockflight.insight.calendar.train import Standing
+from lockflight.operations.calendar.freezes import wall_clock
+from lockflight.operations.calendar.train.listing import Outcome
+from lockflight.operations.common.errors import ForbiddenError, InputError
 from tests.unit.policy.builders import NOW, ROOT, digest, use
 
 from .trains import API, CALENDAR, LEDGER, TRAIN, WEB, Scene, aboard, build, cases, changed, edited, promoted, stop

@@ -6,10 +6,10 @@ import pytest
 
 from lockflight.api.changerequest import ChangePhase
 from lockflight.api.health import HealthState
-from lockflight.operations.errors import CliError, ForbiddenError, InputError, NotFoundError, UnreachableError
-from lockflight.operations.train.listing import Item, Listing, Outcome, carry_out, read_listing
-from lockflight.operations.train.steps import STEPS
-from lockflight.operations.train.topics import health_topics, topics_of
+from lockflight.operations.calendar.train.listing import Item, Listing, Outcome, carry_out, read_listing
+from lockflight.operations.calendar.train.steps import STEPS
+from lockflight.operations.calendar.train.topics import health_topics, topics_of
+from lockflight.operations.common.errors import CliError, ForbiddenError, InputError, NotFoundError, UnreachableError
 from lockflight.policy.history.outcome import State
 from tests.unit.policy.builders import NOW, PLAN_DIGEST, digest, environment, hours
 

@@ -7,10 +7,10 @@ import pytest
 
 from lockflight.api.kinds import BY_NAME
 from lockflight.cli.app import App
-from lockflight.insight.stack_objects import StackObjects
-from lockflight.insight.views.train import Passenger, Standing, TrainView, find_train
-from lockflight.operations.train.listing import Listing, Member, Train, carry_out
-from lockflight.operations.train.steps import STEPS
+from lockflight.insight.calendar.train import Passenger, Standing, TrainView, find_train
+from lockflight.insight.steps.stack_objects import StackObjects
+from lockflight.operations.calendar.train.listing import Listing, Member, Train, carry_out
+from lockflight.operations.calendar.train.steps import STEPS
 from lockflight.policy.history.outcome import Outcome, State
 from tests.unit.cli.fakes import FakeApi
 from tests.unit.policy import builders

@@ -7,9 +7,9 @@ from lockflight.api.changerequest import Observed
 from lockflight.api.common import RoleCount, condition
 from lockflight.api.promotion import WaveStatus
 from lockflight.api.tickets import ChangeSystemUse, TicketReading, TicketRecord
-from lockflight.policy.environments.effective import merge_baseline
+from lockflight.policy.approvals.rights import AssumedRights
 from lockflight.policy.gates import evaluate_one
-from lockflight.policy.terms.rights import AssumedRights
+from lockflight.policy.rules.effective import merge_baseline
 from tests.unit.policy.builders import FIVE, NOW, ONE_HOUR_AGO, PLAN_DIGEST, change, environment, hours, world
 
 SECOND = timedelta(seconds=1)

@@ -15,13 +15,13 @@ from lockflight.api.failures import MAX_EARLIER_FAILURES, EarlierEvents, Evidenc
 from lockflight.api.history import EventType, HistoryEvent
 from lockflight.api.promotion import Phase, SignOff
 from lockflight.api.release_record import AdverseEvent, RecordedPromotion
-from lockflight.policy.account.outcome import untold_setbacks
-from lockflight.policy.approvals import lasting
 from lockflight.policy.audit.chain import AuditEntry
-from lockflight.policy.changes import adverse
-from lockflight.policy.changes.story import story_of
+from lockflight.policy.changes import adverse_events as adverse
+from lockflight.policy.changes.account.outcome import untold_setbacks
+from lockflight.policy.changes.background.text import story_of
 from lockflight.policy.history.deployment import Deployment
 from lockflight.policy.history.outcome import Outcome, State
+from lockflight.policy.releases import lasting_record
 from tests.unit.policy.builders import (
     FIVE,
     IMAGE,
@@ -254,12 +254,15 @@ def record(action, **facts):
     ],
 )
 def test_a_lasting_rejection_comes_from_a_person_or_a_ticket(action, what, rejects):
-    assert lasting.is_rejection(AuditEntry(action, lasting.digest_subject(release()), facts={"event": what})) is rejects
+    assert (
+        lasting_record.is_rejection(AuditEntry(action, lasting_record.digest_subject(release()), facts={"event": what}))
+        is rejects
+    )
 
 
 def test_a_lasting_hold_ends_with_the_next_record():
-    assert lasting.recorded_hold(record(AuditAction.PUT_ON_HOLD, comment="wait")).reason == "wait"
-    assert lasting.recorded_hold(record(AuditAction.RESUMED)) is lasting.recorded_hold(None) is None
+    assert lasting_record.recorded_hold(record(AuditAction.PUT_ON_HOLD, comment="wait")).reason == "wait"
+    assert lasting_record.recorded_hold(record(AuditAction.RESUMED)) is lasting_record.recorded_hold(None) is None
 
 
 def reported(*results):
@@ -268,22 +271,26 @@ def reported(*results):
 
 
 def test_lasting_failures_are_recorded_when_they_change_and_a_replacement_stays():
-    first = record(AuditAction.EVIDENCE_FAILED, **lasting.failures_entry(reported("Failed"), None).facts)
-    second = record(AuditAction.EVIDENCE_FAILED, **lasting.failures_entry(reported("Failed", "Passed"), first).facts)
-    assert [each.replaced_by for last in (first, second) for each in lasting.recorded_failures(last)] == [
+    first = record(AuditAction.EVIDENCE_FAILED, **lasting_record.failures_entry(reported("Failed"), None).facts)
+    second = record(
+        AuditAction.EVIDENCE_FAILED, **lasting_record.failures_entry(reported("Failed", "Passed"), first).facts
+    )
+    assert [each.replaced_by for last in (first, second) for each in lasting_record.recorded_failures(last)] == [
         None,
         "Passed",
     ]
     for made, last in ((reported(), None), (reported("Failed"), first), (reported("Failed"), second)):
-        assert lasting.failures_entry(made, last) is None
+        assert lasting_record.failures_entry(made, last) is None
 
 
 def test_lasting_failures_return_to_a_release_unless_it_has_them_and_those_that_stand_are_kept_first():
-    own = lasting.recorded_failures(record(None, **lasting.failures_entry(reported("Failed"), None).facts))
-    assert lasting.with_earlier_failures(reported("Failed"), own).status.earlier_failures is None
-    standing = lasting.with_earlier_failures(reported("Passed"), own)
+    own = lasting_record.recorded_failures(
+        record(None, **lasting_record.failures_entry(reported("Failed"), None).facts)
+    )
+    assert lasting_record.with_earlier_failures(reported("Failed"), own).status.earlier_failures is None
+    standing = lasting_record.with_earlier_failures(reported("Passed"), own)
     replaced = [EvidenceFailure(id=f"n{n}", type="load", replaced_by="Passed") for n in range(MAX_EARLIER_FAILURES)]
-    assert lasting.with_earlier_failures(standing, replaced).status.earlier_failures[-1] == own[0].with_fields(
+    assert lasting_record.with_earlier_failures(standing, replaced).status.earlier_failures[-1] == own[0].with_fields(
         older_entries=1
     )
 
@@ -356,10 +363,10 @@ def test_a_lasting_proof_has_the_times_and_images_on_record_but_no_sign_off(star
         "started_at": ago(2),
         "verified_at": NOW,
     }
-    proof = lasting.earlier_passage(RecordedPromotion.model_construct(**facts), FIVE[3], start).as_passage()
+    proof = lasting_record.earlier_passage(RecordedPromotion.model_construct(**facts), FIVE[3], start).as_passage()
     assert (proof.deployed_at, proof.verified_at, proof.signed_off_at, proof.images) == (ago(2), NOW, None, images)
 
 
 def test_the_subjects_of_lasting_records_keep_the_names_under_which_they_are_stored():
-    assert lasting.digest_subject(release()).uid == "910365586a0fa1950776eca6a86d23d5"
-    assert lasting.rejection_subject(release(), "production").uid == "907b1d1e052dcda22e3a97ced3a9a5fd"
+    assert lasting_record.digest_subject(release()).uid == "910365586a0fa1950776eca6a86d23d5"
+    assert lasting_record.rejection_subject(release(), "production").uid == "907b1d1e052dcda22e3a97ced3a9a5fd"

@@ -9,12 +9,12 @@ from lockflight.api.artifacts import CheckedArtifact
 from lockflight.api.changerequest import ChangePhase
 from lockflight.api.environment_rules import DATA_CLASS_LABEL, AccessLevel
 from lockflight.api.promotion import Phase
-from lockflight.policy.access.ladder import Ladder
-from lockflight.policy.access.rbac import Holding, RbacSubject
 from lockflight.policy.gates.provenance import evaluate_debt
-from lockflight.policy.live.manifest_comparison import Drift
-from lockflight.policy.observed import RelatedApplication
-from lockflight.policy.terms.plan import DataUse, HelmStatus, Ref
+from lockflight.policy.plans.model import DataUse, HelmStatus, Ref
+from lockflight.policy.promotions.observed import RelatedApplication
+from lockflight.policy.targets.access.ladder import Ladder
+from lockflight.policy.targets.access.rbac import Holding, RbacSubject
+from lockflight.policy.targets.drift.manifest_comparison import Drift
 from tests.unit.policy.builders import (
     BEFORE,
     FIVE,

@@ -10,8 +10,8 @@ from lockflight.api.changerequest import ChangePhase, ChangePlan
 from lockflight.api.common import RiskLevel
 from lockflight.api.environment_rules import Debt
 from lockflight.api.promotion import Outcome, Phase
-from lockflight.policy.terms.digests import change_base, change_digest
-from lockflight.policy.terms.plan import PlannedCanary, PlanProblem
+from lockflight.policy.common.digests import change_base, change_digest
+from lockflight.policy.plans.model import PlannedCanary, PlanProblem
 from tests.unit.policy.builders import (
     FIVE,
     NOW,

@@ -23,8 +23,8 @@ from lockflight.policy.approvals.required import (
     rules_needing_approval,
 )
 from lockflight.policy.approvals.train_window import TrainWindow
-from lockflight.policy.environments.effective import merge_baseline
-from lockflight.policy.terms.baselines import baseline_for_tier
+from lockflight.policy.rules.baselines import baseline_for_tier
+from lockflight.policy.rules.effective import merge_baseline
 from tests.unit.policy.builders import (
     EVERYBODY,
     FIVE,

@@ -13,17 +13,17 @@ from lockflight.api.common import ChangeType
 from lockflight.api.environment_rules import Debt
 from lockflight.api.promotion import Action, GateStatus, Phase, VerificationStatus
 from lockflight.api.reviews import ReviewedRange, ReviewException
-from lockflight.policy.approvals.ballot import Authority
+from lockflight.policy.approvals.counting import Authority
 from lockflight.policy.approvals.decisions import change_approvals
+from lockflight.policy.approvals.persons import BUILT_IN
 from lockflight.policy.changes import emergency as rules
-from lockflight.policy.environments.effective import merge_baseline
-from lockflight.policy.environments.settings import emergency_terms
+from lockflight.policy.changes.debts import acceptance
+from lockflight.policy.common.verdicts import NamedVerdict, SkippedGate, denied, not_applicable, passed, waiting
 from lockflight.policy.gates import GATES, evaluate_all, evaluate_as_approved, may_read_secrets
 from lockflight.policy.gates.bypass import earlier_sign_offs, emergency_bypass, skips
-from lockflight.policy.snapshot import Owed
-from lockflight.policy.terms.debts import acceptance
-from lockflight.policy.terms.persons import BUILT_IN
-from lockflight.policy.terms.verdicts import NamedVerdict, SkippedGate, denied, not_applicable, passed, waiting
+from lockflight.policy.promotions.gate_input import Owed
+from lockflight.policy.rules.effective import merge_baseline
+from lockflight.policy.rules.tightening import emergency_terms
 from tests.unit.policy.builders import (
     EVERYBODY,
     IMAGE,

@@ -10,13 +10,13 @@ from lockflight.api.failures import EvidenceFailure
 from lockflight.api.promotion import Outcome
 from lockflight.api.reviews import GapCause, ReviewedRange, ReviewException, SourceReading
 from lockflight.api.scans import Scan
-from lockflight.policy.approvals import evidence
-from lockflight.policy.approvals.failures import evidence_failures, replaced_failures
-from lockflight.policy.gates import reviews
-from lockflight.policy.gates.scans import with_scans
-from lockflight.policy.terms.git_links import repository_name
-from lockflight.policy.terms.rights import Signer, TrustedSignature, UntrustedSignature
-from lockflight.policy.terms.verdicts import denied, not_applicable, passed, waiting
+from lockflight.policy.approvals.rights import Signer, TrustedSignature, UntrustedSignature
+from lockflight.policy.common.verdicts import denied, not_applicable, passed, waiting
+from lockflight.policy.gates import evidence as reviews
+from lockflight.policy.gates.evidence import with_scans
+from lockflight.policy.releases import evidence
+from lockflight.policy.releases.failed_evidence import evidence_failures, replaced_failures
+from lockflight.policy.supply_chain.git import repository_name
 from tests.scans import stored_findings
 from tests.unit.policy.builders import EVERYBODY, NOW, altered, digest, environment, promotion, release, world
 from tests.unit.policy.tables.cases import ROBOT, SECOND, ago, judge, with_status, without_roles

@@ -7,12 +7,12 @@ from lockflight.api.evidence import EvidenceWord
 from lockflight.api.failures import EarlierFailure
 from lockflight.api.promotion import Attestation, Phase, StepStatus, VerificationStatus
 from lockflight.formats.digests import with_added_rules
-from lockflight.policy.analysis.servers import MetricsServer
-from lockflight.policy.approvals import external
 from lockflight.policy.approvals.context import context_digest, known_failures
-from lockflight.policy.approvals.failures import earlier_failure, replaced_failures
-from lockflight.policy.terms.plan import PlannedStep
-from lockflight.policy.terms.progress import authorized_step
+from lockflight.policy.plans.model import PlannedStep
+from lockflight.policy.promotions import external_steps as external
+from lockflight.policy.promotions.analysis.servers import MetricsServer
+from lockflight.policy.promotions.progress import authorized_step
+from lockflight.policy.releases.failed_evidence import earlier_failure, replaced_failures
 from tests.unit.policy.builders import (
     EVERYBODY,
     NOW,

@@ -15,9 +15,9 @@ from lockflight.policy.approvals.coverage import (
     coverage_of_target,
     running_versions,
 )
-from lockflight.policy.changes.fixes.undoing import Build
-from lockflight.policy.changes.hotfix import back_merge, back_merged_condition, count_hotfixes, hotfix_approvals
-from lockflight.policy.terms.plan import HelmStatus
+from lockflight.policy.plans.model import HelmStatus
+from lockflight.policy.releases.fixes.undoing import Build
+from lockflight.policy.releases.routes.hotfix import back_merge, back_merged_condition, count_hotfixes, hotfix_approvals
 from tests.unit.policy.builders import FIVE, NOW, altered, calendar, change, passage, release, revision, use, world
 from tests.unit.policy.tables.cases import SECOND, ago, by_name, judge, with_status
 

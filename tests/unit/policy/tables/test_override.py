@@ -7,12 +7,12 @@ import pytest
 from lockflight.api import reasons
 from lockflight.api.ballots import UncountedDecision
 from lockflight.api.changerequest import ChangePhase
+from lockflight.policy.approvals.counted import approvals_in_status, counted_approvals, decider
 from lockflight.policy.audit.events import RecordedDecision
-from lockflight.policy.changes import override
+from lockflight.policy.calendar import freeze_overrides as override
 from lockflight.policy.changes.authorization import authorization
-from lockflight.policy.changes.counted import approvals_in_status, counted_approvals, decider
+from lockflight.policy.common.verdicts import NamedVerdict, passed
 from lockflight.policy.gates import evaluate
-from lockflight.policy.terms.verdicts import NamedVerdict, passed
 from tests.unit.policy.builders import (
     EMERGENCY,
     FIVE,

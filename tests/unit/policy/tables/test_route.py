@@ -10,11 +10,11 @@ from lockflight.api.environment import TargetStatus
 from lockflight.api.promotion import Outcome, Phase
 from lockflight.api.routes import RouteKind
 from lockflight.policy.approvals.decisions import questions
-from lockflight.policy.changes.asked_route import requested_route
-from lockflight.policy.changes.route import asks_to_skip_lead_time, route_of
-from lockflight.policy.observed import RelatedApplication
-from lockflight.policy.snapshot import Assumption, Destination
-from lockflight.policy.upstream import upstream_path
+from lockflight.policy.history.passed_environments import upstream_path
+from lockflight.policy.promotions.gate_input import Assumption, Destination
+from lockflight.policy.promotions.observed import RelatedApplication
+from lockflight.policy.releases.routes.asked import requested_route
+from lockflight.policy.releases.routes.route import asks_to_skip_lead_time, route_of
 from tests.unit.policy.builders import (
     BEFORE,
     EMERGENCY,

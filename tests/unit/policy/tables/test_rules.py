@@ -10,8 +10,9 @@ from lockflight.api.identities import Identities
 from lockflight.api.in_force import InForce
 from lockflight.formats import spellings
 from lockflight.policy.approvals.decisions import new_rule_approvals, questions
+from lockflight.policy.approvals.persons import Persons
 from lockflight.policy.audit.chain import rule_spec_as_written
-from lockflight.policy.changes.repairs import Repair
+from lockflight.policy.common.digests import canonical_digest
 from lockflight.policy.gates.rules import (
     RuleChange,
     baseline_digest,
@@ -24,8 +25,7 @@ from lockflight.policy.gates.rules import (
     rule_statuses,
     with_metrics_servers,
 )
-from lockflight.policy.terms.digests import canonical_digest
-from lockflight.policy.terms.persons import Persons
+from lockflight.policy.rules.repairs import Repair
 from tests.unit.policy.builders import EVERYBODY, ROOT, approval, calendar, digest, environment, world
 from tests.unit.policy.tables.cases import with_spec, with_status
 

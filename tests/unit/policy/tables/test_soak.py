@@ -4,8 +4,8 @@ import pytest
 
 from lockflight.api import reasons
 from lockflight.api.analysis import Analysis, AnalysisState
-from lockflight.policy.analysis.soak import soak_checks
-from lockflight.policy.snapshot import Assumption
+from lockflight.policy.promotions.analysis.soak import soak_checks
+from lockflight.policy.promotions.gate_input import Assumption
 from tests.unit.policy.builders import NOW, digest, environment, hours, passage, promotion, release
 from tests.unit.policy.tables.cases import SECOND, ago, into, judge, with_status
 

@@ -12,17 +12,17 @@ from lockflight.api.in_force import InForce
 from lockflight.api.promotion import ComponentStatus, HistoryEntry, Outcome, Phase
 from lockflight.api.removals import Removal
 from lockflight.api.replacing import ImmutableChange
-from lockflight.policy.environments.way_back import WayBack
+from lockflight.policy.common.verdicts import NamedVerdict, denied, not_applicable, passed, waiting
 from lockflight.policy.gates import GATES, evaluate_all
 from lockflight.policy.gates.several_clusters import merge_clusters
-from lockflight.policy.live.manifest_comparison import Drift
-from lockflight.policy.promotion.decision import Finish, Start, decide, remediation
-from lockflight.policy.snapshot import Assumption
-from lockflight.policy.terms.plan import HelmStatus, PlannedCanary, PlanProblem
-from lockflight.policy.terms.verdicts import NamedVerdict, denied, not_applicable, passed, waiting
-from lockflight.policy.tools.settings.cron import parse_schedule
-from lockflight.policy.tools.settings.judgment import Effect, Flaw, Judgment
-from lockflight.policy.tools.settings.windows import Window
+from lockflight.policy.gates.start_decision import Finish, Start, decide, remediation
+from lockflight.policy.history.way_back import WayBack
+from lockflight.policy.plans.model import HelmStatus, PlannedCanary, PlanProblem
+from lockflight.policy.promotions.gate_input import Assumption
+from lockflight.policy.targets.deployers.settings.cron import parse_schedule
+from lockflight.policy.targets.deployers.settings.judgment import Effect, Flaw, Judgment
+from lockflight.policy.targets.deployers.settings.windows import Window
+from lockflight.policy.targets.drift.manifest_comparison import Drift
 from tests.unit.policy.builders import (
     FIVE,
     NOW,

@@ -6,10 +6,10 @@ from lockflight.api import reasons
 from lockflight.api.changesystem import ChangeSystem
 from lockflight.api.common import condition
 from lockflight.api.tickets import ChangeSystemUse, ConnectorProblem, TicketApprover
-from lockflight.policy.account.request import request_statements
+from lockflight.policy.changes.account.request import request_statements
 from lockflight.policy.gates.rules import rule_digest
 from lockflight.policy.gates.ticket import last_reading, needs_reading
-from lockflight.policy.snapshot import Assumption
+from lockflight.policy.promotions.gate_input import Assumption
 from tests.unit.policy.builders import NOW, ROOT, approval, change, environment, hours, meta, promotion, world
 from tests.unit.policy.tables.cases import (
     CONNECTOR,

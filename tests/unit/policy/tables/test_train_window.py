@@ -12,8 +12,8 @@ from lockflight.policy.approvals.decisions import change_approvals_for_target
 from lockflight.policy.approvals.train_window import TrainWindow, common_window, train_window_of_target
 from lockflight.policy.calendar.boarding import assign_train, board_late
 from lockflight.policy.calendar.trains import trains
-from lockflight.policy.changes.replacement import current_train, obstacle_to_replacing, with_place
-from lockflight.policy.snapshot import Destination
+from lockflight.policy.promotions.gate_input import Destination
+from lockflight.policy.releases.routes.replacement import current_train, obstacle_to_replacing, with_place
 from tests.unit.policy.builders import (
     BEFORE,
     EVERYBODY,

@@ -10,9 +10,8 @@ from lockflight.api.evidence import EvidenceWord
 from lockflight.api.promotion import Action, Outcome, Phase, SignOff
 from lockflight.api.reviews import SourceReading
 from lockflight.api.routes import RouteStatus
-from lockflight.policy.snapshot import Owed
-from lockflight.policy.terms.persons import BUILT_IN
-from lockflight.policy.upstream import (
+from lockflight.policy.approvals.persons import BUILT_IN
+from lockflight.policy.history.passed_environments import (
     UpstreamPath,
     check_environment,
     check_whole_path,
@@ -24,6 +23,7 @@ from lockflight.policy.upstream import (
     upstream_path,
     withdrawn_sign_off,
 )
+from lockflight.policy.promotions.gate_input import Owed
 from tests.unit.policy.builders import (
     FIVE,
     IMAGE,

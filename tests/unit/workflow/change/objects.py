@@ -9,18 +9,18 @@ from lockflight.api.environment import Environment, TargetStatus
 from lockflight.api.fixes import ApplicationFixes, Fix
 from lockflight.api.release import Release
 from lockflight.api.standardchange import StandardChange
+from lockflight.policy.approvals.persons import BUILT_IN
 from lockflight.policy.audit.chain import AuditEntry
+from lockflight.policy.audit.due_entries import audit_subject
 from lockflight.policy.changes.risk import Risk
+from lockflight.policy.common.digests import release_digest
 from lockflight.policy.plans.adoption import nothing_changes
-from lockflight.policy.records import audit_subject
-from lockflight.policy.terms.digests import release_digest
-from lockflight.policy.terms.persons import BUILT_IN
-from lockflight.policy.terms.plan import PlanProblem, short_digest
+from lockflight.policy.plans.model import PlanProblem, short_digest
 from lockflight.ports.charts import PulledChart
 from lockflight.ports.helm import HelmJob
 from lockflight.workflow.audit.trail import AuditTrail
-from lockflight.workflow.change.assess import Assessment
-from lockflight.workflow.gather.snapshot import effective_environment
+from lockflight.workflow.changes.assess import Assessment
+from lockflight.workflow.gates.stored_input import effective_environment
 from lockflight.workflow.runtime.caches import Planned
 from lockflight.workflow.runtime.keys import key_of
 from tests.fakes import FakeClock, FakeCluster

@@ -10,12 +10,12 @@ from lockflight.api.cluster import Cluster
 from lockflight.api.common import RiskLevel, condition
 from lockflight.api.promotion import Phase
 from lockflight.api.removals import RemovalOptions
-from lockflight.policy.environments.waves import common_digest
-from lockflight.policy.terms.plan import HelmStatus, PlanProblem, RemovedHelmRelease, Revision
+from lockflight.policy.plans.model import HelmStatus, PlanProblem, RemovedHelmRelease, Revision
+from lockflight.policy.promotions.waves import common_digest
 from lockflight.ports.errors import UnreachableError
 from lockflight.ports.helm import Rendered
-from lockflight.workflow.change import assess as module
-from lockflight.workflow.change.assess import add_field_changes, assess
+from lockflight.workflow.changes import assess as module
+from lockflight.workflow.changes.assess import add_field_changes, assess
 from tests.fakes import FakeArtifactSignatures, FakeHelm
 from tests.fakes.helm import rendering
 from tests.unit.policy.builders import (

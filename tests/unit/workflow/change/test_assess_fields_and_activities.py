@@ -12,13 +12,13 @@ from lockflight.api.reviews import Reviews
 from lockflight.formats import digests as former_digests
 from lockflight.policy.changes import risk
 from lockflight.policy.changes.bound_rules import rules_of
+from lockflight.policy.plans.values.secrecy import MASKED
 from lockflight.policy.plans.whole_difference import WholeChange
-from lockflight.policy.terms.secrecy import MASKED
 from lockflight.ports.errors import UnreachableError
 from lockflight.ports.helm import Rendered
-from lockflight.workflow.change import assess as module
-from lockflight.workflow.change.assess import activity_plans, add_field_changes
-from lockflight.workflow.change.authorized import gather_targets
+from lockflight.workflow.changes import assess as module
+from lockflight.workflow.changes.assess import activity_plans, add_field_changes
+from lockflight.workflow.changes.authorized import gather_targets
 from tests.fakes import FakeHelm
 from tests.fakes.helm import rendering
 from tests.unit.policy.builders import (

@@ -5,10 +5,10 @@ import pytest
 from lockflight.api.changerequest import ChangePhase
 from lockflight.api.common import find
 from lockflight.api.promotion import Action
-from lockflight.workflow.change import bulk
-from lockflight.workflow.change.authorized import gather_targets
-from lockflight.workflow.change.reconcile import reconcile
-from lockflight.workflow.change.train import train_of
+from lockflight.workflow.calendar.train import train_of
+from lockflight.workflow.changes import bulk
+from lockflight.workflow.changes.authorized import gather_targets
+from lockflight.workflow.changes.reconcile import reconcile
 from tests.unit.policy.builders import NOW, PLAN_DIGEST, ROOT, calendar, change, freeze, use
 from tests.unit.policy.tables.cases import with_spec, with_status
 from tests.unit.workflow.change.objects import (

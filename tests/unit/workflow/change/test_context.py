@@ -6,7 +6,7 @@ from lockflight.api.auditrecord import AuditAction
 from lockflight.api.changerequest import ChangePlan
 from lockflight.api.promotion import Phase
 from lockflight.policy.approvals.context import context_digest
-from lockflight.workflow.change.context import with_contexts
+from lockflight.workflow.approvals.context import with_contexts
 from tests.unit.policy.builders import PLAN_DIGEST, ROOT, STACK, change, digest, environment, promotion, use
 from tests.unit.policy.tables.cases import with_metadata, with_status
 from tests.unit.workflow.change.objects import MINUTE, edited, effective_of, holding, moved, record

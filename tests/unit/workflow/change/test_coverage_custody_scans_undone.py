@@ -11,11 +11,9 @@ from lockflight.api.release import EarlierPassage
 from lockflight.api.scans import Scan, ScanSummary
 from lockflight.api.services import Departure
 from lockflight.policy.changes.bulk import with_all_targets
-from lockflight.policy.terms.long_lists import within_limits
-from lockflight.workflow.change.coverage import covered_releases
-from lockflight.workflow.change.custody import summarize_custody
-from lockflight.workflow.change.scans import summarize_scans
-from lockflight.workflow.change.undone import with_undone_fixes
+from lockflight.policy.common.long_lists import within_limits
+from lockflight.workflow.changes.contents import covered_releases, summarize_custody, summarize_scans
+from lockflight.workflow.changes.undone import with_undone_fixes
 from tests.unit.policy.builders import (
     IMAGE,
     NOW,

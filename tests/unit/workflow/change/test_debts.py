@@ -9,7 +9,7 @@ from lockflight.api.reviews import SourceReading
 from lockflight.api.scans import Scan
 from lockflight.policy.approvals.decisions import change_approvals
 from lockflight.ports.errors import ConflictError
-from lockflight.workflow.change.debts import debts_of_rollback, owe_metrics, settle_debts
+from lockflight.workflow.changes.debts import debts_of_rollback, owe_metrics, settle_debts
 from tests.fakes import FakeArtifactSignatures
 from tests.unit.policy.builders import (
     EMERGENCY,

@@ -13,9 +13,9 @@ from lockflight.api.promotion import Phase
 from lockflight.api.removals import Removal
 from lockflight.policy.changes.risk import Risk
 from lockflight.policy.plans.difference import PlanDifference, VersionChange, VersionStep
-from lockflight.workflow.change import gather
-from lockflight.workflow.change.gather import gather_change, plans_of, with_later_rollbacks, with_plans
-from lockflight.workflow.rules import reconcile_standard_change
+from lockflight.workflow.changes import gather
+from lockflight.workflow.changes.gather import gather_change, plans_of, with_later_rollbacks, with_plans
+from lockflight.workflow.rules.reconcile import reconcile_standard_change
 from tests.unit.policy.builders import (
     NOW,
     PLAN_DIGEST,

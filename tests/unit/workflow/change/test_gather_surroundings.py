@@ -4,7 +4,7 @@ import pytest
 
 from lockflight.api.changerequest import ChangePhase, Conflict, FreezeInSchedule, Slot
 from lockflight.policy.approvals.train_window import TrainWindow
-from lockflight.workflow.change import gather
+from lockflight.workflow.changes import gather
 from tests.unit.policy.builders import (
     FIVE,
     NOW,

@@ -8,12 +8,12 @@ from lockflight.api.common import Reason
 from lockflight.api.coverage import Coverage
 from lockflight.api.history import ChangeHistory, ChangeTrain, HistoryEvent
 from lockflight.api.promotion import Phase
-from lockflight.policy.approvals.lasting import rejection_subject
 from lockflight.policy.calendar.boarding import assign_train
+from lockflight.policy.releases.lasting_record import rejection_subject
 from lockflight.ports.errors import UnreachableError
 from lockflight.workflow.audit.release_record import seal_adverse_events
 from lockflight.workflow.audit.trail import seal_change
-from lockflight.workflow.change.past import with_past
+from lockflight.workflow.changes.background import with_past
 from lockflight.workflow.runtime.keys import key_of
 from tests.unit.policy.builders import (
     NOW,

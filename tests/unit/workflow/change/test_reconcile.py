@@ -9,12 +9,12 @@ from lockflight.api.changerequest import ChangePhase
 from lockflight.api.common import condition
 from lockflight.api.environment_rules import Debt
 from lockflight.api.promotion import Phase
-from lockflight.policy.promotion.change_decision import ChangeDecision
+from lockflight.policy.gates.in_advance.change_decision import ChangeDecision
 from lockflight.ports.errors import ConflictError, UnreachableError
 from lockflight.ports.operator import Severity
-from lockflight.workflow.change import bulk
-from lockflight.workflow.change.reconcile import change_is_finished, reconcile, record_use, write_change
-from lockflight.workflow.change.train import train_of
+from lockflight.workflow.calendar.train import train_of
+from lockflight.workflow.changes import bulk
+from lockflight.workflow.changes.reconcile import change_is_finished, reconcile, record_use, write_change
 from lockflight.workflow.runtime.keys import key_of
 from tests.unit.policy.builders import NOW, PLAN_DIGEST, calendar, change, environment, freeze, promotion, use
 from tests.unit.policy.tables.cases import SECOND, ago, approved, watch, wave, with_status

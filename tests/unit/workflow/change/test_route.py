@@ -5,7 +5,7 @@ import pytest
 from lockflight.api.promotion import Phase
 from lockflight.api.routes import Replacement, RouteStatus
 from lockflight.policy.calendar.boarding import assign_train
-from lockflight.workflow.change.route import with_route
+from lockflight.workflow.releases.route import with_route
 from tests.unit.policy.builders import NOW, calendar, change, emergency, environment, hours, lenient, passage, promotion
 from tests.unit.policy.tables.cases import ago, approved, with_status
 from tests.unit.workflow.change.objects import FOLLOWS, RELEASE, UAT, effective_of, holding, pinned

@@ -2,7 +2,7 @@
 
 import pytest
 
-from lockflight.workflow.gather import artifacts
+from lockflight.workflow.supply_chain import artifacts
 from tests.waiting import MAX_WAIT
 
 

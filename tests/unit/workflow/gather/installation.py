@@ -15,9 +15,9 @@ from lockflight.api.models import AnyObject
 from lockflight.api.promotion import Phase, Promotion
 from lockflight.api.release import Release
 from lockflight.api.standardchange import StandardChange
-from lockflight.policy.terms.digests import release_digest
-from lockflight.policy.terms.persons import BUILT_IN
-from lockflight.policy.terms.plan import Revision
+from lockflight.policy.approvals.persons import BUILT_IN
+from lockflight.policy.common.digests import release_digest
+from lockflight.policy.plans.model import Revision
 from lockflight.ports.charts import PulledChart
 from lockflight.ports.errors import PortError
 from lockflight.workflow.audit.trail import AuditTrail

@@ -3,16 +3,16 @@
 from dataclasses import replace
 from typing import Any
 
-from lockflight.policy.live.facts import ref_of
-from lockflight.policy.live.manifest_comparison import Difference
-from lockflight.policy.terms.plan import HelmStatus, PlanProblem
+from lockflight.policy.plans.model import HelmStatus, PlanProblem
+from lockflight.policy.targets.drift.facts import ref_of
+from lockflight.policy.targets.drift.manifest_comparison import Difference
 from lockflight.ports.errors import UnreachableError
 from lockflight.ports.helm import HelmJob, Rendered
 from lockflight.ports.tools import ChartFacts
-from lockflight.workflow.gather import adoption
-from lockflight.workflow.gather.snapshot import effective_environment
-from lockflight.workflow.gather.workloads import describe_with_remedy
+from lockflight.workflow.gates.stored_input import effective_environment
+from lockflight.workflow.plans import adoption
 from lockflight.workflow.plans.planning import plan_for
+from lockflight.workflow.targets.drift.workloads import describe_with_remedy
 from tests.unit.policy import builders as b
 from tests.unit.workflow.gather.installation import PRODUCTION, TARGET, Installation, cases
 

@@ -6,10 +6,10 @@ from typing import Any
 
 from lockflight.api.artifacts import MAX_PLATFORMS, MAX_SIGNATURES, Artifact
 from lockflight.api.signatures import SIGNATURE, SLSA_V1
-from lockflight.policy.artifacts.listing import snapshot_artifacts
+from lockflight.policy.supply_chain.artifacts.listing import snapshot_artifacts
 from lockflight.ports.errors import ConflictError, UnreachableError
 from lockflight.ports.signatures import VerifierError
-from lockflight.workflow.gather import artifacts
+from lockflight.workflow.supply_chain import artifacts
 from tests.fakes.signatures import FakeArtifactSignatures
 from tests.unit.policy import builders as b
 from tests.unit.workflow.gather.installation import NEW, Installation, cases, failing, with_meta

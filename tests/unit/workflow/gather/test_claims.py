@@ -4,9 +4,9 @@ from dataclasses import replace
 from typing import Any
 
 from lockflight.api.promotion import Phase
-from lockflight.policy.terms.plan import HelmStatus
-from lockflight.workflow.gather.claims import other_owners, own_revisions
-from lockflight.workflow.gather.snapshot import helm_releases_of_others
+from lockflight.policy.plans.model import HelmStatus
+from lockflight.workflow.gates.stored_input import helm_releases_of_others
+from lockflight.workflow.targets.claims import other_owners, own_revisions
 from tests.unit.policy import builders as b
 from tests.unit.workflow.gather.installation import (
     NEW,

@@ -6,12 +6,12 @@ from typing import Any
 
 from lockflight.api.common import Tier
 from lockflight.api.deployer import tool_in
-from lockflight.policy.access.kubeconfig import ClusterAccess
-from lockflight.policy.access.selftest import AdmissionStatus
-from lockflight.policy.terms.plan import PlanProblem
-from lockflight.policy.tools.objects import Site
+from lockflight.policy.plans.model import PlanProblem
+from lockflight.policy.targets.access.selftest import AdmissionStatus
+from lockflight.policy.targets.clusters.kubeconfig import ClusterAccess
+from lockflight.policy.targets.deployers.objects import Site
 from lockflight.ports.errors import UnreachableError
-from lockflight.workflow.gather import clusters
+from lockflight.workflow.targets.clusters import readiness
 from tests.fakes.clusters import FakeClusters, OtherCluster
 from tests.unit.policy import builders as b
 from tests.unit.workflow.gather.installation import PRODUCTION, TARGET, Installation, cases, failing, target_cluster
@@ -45,7 +45,7 @@ class Fleet(Installation):
     async def tried_after(self, seconds: int) -> list[str]:
         self.eu.forged.clear()
         self.clock.advance(timedelta(seconds=seconds))
-        await clusters.check_regularly(self.deps, "eu")
+        await readiness.check_regularly(self.deps, "eu")
         return [each.namespace for each in self.eu.forged]
 
 
@@ -59,16 +59,16 @@ class Fleet(Installation):
 )
 def test_only_a_ready_cluster_can_be_used(objects: list[Any], reason: str | None, is_outage: bool) -> None:
     deps = Installation(*objects).deps
-    problem = clusters.problem_with_cluster(deps, in_eu())
-    assert (problem and problem.reason, clusters.is_in_reach(deps, ADDRESS)) == (reason, reason is None)
-    assert bool(clusters.unreachable_clusters(deps, in_eu(), deployer=None)) == is_outage
-    assert (clusters.problem_with_cluster(deps, PRODUCTION), clusters.is_in_reach(deps, TARGET)) == (None, True)
+    problem = readiness.problem_with_cluster(deps, in_eu())
+    assert (problem and problem.reason, readiness.is_in_reach(deps, ADDRESS)) == (reason, reason is None)
+    assert bool(readiness.unreachable_clusters(deps, in_eu(), deployer=None)) == is_outage
+    assert (readiness.problem_with_cluster(deps, PRODUCTION), readiness.is_in_reach(deps, TARGET)) == (None, True)
     assert problem is None or is_outage or "(us)" in problem.message
 
 
 def test_the_outage_of_a_central_argo_cd_is_one_of_the_environment() -> None:
     deps = Installation(target_cluster(), target_cluster("tools", is_ready=False)).deps
-    assert [each.name for each in clusters.unreachable_clusters(deps, CENTRAL, CENTRAL.spec.deployer)] == ["tools"]
+    assert [each.name for each in readiness.unreachable_clusters(deps, CENTRAL, CENTRAL.spec.deployer)] == ["tools"]
 
 
 @cases(
@@ -90,7 +90,7 @@ async def test_a_central_argo_cd_counts_as_gone(environment: Any, objects: Any, 
     if rights == "accepted":
         fleet.cluster.accept_account(ADDRESS, tool.account_namespace(ADDRESS))
         fleet.store.put_namespace(fleet.cluster.namespaces[ADDRESS])
-    found = await clusters.observe_tool(fleet.deps, Site(b.STACK, "production", ADDRESS, "payments-app", tool))
+    found = await readiness.observe_tool(fleet.deps, Site(b.STACK, "production", ADDRESS, "payments-app", tool))
     assert (isinstance(found, PlanProblem) and "was deleted" in found.message) == is_gone
 
 
@@ -105,15 +105,15 @@ async def test_a_central_argo_cd_counts_as_gone(environment: Any, objects: Any, 
 )
 async def test_a_namespace_is_tried_regularly_and_before_a_deployment(given: dict[str, Any], is_tried: bool) -> None:
     fleet = Fleet(b.FIVE[0])
-    fleet.eu.let_through = {clusters.GUARD}
+    fleet.eu.let_through = {readiness.GUARD}
     fleet.namespace("tools/other")
-    fleet.tools.let_through = {clusters.GUARD}
+    fleet.tools.let_through = {readiness.GUARD}
     fleet.namespace("eu/orphan", environment="deleted")
     namespace = fleet.namespace(ADDRESS, **given)
     assert await fleet.tried_after(0) == ([TARGET] if is_tried else [])
     spec = in_eu().spec.with_fields(tier=Tier.LOCAL if "environment" in given else Tier.PRODUCTION)
     for fresh in (False, True):
-        results = await clusters.check_other_clusters(fleet.deps, namespace, spec, fresh=fresh)
+        results = await readiness.check_other_clusters(fleet.deps, namespace, spec, fresh=fresh)
         assert [len(each.problems) for each in results or ()] == [is_tried]
 
 
@@ -134,14 +134,14 @@ async def test_a_cluster_is_tested_again(fault: Any, seconds: int) -> None:
 
 async def test_many_namespaces_take_turns_and_keep_their_results_while_they_exist() -> None:
     fleet = Fleet()
-    fleet.eu.let_through = {clusters.GUARD}
+    fleet.eu.let_through = {readiness.GUARD}
     for number in range(18):
         fleet.namespace(f"eu/n{number}")
     assert len(await fleet.tried_after(0)) == 16
     fleet.store.remove_namespace("eu/n3")
     fleet.eu.let_through = set()
     assert (await fleet.tried_after(10))[:3] == ["n16", "n17", "n0"]
-    result = clusters.last_result(fleet.deps, "eu")
+    result = readiness.last_result(fleet.deps, "eu")
     assert result is not None
     assert ["eu/n15 was let through" in each for each in result.problems] == [True]
 
@@ -149,15 +149,15 @@ async def test_many_namespaces_take_turns_and_keep_their_results_while_they_exis
 async def test_the_policies_of_an_earlier_version_are_outdated_and_any_others_a_problem() -> None:
     fleet = Fleet()
     namespace = fleet.namespace(ADDRESS)
-    assert await clusters.check_target(fleet.deps, namespace, guarded=True) == PASSED
+    assert await readiness.check_target(fleet.deps, namespace, guarded=True) == PASSED
     fleet.eu.objects = [EARLIER]
-    assert await clusters.check_target(fleet.deps, namespace, guarded=True) == replace(PASSED, outdated=True)
+    assert await readiness.check_target(fleet.deps, namespace, guarded=True) == replace(PASSED, outdated=True)
     fleet.eu.objects = [{**POLICY, "spec": {"edited": True}}]
-    assert "in cluster eu" in (await clusters.check_target(fleet.deps, namespace, guarded=True)).problems[0]
+    assert "in cluster eu" in (await readiness.check_target(fleet.deps, namespace, guarded=True)).problems[0]
     fleet.deps.options = replace(fleet.deps.options, earlier_target_policies=lambda _: ())
-    assert (await clusters.check_target(fleet.deps, namespace, guarded=True)).problems
+    assert (await readiness.check_target(fleet.deps, namespace, guarded=True)).problems
     fleet.eu.account = failing(UnreachableError("no answer"))
-    assert (await clusters.check_target(fleet.deps, namespace, guarded=True)).unknown
+    assert (await readiness.check_target(fleet.deps, namespace, guarded=True)).unknown
 
 
 async def test_the_cluster_of_a_central_argo_cd_has_to_pass_too() -> None:
@@ -165,12 +165,12 @@ async def test_the_cluster_of_a_central_argo_cd_has_to_pass_too() -> None:
     namespace, fleet.tools.objects = fleet.namespace(ADDRESS), []
 
     async def failures(environment: Any, *, fresh: bool) -> list[int] | None:
-        results = await clusters.check_other_clusters(fleet.deps, namespace, environment.spec, fresh=fresh)
+        results = await readiness.check_other_clusters(fleet.deps, namespace, environment.spec, fresh=fresh)
         return results and [len(each.problems) for each in results]
 
-    await clusters.check_regularly(fleet.deps, "eu")
+    await readiness.check_regularly(fleet.deps, "eu")
     assert [await failures(CENTRAL, fresh=False), await failures(CENTRAL, fresh=True)] == [None, [0, 1]]
-    await clusters.check_regularly(fleet.deps, "tools")
+    await readiness.check_regularly(fleet.deps, "tools")
     assert await failures(CENTRAL, fresh=False) == [0, 1]
     assert await failures(in_eu(namespace="argocd"), fresh=True) == [0]
-    assert await clusters.check_other_clusters(fleet.deps, fleet.namespace(), PRODUCTION.spec, fresh=True) == []
+    assert await readiness.check_other_clusters(fleet.deps, fleet.namespace(), PRODUCTION.spec, fresh=True) == []

@@ -3,8 +3,8 @@
 from typing import Any
 
 from lockflight.api.coverage import Coverage
-from lockflight.policy.environments.effective import merge_baseline
-from lockflight.workflow.gather import coverage
+from lockflight.policy.rules.effective import merge_baseline
+from lockflight.workflow.approvals import coverage
 from tests.unit.policy import builders as b
 from tests.unit.policy.builders import altered
 from tests.unit.workflow.gather.installation import PRODUCTION, Installation, cases, row, showing, with_status

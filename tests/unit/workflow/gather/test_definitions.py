@@ -3,12 +3,12 @@
 from dataclasses import replace
 from typing import Any
 
-from lockflight.policy.live.facts import ref_of
 from lockflight.policy.plans.comparison import changed_objects
 from lockflight.policy.plans.definitions import DIGEST_LABEL, with_digest_label
-from lockflight.policy.terms.plan import PlanProblem
+from lockflight.policy.plans.model import PlanProblem
+from lockflight.policy.targets.drift.facts import ref_of
 from lockflight.ports.errors import RefusedError, UnreachableError
-from lockflight.workflow.gather.definitions import running_with_definitions, with_live_contents
+from lockflight.workflow.plans.definitions import running_with_definitions, with_live_contents
 from tests.unit.policy import builders as b
 from tests.unit.policy.catalog import part
 from tests.unit.workflow.gather.installation import TARGET, Installation, cases

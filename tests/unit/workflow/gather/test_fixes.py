@@ -4,10 +4,10 @@ from typing import Any
 
 from lockflight.api.changerequest import ChangePhase
 from lockflight.api.promotion import Phase
-from lockflight.policy.terms.long_lists import within_limits
+from lockflight.policy.common.long_lists import within_limits
 from lockflight.ports.errors import UnreachableError
-from lockflight.workflow.gather.fixes import current_fixes, fix_obstacles
-from lockflight.workflow.gather.snapshot import effective_environment
+from lockflight.workflow.gates.stored_input import effective_environment
+from lockflight.workflow.history.fixes import current_fixes, fix_obstacles
 from lockflight.workflow.runtime.keys import key_of
 from tests.unit.policy import builders as b
 from tests.unit.workflow.gather.installation import (

@@ -10,17 +10,17 @@ from lockflight.api.auditrecord import AuditAction
 from lockflight.api.common import CANARY, Reason
 from lockflight.api.delegation import Delegation
 from lockflight.api.promotion import Phase, SignOff
-from lockflight.policy.approvals.lasting import rejection_entry
 from lockflight.policy.audit.chain import AuditEntry
-from lockflight.policy.live.manifest_comparison import Drift
-from lockflight.policy.scans.keeping import image_subject
-from lockflight.policy.terms.helm_history import revisions_from_status
-from lockflight.policy.terms.past_labels import PAST_LABEL, PAST_OF_LABEL
-from lockflight.policy.terms.plan import DataUse, Plan, Ref
-from lockflight.policy.terms.request import Request
+from lockflight.policy.common.request import Request
+from lockflight.policy.history.running_revisions import revisions_from_status
+from lockflight.policy.plans.model import DataUse, Plan, Ref
+from lockflight.policy.releases.lasting_record import rejection_entry
+from lockflight.policy.releases.past_labels import PAST_LABEL, PAST_OF_LABEL
+from lockflight.policy.supply_chain.scans.keeping import image_subject
+from lockflight.policy.targets.drift.manifest_comparison import Drift
 from lockflight.ports.errors import GoneError, RefusedError, UnreachableError
-from lockflight.workflow.gather import gatherer
-from lockflight.workflow.gather.snapshot import effective_environment
+from lockflight.workflow.gates import gatherer
+from lockflight.workflow.gates.stored_input import effective_environment
 from lockflight.workflow.runtime.keys import key_of
 from tests.unit.policy import builders as b
 from tests.unit.workflow.gather.installation import (

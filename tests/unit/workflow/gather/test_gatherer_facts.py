@@ -5,10 +5,10 @@ from typing import Any
 from lockflight.api.changerequest import ChangePhase
 from lockflight.api.common import INDEPENDENCE_LABEL
 from lockflight.api.promotion import Phase
-from lockflight.policy.access.guard import TargetNamespace
-from lockflight.policy.terms.helm_history import revisions_from_status
-from lockflight.workflow.gather import gatherer
-from lockflight.workflow.gather.passages import current_passages, current_targets
+from lockflight.policy.history.running_revisions import revisions_from_status
+from lockflight.policy.targets.access.guard import TargetNamespace
+from lockflight.workflow.gates import gatherer
+from lockflight.workflow.history.passed_environments import current_passages, current_targets
 from lockflight.workflow.runtime.keys import key_of
 from tests.fakes.signatures import FakeArtifactSignatures
 from tests.unit.policy import builders as b

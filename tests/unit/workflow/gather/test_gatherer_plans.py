@@ -3,9 +3,9 @@
 from typing import Any
 
 from lockflight.api.promotion import Phase
-from lockflight.policy.live.facts import ref_of
+from lockflight.policy.history.running_revisions import revisions_from_status
 from lockflight.policy.plans.definitions import DIGEST_LABEL
-from lockflight.policy.terms.helm_history import revisions_from_status
+from lockflight.policy.targets.drift.facts import ref_of
 from lockflight.ports.helm import Rendered
 from tests.fakes.helm import rendering
 from tests.fakes.images import FakeImages

@@ -4,9 +4,9 @@ from typing import Any
 
 from lockflight.api.promotion import Phase
 from lockflight.api.removals import RemovalOptions
-from lockflight.policy.environments.effective import merge_baseline
-from lockflight.policy.terms.plan import PlanProblem
-from lockflight.workflow.gather.gone import plan_removal
+from lockflight.policy.plans.model import PlanProblem
+from lockflight.policy.rules.effective import merge_baseline
+from lockflight.workflow.plans.removal_plan import plan_removal
 from tests.unit.policy import builders as b
 from tests.unit.workflow.gather.installation import (
     OLD,

@@ -4,12 +4,12 @@ from typing import Any
 
 from lockflight.api.common import CANARY, condition
 from lockflight.api.environment_rules import ACCESS_UNTIL_ANNOTATION, AccessLevel
-from lockflight.policy.access.grants import CHANGE_ANNOTATION, Grant
-from lockflight.policy.access.rbac import Holding, RbacSubject
-from lockflight.policy.terms.plan import PlanProblem
+from lockflight.policy.plans.model import PlanProblem
+from lockflight.policy.targets.access.grants import CHANGE_ANNOTATION, Grant
+from lockflight.policy.targets.access.rbac import Holding, RbacSubject
 from lockflight.ports.errors import UnreachableError
-from lockflight.workflow.gather import ladder
-from lockflight.workflow.gather.snapshot import effective_environment
+from lockflight.workflow.gates.stored_input import effective_environment
+from lockflight.workflow.targets.access import ladder
 from tests.unit.policy import builders as b
 from tests.unit.workflow.gather.installation import (
     PRODUCTION,

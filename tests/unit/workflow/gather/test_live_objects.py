@@ -7,13 +7,13 @@ import pytest
 
 from lockflight.api.deployer import DeployerType, Tool
 from lockflight.api.promotion import Phase
-from lockflight.policy.environments.effective import merge_baseline
-from lockflight.policy.environments.targets import revisions_fingerprint
-from lockflight.policy.live.manifest_comparison import Drift, as_helm_applies
-from lockflight.policy.terms.plan import HelmStatus, PlanProblem
+from lockflight.policy.history.target_status import revisions_fingerprint
+from lockflight.policy.plans.model import HelmStatus, PlanProblem
+from lockflight.policy.rules.effective import merge_baseline
+from lockflight.policy.targets.drift.manifest_comparison import Drift, as_helm_applies
 from lockflight.ports.errors import ConflictError, GoneError, RefusedError, UnreachableError
 from lockflight.ports.helm import Rendered
-from lockflight.workflow.gather import live_objects
+from lockflight.workflow.targets.drift import live_objects
 from tests.unit.policy import builders as b
 from tests.unit.workflow.gather.installation import (
     OLD,

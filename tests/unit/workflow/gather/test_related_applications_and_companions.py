@@ -5,8 +5,8 @@ from typing import Any
 
 from lockflight.api.promotion import Phase
 from lockflight.ports.errors import UnreachableError
-from lockflight.workflow.gather import related_applications as related
-from lockflight.workflow.gather.companions import companions_of
+from lockflight.workflow.releases import related_applications as related
+from lockflight.workflow.releases.groups import companions_of
 from lockflight.workflow.runtime.keys import key_of
 from tests.unit.policy import builders as b
 from tests.unit.workflow.gather.installation import (

@@ -2,7 +2,7 @@
 
 from typing import Any
 
-from lockflight.policy.terms.helm_history import revisions_from_status
+from lockflight.policy.history.running_revisions import revisions_from_status
 from lockflight.ports.errors import UnreachableError
 from lockflight.workflow.plans.returning_values import current_values, find_returning_values
 from tests.unit.policy import builders as b

@@ -3,8 +3,8 @@
 from typing import Any
 
 from lockflight.api.promotion import Phase
-from lockflight.policy.environments.effective import merge_baseline
-from lockflight.workflow.gather import rule_lookup
+from lockflight.policy.rules.effective import merge_baseline
+from lockflight.workflow.rules import lookup
 from tests.unit.policy import builders as b
 from tests.unit.workflow.gather.installation import Installation, cases, standard_change, with_meta, with_status
 
@@ -63,44 +63,44 @@ def rolled_back(environment: str) -> Any:
 )
 def test_the_outcome_of_a_use(recorded: str, objects: list[Any], outcome: str) -> None:
     site = Installation(*objects)
-    uses = rule_lookup.uses_of(site.deps, site.put(standard_change(uses=[listed(recorded)])))
+    uses = lookup.uses_of(site.deps, site.put(standard_change(uses=[listed(recorded)])))
     assert [each.outcome for each in uses] == [outcome]
 
 
 def test_uses_that_only_changes_know_count_too_oldest_first() -> None:
     earlier = b.use("uid-second", at=b.NOW - b.hours(3))
     site = Installation(used(USE, earlier), b.promotion("second"))
-    uses = rule_lookup.uses_of(site.deps, site.put(standard_change(uses=[listed()])))
+    uses = lookup.uses_of(site.deps, site.put(standard_change(uses=[listed()])))
     assert [each.promotion_uid for each in uses] == ["uid-second", "uid-first"]
 
 
 def test_a_use_that_has_left_the_list_does_not_come_back_and_a_listed_one_stays() -> None:
     site = Installation(used(USE, b.use("uid-second")))
     standard = site.put(standard_change(uses=[listed()], uses_removed_until=b.ONE_HOUR_AGO))
-    assert [each.promotion_uid for each in rule_lookup.uses_of(site.deps, standard)] == ["uid-first"]
+    assert [each.promotion_uid for each in lookup.uses_of(site.deps, standard)] == ["uid-first"]
 
 
 def test_a_standard_change_of_the_platform_wins_and_gets_the_uses_of_all_stacks() -> None:
     site = Installation(used(USE), with_meta(used(b.use("uid-second")), namespace="other"))
     own, central = site.put(standard_change()), site.put(standard_change(b.ROOT))
-    assert rule_lookup.standard_change_of(site.deps, used()) == central
-    assert {each.stack for each in rule_lookup.uses_of(site.deps, central)} == {b.STACK, "other"}
-    assert rule_lookup.uses_of(site.deps, own) == ()
+    assert lookup.standard_change_of(site.deps, used()) == central
+    assert {each.stack for each in lookup.uses_of(site.deps, central)} == {b.STACK, "other"}
+    assert lookup.uses_of(site.deps, own) == ()
 
 
 def test_only_a_change_of_type_standard_with_a_reference_follows_one() -> None:
     site = Installation(
         *(made(used_by=[USE], standardChangeRef={"name": "patches"}) for made in (b.change, b.emergency))
     )
-    assert rule_lookup.uses_of(site.deps, site.put(standard_change())) == ()
-    assert rule_lookup.standard_change_of(site.deps, b.change(type="Standard")) is None
+    assert lookup.uses_of(site.deps, site.put(standard_change())) == ()
+    assert lookup.standard_change_of(site.deps, b.change(type="Standard")) is None
 
 
 def test_the_calendar_of_the_platform_is_found_if_the_stack_has_none() -> None:
     environment = b.environment(calendarRef={"name": "four-weekly"})
     site, effective = Installation(), merge_baseline(environment, None, [environment])
-    assert rule_lookup.calendar_of(site.deps, b.STACK, effective) is None
-    assert rule_lookup.critical_date_freezes(site.deps, b.STACK, [effective], b.NOW) == ()
+    assert lookup.calendar_of(site.deps, b.STACK, effective) is None
+    assert lookup.critical_date_freezes(site.deps, b.STACK, [effective], b.NOW) == ()
     calendar = site.put(b.calendar(namespace=b.ROOT, criticalDates=[{"name": "close", "date": "12-01"}]))
-    assert rule_lookup.critical_date_freezes(site.deps, b.STACK, [effective], b.NOW)
-    assert rule_lookup.calendar_of(site.deps, b.STACK, effective) == calendar
+    assert lookup.critical_date_freezes(site.deps, b.STACK, [effective], b.NOW)
+    assert lookup.calendar_of(site.deps, b.STACK, effective) == calendar

@@ -9,10 +9,10 @@ from lockflight.api.common import RoleCount, find
 from lockflight.api.environment import Environment
 from lockflight.api.in_force import as_written
 from lockflight.api.standardchange import StandardChange
-from lockflight.policy.terms.rights import Question
+from lockflight.policy.approvals.rights import Question
 from lockflight.ports.errors import ConflictError, UnreachableError
-from lockflight.workflow.gather import rule_objects
-from lockflight.workflow.gather.snapshot import effective_environment
+from lockflight.workflow.gates.stored_input import effective_environment
+from lockflight.workflow.rules import approvals as rule_objects
 from lockflight.workflow.runtime.keys import Key, key_of
 from tests.unit.policy import builders as b
 from tests.unit.workflow.gather.installation import Installation, cases, standard_change, with_meta, with_status

@@ -5,7 +5,7 @@ from datetime import timedelta
 from typing import Any
 
 from lockflight.api.promotion import Phase
-from lockflight.workflow.gather import rule_objects
+from lockflight.workflow.rules import approvals
 from tests.unit.policy import builders as b
 from tests.unit.workflow.gather.installation import NEW, cases, with_meta, with_status
 from tests.unit.workflow.gather.test_rule_objects import BASELINE, CALENDAR, Rules
@@ -16,7 +16,7 @@ KNOWN, WAITING = with_status(FRESH, observed_generation=1), [b.promotion()]
 
 async def trains(site: Rules, release: Any, promotions: Any = ()) -> Any:
     environments = {"production": site.effective(), "second": replace(site.effective(), name="second")}
-    return await rule_objects.assign_trains(site.deps, release, promotions, environments)
+    return await approvals.assign_trains(site.deps, release, promotions, environments)
 
 
 @cases(
@@ -92,5 +92,5 @@ async def test_with_two_calendars_the_first_departure_is_awaited() -> None:
     site = Rules(b.environment(**CALENDAR), b.calendar(), b.calendar("other", sprint={"start": "2026-11-09"}))
     other = b.environment("second", calendarRef={"name": "other"})
     environments = {"production": site.effective(), "second": site.effective(site.put(other))}
-    rows, again = await rule_objects.assign_trains(site.deps, FRESH, [*WAITING, b.promotion(to="second")], environments)
+    rows, again = await approvals.assign_trains(site.deps, FRESH, [*WAITING, b.promotion(to="second")], environments)
     assert again == min(each.production_until for each in rows) < max(each.production_until for each in rows)

@@ -7,9 +7,9 @@ from datetime import timedelta
 from typing import Any
 
 from lockflight.api.common import Tier, condition
-from lockflight.policy.access.selftest import NO_FILES, AdmissionStatus, StaticPolicies
+from lockflight.policy.targets.access.selftest import NO_FILES, AdmissionStatus, StaticPolicies
 from lockflight.ports.errors import UnreachableError
-from lockflight.workflow.gather import selftest
+from lockflight.workflow.targets.access import selftest
 from tests.unit.policy import builders as b
 from tests.unit.workflow.gather.installation import PRODUCTION, TARGET, Installation, cases, failing, row, showing
 

@@ -7,10 +7,10 @@ from lockflight.api.changerequest import ChangePhase
 from lockflight.api.common import condition
 from lockflight.api.delegation import Delegation
 from lockflight.api.promotion import Phase
-from lockflight.policy.snapshot import PartialInput
-from lockflight.policy.terms.request import Request
-from lockflight.policy.terms.rights import Question, Rights
-from lockflight.workflow.gather import snapshot
+from lockflight.policy.approvals.rights import Question, Rights
+from lockflight.policy.common.request import Request
+from lockflight.policy.promotions.gate_input import PartialInput
+from lockflight.workflow.gates import stored_input
 from lockflight.workflow.runtime.keys import Key, key_of
 from tests.unit.policy import builders as b
 from tests.unit.policy.builders import altered
@@ -39,7 +39,7 @@ BULK, HOTFIX = bulk_change(), b.release(type="Hotfix", basedOn={"name": OLD.meta
 
 def built(*objects: Any, promotion: Any = DEPLOY) -> PartialInput:
     deps = Installation(*b.FIVE, OLD, NEW, *objects).deps
-    return snapshot.build_snapshot(deps, Request.of(promotion))
+    return stored_input.build_snapshot(deps, Request.of(promotion))
 
 
 def names(objects: Any) -> list[str]:
@@ -159,19 +159,19 @@ def for_old(name: str = "old", **given: Any) -> Any:
 def test_the_changes_of_a_promotion(promotion: Any, changes: list[Any], chosen: list[str]) -> None:
     deps = Installation(PRODUCTION, OLD, NEW, *changes).deps
     request = promotion if isinstance(promotion, Request) else Request.of(promotion)
-    assert names(snapshot.candidate_changes(deps, request)) == chosen
+    assert names(stored_input.candidate_changes(deps, request)) == chosen
 
 
 def test_a_rollback_into_a_deleted_environment_chooses_no_change() -> None:
     deps = Installation(OLD, for_old("a"), for_old("b")).deps
-    assert names(snapshot.candidate_changes(deps, Request.of(ROLLBACK))) == ["a", "b"]
+    assert names(stored_input.candidate_changes(deps, Request.of(ROLLBACK))) == ["a", "b"]
 
 
 def test_an_approval_of_a_bulk_change_or_of_a_route_wakes_the_promotion() -> None:
     for change in (BULK, b.emergency(environments=["uat"])):
         site = Installation(NEW, change)
         with site.store.tracking_reads(key_of(DEPLOY)):
-            snapshot.candidate_changes(site.deps, Request.of(DEPLOY))
+            stored_input.candidate_changes(site.deps, Request.of(DEPLOY))
         assert site.store.readers(key_of(change), change, with_status(change, approvals=())) == {key_of(DEPLOY)}
 
 
@@ -226,7 +226,7 @@ def test_a_standard_change_counts_only_if_its_change_is_the_only_one() -> None:
     },
 )
 def test_changes_that_ask_for_a_route(release: Any, changes: list[Any], routes: int) -> None:
-    assert len(snapshot.route_changes_of(Installation(*changes).deps, release)) == routes
+    assert len(stored_input.route_changes_of(Installation(*changes).deps, release)) == routes
 
 
 def routed(name: str = "production", **spec: Any) -> Any:
@@ -320,7 +320,7 @@ def test_what_cannot_be_read_is_named() -> None:
         ("Environment", "other", "d"),
     ]:
         site.store.unreadable_objects[Key(kind, namespace, name)] = "it is invalid"
-    s = snapshot.build_snapshot(site.deps, Request.of(DEPLOY))
+    s = stored_input.build_snapshot(site.deps, Request.of(DEPLOY))
     assert s.effective is not None
     kinds = [each.split()[0] for each in s.effective.problems if "cannot be read" in each]
     assert (s.objects.unreadable, kinds) == (
@@ -355,38 +355,38 @@ def test_debts_concern_their_application(release: Any, application: Any, owes: b
     change = with_status(b.emergency(release_name=release.metadata.name if release else "deleted"), debts=[debt])
     for environments in ([PRODUCTION], []):
         store = Installation(change, *environments, *filter(None, [release])).store
-        assert len(snapshot.changes_with_debts(store, b.STACK, "production", application)) == owes
+        assert len(stored_input.changes_with_debts(store, b.STACK, "production", application)) == owes
 
 
 def test_only_production_has_running_releases() -> None:
     for environment, running in ((PRODUCTION, (b.BEFORE,)), (b.FIVE[3], ())):
         s = b.world(environment=environment)
         assert s.effective is not None
-        assert snapshot.releases_in_production(s, (b.revision(),), s.effective) == running
+        assert stored_input.releases_in_production(s, (b.revision(),), s.effective) == running
 
 
 def test_a_rollback_in_a_lower_tier_is_a_rehearsal_where_changes_are_controlled() -> None:
     failed = deployed(NEW, to="uat", phase=Phase.ROLLED_BACK, remediation="Rollback")
     back = b.promotion("back", release_name=OLD.metadata.name, to="uat", action="Rollback")
     deps = Installation(OLD, NEW, failed, back, deployed()).deps
-    assert names(snapshot.possible_rehearsals(deps, NEW)) == [failed.metadata.name, "back"]
+    assert names(stored_input.possible_rehearsals(deps, NEW)) == [failed.metadata.name, "back"]
 
 
 def test_the_expected_snapshot_has_the_last_answers_and_expects_new_approvers_to_hold_their_role() -> None:
     site = Installation(b.environment(target={"clusters": ["eu", "us"]}), NEW)
-    assert snapshot.expected_snapshot(site.deps, DEPLOY) is None
+    assert stored_input.expected_snapshot(site.deps, DEPLOY) is None
     left, new = (Question(b.STACK, name, (), "approve", "roles") for name in ("ann", "bo"))
-    last = snapshot.in_cluster(snapshot.build_snapshot(site.deps, Request.of(DEPLOY)), "us")
-    snapshot.remember_snapshot(site.deps, altered(last, rights=Rights({left: False}), adverse_events=("held",)))
-    s: Any = snapshot.expected_snapshot(site.deps, DEPLOY)
+    last = stored_input.in_cluster(stored_input.build_snapshot(site.deps, Request.of(DEPLOY)), "us")
+    stored_input.remember_snapshot(site.deps, altered(last, rights=Rights({left: False}), adverse_events=("held",)))
+    s: Any = stored_input.expected_snapshot(site.deps, DEPLOY)
     assert (s.observed.rights.may(left), s.observed.rights.may(new), s.environment.cluster) == (False, True, "us")
     assert s.observed.adverse_events == ("held",)
-    snapshot.remember_snapshot(site.deps, last)
+    stored_input.remember_snapshot(site.deps, last)
     site.delete(PRODUCTION)
     for _ in ("the environment was just deleted", "it was missing before"):
-        s = snapshot.expected_snapshot(site.deps, DEPLOY)
+        s = stored_input.expected_snapshot(site.deps, DEPLOY)
         assert s.environment is None
-        snapshot.remember_snapshot(site.deps, s)
+        stored_input.remember_snapshot(site.deps, s)
 
 
 def test_debts_follow_an_application_to_its_new_name() -> None:
@@ -394,4 +394,4 @@ def test_debts_follow_an_application_to_its_new_name() -> None:
     change = with_status(b.emergency(release_name="billing-1.0.0"), debts=[debt])
     renamed = showing(renames=[{"former_name": "billing", "application": "payments", "renamed_at": b.NOW}])
     store = Installation(change, renamed, release_of("billing")).store
-    assert len(snapshot.changes_with_debts(store, b.STACK, "production", NEW)) == 1
+    assert len(stored_input.changes_with_debts(store, b.STACK, "production", NEW)) == 1

@@ -5,16 +5,17 @@ from typing import Any
 
 from lockflight.api.deployer import DeployerType, Tool
 from lockflight.api.promotion import Phase
-from lockflight.policy.access.selftest import AdmissionStatus
 from lockflight.policy.plans.approved_objects import pack_approval
-from lockflight.policy.terms.plan import HelmStatus
-from lockflight.policy.tools.objects import Site
+from lockflight.policy.plans.model import HelmStatus
+from lockflight.policy.targets.access.selftest import AdmissionStatus
+from lockflight.policy.targets.deployers.objects import Site
 from lockflight.ports.errors import RefusedError, UnreachableError
 from lockflight.ports.helm import Rendered
-from lockflight.workflow.gather import tool_settings, tools
-from lockflight.workflow.gather.snapshot import effective_environment
+from lockflight.workflow.gates.stored_input import effective_environment
 from lockflight.workflow.runtime.caches import Planned
 from lockflight.workflow.runtime.state import ClusterTest
+from lockflight.workflow.targets.deployers import tool_checks
+from lockflight.workflow.targets.deployers import tool_checks as tools
 from tests.fakes.tool_settings import FakeToolSettings, window
 from tests.unit.policy import builders as b
 from tests.unit.workflow.gather.installation import (
@@ -131,10 +132,10 @@ async def test_an_application_set_that_would_undo_the_pin(tool: Any, sets: Any, 
 async def test_windows_are_matched_with_the_applications_that_exist_and_unreadable_objects_close_the_gate() -> None:
     site, planned = with_application(), replace(PLANNED, plan=b.planned("app", "db"))
     site.deps.tool_settings.windows = [window("deny", "0 22 * * *", "1h")]
-    judgment: Any = await tool_settings.judge_before_start(site.deps, snapshot(), planned, fresh=True)
+    judgment: Any = await tool_checks.judge_before_start(site.deps, snapshot(), planned, fresh=True)
     assert (len(judgment.windows), judgment.stopping()) == (1, [])
     site.tools.observe = failing(UnreachableError("no answer"))
-    judgment = await tool_settings.judge_before_start(site.deps, snapshot(), planned, fresh=True)
+    judgment = await tool_checks.judge_before_start(site.deps, snapshot(), planned, fresh=True)
     problem: Any = await tools.find_tool_problem(site.deps, snapshot(), planned)
     assert ("no answer" in judgment.flaws[0].message, problem.reason) == (True, "ToolUnreadable")
 
@@ -145,7 +146,7 @@ async def test_only_argo_cd_has_settings_to_read(error: Any) -> None:
     deps.tool_settings.error = error
     for kind in (DeployerType.ARGO_CD, DeployerType.FLUX):
         site = Site(b.STACK, "production", TARGET, "payments-app", replace(TOOL, type=kind))
-        found = await tool_settings.read_settings(deps, site, fresh=True)
+        found = await tool_checks.read_settings(deps, site, fresh=True)
         assert (str(error) in str(found)) == (kind is DeployerType.ARGO_CD)
 
 
@@ -182,7 +183,7 @@ async def test_a_new_release_names_the_environments_whose_tool_cannot_deploy_it(
 async def test_settings_are_judged_before_each_cluster(phase: Phase, waves: list[str], is_judged: bool) -> None:
     rows = [{"cluster": state.lower(), "state": state, "plan_digest": b.PLAN_DIGEST} for state in waves]
     s = snapshot(promotion=with_status(b.promotion(phase=phase, started=b.NOW), waves=rows))
-    assert bool(await tool_settings.judge_before_start(with_application().deps, s, PLANNED, fresh=True)) == is_judged
+    assert bool(await tool_checks.judge_before_start(with_application().deps, s, PLANNED, fresh=True)) == is_judged
 
 
 @cases(
@@ -200,7 +201,5 @@ async def test_argo_cd_may_not_exclude_a_kind_that_it_is_to_apply(kind: str, rev
     site, planned = with_application(), replace(PLANNED, plan=b.planned("app", "db"))
     planned = replace(planned, approved={"app": pack_approval((install, install), (upgrade, upgrade))})
     site.deps.tool_settings.config = {"resource.exclusions": f"- kinds: [{kind}]"}
-    judgment: Any = await tool_settings.judge_before_start(
-        site.deps, snapshot(revisions=revisions), planned, fresh=True
-    )
+    judgment: Any = await tool_checks.judge_before_start(site.deps, snapshot(revisions=revisions), planned, fresh=True)
     assert any(f"leave out every {kind}" in each.message for each in judgment.flaws) == is_stopped

@@ -2,10 +2,10 @@
 
 from typing import Any
 
-from lockflight.policy.live.facts import ref_of
-from lockflight.policy.live.manifest_comparison import Difference
+from lockflight.policy.targets.drift.facts import ref_of
+from lockflight.policy.targets.drift.manifest_comparison import Difference
 from lockflight.ports.kubernetes import Live
-from lockflight.workflow.gather.workloads import describe_with_remedy, workload_differences
+from lockflight.workflow.targets.drift.workloads import describe_with_remedy, workload_differences
 from tests.unit.policy import builders as b
 from tests.unit.workflow.gather.installation import TARGET, Installation, cases
 from tests.unit.workflow.target import effective, manifest

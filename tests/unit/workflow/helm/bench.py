@@ -9,20 +9,20 @@ from pathlib import Path
 
 from lockflight.api.deployer import DeployerType, Tool
 from lockflight.api.promotion import ComponentStatus, PlannedComponentStatus
-from lockflight.policy.environments.effective import merge_baseline
-from lockflight.policy.live.facts import ref_of
 from lockflight.policy.plans.approved_objects import ApprovedObjects, PackedApproval
-from lockflight.policy.terms.plan import HelmStatus, PlanProblem, helm_labels, short_digest
-from lockflight.policy.tools.argocd import APPLICATION
-from lockflight.policy.tools.objects import Patch, Pending, Request, Step
+from lockflight.policy.plans.model import HelmStatus, PlanProblem, helm_labels, short_digest
+from lockflight.policy.rules.effective import merge_baseline
+from lockflight.policy.targets.deployers.argocd import APPLICATION
+from lockflight.policy.targets.deployers.objects import Patch, Pending, Request, Step
+from lockflight.policy.targets.drift.facts import ref_of
 from lockflight.ports.charts import PulledChart
 from lockflight.ports.errors import RefusedError
 from lockflight.ports.helm import HelmJob, Recorded, Rendered
 from lockflight.ports.kubernetes import Live, RefusedUpdate
 from lockflight.ports.tools import ChartFacts
-from lockflight.workflow.helm.run import PlannedRun, Run
 from lockflight.workflow.runtime.caches import Planned
 from lockflight.workflow.runtime.state import RunningPromotion
+from lockflight.workflow.targets.deployers.run import PlannedRun, Run
 from tests.fakes import FakeClock, FakeCluster, FakeHelm
 from tests.fakes.tools import FakeTools, merged, unpacked
 from tests.unit.policy import builders

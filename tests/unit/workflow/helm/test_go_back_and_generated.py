@@ -6,7 +6,7 @@ import pytest
 
 from lockflight.api.replacing import KeptField
 from lockflight.ports.deployer import Rollback
-from lockflight.workflow.helm.go_back import with_kept_fields
+from lockflight.workflow.targets.deployers.go_back import with_kept_fields
 from tests.unit.policy.builders import NOW, promotion, world
 from tests.unit.workflow.helm.bench import (
     APP,

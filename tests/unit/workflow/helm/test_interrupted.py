@@ -4,12 +4,12 @@ from dataclasses import replace
 
 import pytest
 
+from lockflight.policy.plans.model import HelmStatus
 from lockflight.policy.plans.one_way import KeptValue
-from lockflight.policy.terms.plan import HelmStatus
 from lockflight.ports.deployer import Rollback
 from lockflight.ports.errors import NotLeaderError, UnreachableError
 from lockflight.ports.helm import ApplyOptions
-from lockflight.workflow.helm import interrupted
+from lockflight.workflow.targets.deployers import interrupted
 from tests.unit.policy.builders import digest
 from tests.unit.workflow.helm.bench import (
     APP,

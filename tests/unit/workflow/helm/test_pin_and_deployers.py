@@ -8,15 +8,15 @@ import pytest
 
 from lockflight.api.deployer import DeployerType, ToolStatus
 from lockflight.api.promotion import ComponentStatus, WaveStatus
-from lockflight.policy.terms.plan import HelmStatus, PlanProblem
-from lockflight.policy.tools.artifact import TOOL_LABELS
-from lockflight.policy.tools.central import Delivery, stamped
-from lockflight.policy.tools.objects import Failed, Pending
+from lockflight.policy.plans.model import HelmStatus, PlanProblem
+from lockflight.policy.targets.deployers.artifact import TOOL_LABELS
+from lockflight.policy.targets.deployers.central import Delivery, stamped
+from lockflight.policy.targets.deployers.objects import Failed, Pending
 from lockflight.ports.deployer import Rollback
 from lockflight.ports.errors import ConflictError, RefusedError, UnreachableError
 from lockflight.ports.helm import ApplyOptions, HelmOutcome, HelmResult
-from lockflight.workflow.helm import deployers
-from lockflight.workflow.helm.pin import ActionError, Transfer, action_on, request_for
+from lockflight.workflow.targets.deployers import deployers
+from lockflight.workflow.targets.deployers.pin import ActionError, Transfer, action_on, request_for
 from tests.unit.policy.builders import NOW, digest
 from tests.unit.workflow.helm.bench import (
     APP,

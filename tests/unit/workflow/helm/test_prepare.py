@@ -6,10 +6,10 @@ from dataclasses import replace
 import pytest
 
 from lockflight.policy.plans.approved_objects import ApprovedObjects, pack_approval
-from lockflight.policy.plans.stand_ins import StandIns
-from lockflight.policy.plans.values import MergedValues
-from lockflight.workflow.helm import prepare
+from lockflight.policy.plans.values.merging import MergedValues
+from lockflight.policy.plans.values.stand_ins import StandIns
 from lockflight.workflow.plans.rendering import footprint_of
+from lockflight.workflow.targets.deployers import prepare
 from tests.unit.policy import builders, catalog
 from tests.unit.workflow.helm.bench import APP, BY_ARGO, DB, ROUTE, SECRET, SETTINGS, TARGET, WEB, Bench, edited, obj
 

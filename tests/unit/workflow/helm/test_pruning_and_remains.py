@@ -6,7 +6,7 @@ from lockflight.api.removals import HookObject
 from lockflight.policy.plans.data_objects import keys_digest
 from lockflight.ports.errors import NotLeaderError, RefusedError
 from lockflight.ports.helm import HelmOutcome
-from lockflight.workflow.helm import pruning, remains
+from lockflight.workflow.targets.deployers import pruning, remains
 from tests.unit.workflow.helm.bench import (
     APP,
     ARGO,

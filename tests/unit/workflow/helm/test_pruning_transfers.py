@@ -4,12 +4,12 @@ from dataclasses import replace
 
 import pytest
 
-from lockflight.policy.environments.pruning import identity
-from lockflight.policy.terms.plan import HelmStatus, Revision
+from lockflight.policy.plans.model import HelmStatus, Revision
+from lockflight.policy.promotions.pruning import identity
 from lockflight.ports.deployer import Rollback
 from lockflight.ports.errors import NotLeaderError
 from lockflight.ports.helm import ApplyOptions, HelmOutcome
-from lockflight.workflow.helm import pruning
+from lockflight.workflow.targets.deployers import pruning
 from tests.unit.workflow.helm.bench import (
     APP,
     ARGO,

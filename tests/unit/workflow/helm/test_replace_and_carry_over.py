@@ -7,8 +7,8 @@ import pytest
 from lockflight.api.replacing import KeptField
 from lockflight.ports.errors import NotLeaderError, RefusedError
 from lockflight.ports.helm import HelmOutcome
-from lockflight.workflow.helm import carry_over
-from lockflight.workflow.helm.replace import (
+from lockflight.workflow.targets.deployers import replace as carry_over
+from lockflight.workflow.targets.deployers.replace import (
     may_replace,
     recorded_objects,
     replace_for_rollback,

@@ -9,15 +9,15 @@ import pytest
 from lockflight.api.cluster import Cluster
 from lockflight.api.deployer import ToolStatus
 from lockflight.api.promotion import Phase, Promotion, StepStatus
-from lockflight.policy.analysis.servers import MetricsServer
-from lockflight.policy.terms.plan import HelmStatus
+from lockflight.policy.plans.model import HelmStatus
+from lockflight.policy.promotions.analysis.servers import MetricsServer
 from lockflight.ports.errors import GoneError, NotLeaderError, RefusedError, UnreachableError
 from lockflight.ports.helm import ApplyOptions, HelmOutcome, HelmResult
 from lockflight.ports.operator import Severity
-from lockflight.workflow.gather.gatherer import Gathered
-from lockflight.workflow.helm.run import apply_options, seal_intent, waits_for_deployer, with_causes
-from lockflight.workflow.helm.start_problems import Awaited
+from lockflight.workflow.gates.gatherer import Gathered
 from lockflight.workflow.runtime.deps import ToolAction
+from lockflight.workflow.targets.deployers.run import apply_options, seal_intent, waits_for_deployer, with_causes
+from lockflight.workflow.targets.deployers.start_problems import Awaited
 from tests.fakes import FakeClock
 from tests.unit.policy.builders import NOW, ROOT, STACK, change, digest, meta, world
 from tests.unit.workflow.helm.bench import APP, ARGO, BY_ARGO, DB, FAILED, REPOSITORY, TARGET, Bench, edited, obj, ref

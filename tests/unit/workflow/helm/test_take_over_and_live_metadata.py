@@ -5,8 +5,8 @@ from dataclasses import replace
 import pytest
 
 from lockflight.ports.errors import ConflictError, GoneError, RefusedError
-from lockflight.workflow.helm.live_metadata import edit_metadata
-from lockflight.workflow.helm.take_over import take_over_objects, why_not_uninstall
+from lockflight.workflow.targets.deployers.live_metadata import edit_metadata
+from lockflight.workflow.targets.deployers.take_over import take_over_objects, why_not_uninstall
 from tests.unit.policy.builders import NOW, ONE_HOUR_AGO
 from tests.unit.workflow.helm.bench import APP, CLAIM, DB, FAILED, SETTINGS, TARGET, WEB, Bench, edited, hook, ref
 

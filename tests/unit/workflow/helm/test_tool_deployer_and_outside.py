@@ -6,13 +6,13 @@ from datetime import timedelta
 import pytest
 
 from lockflight.policy.plans.approved_objects import ApprovedObjects
-from lockflight.policy.terms.plan import HelmStatus, PlanProblem, short_digest
+from lockflight.policy.plans.model import HelmStatus, PlanProblem, short_digest
 from lockflight.ports.deployer import Rollback
 from lockflight.ports.errors import ConflictError, NotLeaderError, RefusedError, UnreachableError
 from lockflight.ports.helm import ApplyOptions, HelmOutcome, HelmResult
 from lockflight.ports.tools import ChartFacts, Preview
-from lockflight.workflow.helm.pin import Transfer
-from lockflight.workflow.helm.tool_deployer import ToolDeployer
+from lockflight.workflow.targets.deployers.pin import Transfer
+from lockflight.workflow.targets.deployers.tool_deployer import ToolDeployer
 from tests.unit.policy.builders import NOW, digest
 from tests.unit.workflow.helm.bench import (
     APP,

@@ -9,14 +9,14 @@ from lockflight.api.changerequest import ChangeRequest
 from lockflight.api.common import condition
 from lockflight.api.environment import Environment
 from lockflight.api.promotion import Phase
-from lockflight.policy.access.grants import until_text
-from lockflight.policy.access.guard import BreakGlassSession
-from lockflight.policy.live.facts import ref_of
-from lockflight.policy.live.manifest_comparison import Difference
-from lockflight.policy.terms.plan import HelmStatus, Ref, Revision, short_digest
+from lockflight.policy.plans.model import HelmStatus, Ref, Revision, short_digest
+from lockflight.policy.targets.access.grants import until_text
+from lockflight.policy.targets.access.guard import BreakGlassSession
+from lockflight.policy.targets.drift.facts import ref_of
+from lockflight.policy.targets.drift.manifest_comparison import Difference
 from lockflight.ports.helm import Recorded
-from lockflight.workflow.gather.related_applications import running_targets
-from lockflight.workflow.gather.snapshot import effective_environment
+from lockflight.workflow.gates.stored_input import effective_environment
+from lockflight.workflow.releases.related_applications import running_targets
 from lockflight.workflow.runtime.keys import key_of
 from tests.fakes import FakeClock, FakeCluster
 from tests.fakes.tools import merged

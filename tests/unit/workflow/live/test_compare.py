@@ -7,7 +7,8 @@ from types import SimpleNamespace
 import pytest
 
 from lockflight.ports.errors import ConflictError, UnreachableError
-from lockflight.workflow.live.compare import (
+from lockflight.workflow.runtime.keys import key_of
+from lockflight.workflow.targets.drift.compare import (
     _write_condition,
     compare_applied,
     compare_namespace,
@@ -15,7 +16,6 @@ from lockflight.workflow.live.compare import (
     compare_what_runs,
     keep_comparing,
 )
-from lockflight.workflow.runtime.keys import key_of
 from tests.comparing import compare_targets
 from tests.unit.operations.train.trains import cases, edited
 from tests.unit.policy import builders

@@ -10,16 +10,16 @@ from lockflight.api.deployer import PIN_ANNOTATION
 from lockflight.api.environment import Environment
 from lockflight.api.release import Release
 from lockflight.ports.errors import ConflictError, RefusedError, UnreachableError
-from lockflight.workflow.gather.snapshot import effective_environment
-from lockflight.workflow.live.configuration import (
+from lockflight.workflow.gates.stored_input import effective_environment
+from lockflight.workflow.runtime.keys import key_of
+from lockflight.workflow.targets.deployers.tool_conditions import refresh_tool_conditions
+from lockflight.workflow.targets.drift.compare import find_foreign_revisions
+from lockflight.workflow.targets.drift.pending_values import (
     check_configuration,
     last_returning_values,
     next_configuration_check,
     refresh_configuration_pending,
 )
-from lockflight.workflow.live.pins import find_foreign_revisions
-from lockflight.workflow.live.tool_conditions import refresh_tool_conditions
-from lockflight.workflow.runtime.keys import key_of
 from tests.comparing import compare_targets
 from tests.fakes.tools import merged
 from tests.unit.operations.train.trains import cases, edited

@@ -5,13 +5,18 @@ from contextlib import nullcontext
 import pytest
 
 from lockflight.api.environment_rules import DriftState
-from lockflight.policy.live.manifest_comparison import Drift
-from lockflight.policy.terms.plan import PlanProblem
+from lockflight.policy.plans.model import PlanProblem
+from lockflight.policy.targets.drift.manifest_comparison import Drift
 from lockflight.ports.errors import ConflictError, UnreachableError
-from lockflight.workflow.live.compare import compare_namespace
-from lockflight.workflow.live.drift import check_and_revert_drift, record_differences, unreported_drift, was_compared
-from lockflight.workflow.live.idle import IdleTargets
 from lockflight.workflow.runtime.state import DriftCheck
+from lockflight.workflow.targets.drift.compare import compare_namespace
+from lockflight.workflow.targets.drift.detect import (
+    check_and_revert_drift,
+    record_differences,
+    unreported_drift,
+    was_compared,
+)
+from lockflight.workflow.targets.drift.idle import IdleTargets
 from tests.comparing import compare_targets
 from tests.fakes.watches import FakeWatches
 from tests.unit.operations.train.trains import cases, edited

@@ -8,12 +8,12 @@ from lockflight.api.auditrecord import AuditAction
 from lockflight.api.environment_rules import DriftField, DriftObject, DriftStatus
 from lockflight.api.routine import MAX_WRITES, ScaledWorkload
 from lockflight.policy.changes.openings import write_of
-from lockflight.policy.changes.routine import was_drift
 from lockflight.policy.changes.unauthorized import finding_of
+from lockflight.policy.targets.drift.routine import was_drift
 from lockflight.ports.errors import ConflictError, RefusedError
-from lockflight.workflow.live.closings import reconcile_closings
-from lockflight.workflow.live.openings import without_work_of_activities
-from lockflight.workflow.live.routine import reconcile_held_jobs
+from lockflight.workflow.targets.access.closings import reconcile_closings
+from lockflight.workflow.targets.access.openings import without_work_of_activities
+from lockflight.workflow.targets.access.routine import reconcile_held_jobs
 from tests.comparing import compare_targets
 from tests.unit.operations.train.trains import cases, edited
 from tests.unit.policy.builders import NOW, hours

@@ -8,14 +8,14 @@ import pytest
 from lockflight.api.environment import Environment
 from lockflight.api.promotion import Phase
 from lockflight.api.running import RunningComponent
-from lockflight.policy.access.grants import until_text
-from lockflight.policy.terms.plan import HelmStatus
+from lockflight.policy.plans.model import HelmStatus
+from lockflight.policy.targets.access.grants import until_text
 from lockflight.ports.errors import ConflictError, RefusedError, UnreachableError
-from lockflight.workflow.live.health import check_health, check_health_before_start
-from lockflight.workflow.live.own_work import read_expected, work_stamp
-from lockflight.workflow.live.replaced import find_replacement
-from lockflight.workflow.live.what_runs import describe_what_runs, with_live_versions
 from lockflight.workflow.runtime.keys import key_of
+from lockflight.workflow.targets.drift.own_work import read_expected, work_stamp
+from lockflight.workflow.targets.drift.replaced import find_replacement
+from lockflight.workflow.targets.drift.what_runs import describe_what_runs, with_live_versions
+from lockflight.workflow.targets.health import check_health, check_health_before_start
 from tests.unit.operations.train.trains import build, cases, edited
 from tests.unit.policy import builders
 from tests.unit.policy.builders import NOW, hours

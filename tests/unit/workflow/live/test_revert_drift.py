@@ -11,11 +11,11 @@ from lockflight.api.promotion import Phase
 from lockflight.api.release import Release
 from lockflight.ports.errors import ConflictError, NotLeaderError, UnreachableError
 from lockflight.ports.helm import Rendered
-from lockflight.workflow.gather.gatherer import gather_fresh
-from lockflight.workflow.gather.snapshot import effective_environment
-from lockflight.workflow.live.drift import check_and_revert_drift
-from lockflight.workflow.live.revert_drift import _reinstall_jobs, revert_drift
+from lockflight.workflow.gates.gatherer import gather_fresh
+from lockflight.workflow.gates.stored_input import effective_environment
 from lockflight.workflow.runtime.keys import key_of
+from lockflight.workflow.targets.drift.detect import check_and_revert_drift
+from lockflight.workflow.targets.drift.revert import _reinstall_jobs, revert_drift
 from tests.fakes.tools import merged
 from tests.unit.operations.train.trains import cases, edited
 from tests.unit.policy import builders

@@ -7,15 +7,15 @@ import pytest
 from lockflight.api.auditrecord import AuditAction
 from lockflight.policy.changes.unauthorized import MAX_FINDINGS, Finding
 from lockflight.ports.errors import ConflictError
-from lockflight.workflow.live.openings import environment_of
-from lockflight.workflow.live.revert_drift import open_record
-from lockflight.workflow.live.unauthorized import (
+from lockflight.workflow.targets.access.openings import environment_of
+from lockflight.workflow.targets.access.unauthorized import (
     break_glass_condition,
     newest_record,
     reconcile_break_glass,
     reconcile_guard_changes,
     record_findings,
 )
+from lockflight.workflow.targets.drift.revert import open_record
 from tests.unit.operations.train.trains import cases, edited
 from tests.unit.policy.builders import NOW, change, hours
 

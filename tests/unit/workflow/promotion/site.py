@@ -13,13 +13,13 @@ from lockflight.api.analysis import Analysis, AnalysisState
 from lockflight.api.auditrecord import AuditAction
 from lockflight.api.common import Condition, find
 from lockflight.api.promotion import Execution, Phase, Promotion, PromotionStatus, WaveStatus
-from lockflight.workflow.gather.gatherer import gather_fresh
-from lockflight.workflow.helm.run import Run
-from lockflight.workflow.promotion.execute import _new_run
-from lockflight.workflow.promotion.reconcile import reconcile
+from lockflight.workflow.gates.gatherer import gather_fresh
+from lockflight.workflow.promotions.execute import _new_run
+from lockflight.workflow.promotions.reconcile import reconcile
 from lockflight.workflow.runtime.deps import Deps
 from lockflight.workflow.runtime.keys import key_of
 from lockflight.workflow.runtime.state import RunningPromotion
+from lockflight.workflow.targets.deployers.run import Run
 from tests.fakes.clock import START
 from tests.workflow.faults import Killed
 from tests.workflow.measured import MeasuredWorld

@@ -6,10 +6,10 @@ import pytest
 
 from lockflight.api.auditrecord import AuditAction
 from lockflight.api.promotion import Phase
-from lockflight.policy.terms.plan import HelmStatus, short_digest
+from lockflight.policy.plans.model import HelmStatus, short_digest
 from lockflight.ports.errors import NotLeaderError, RefusedError
-from lockflight.workflow.gather.gatherer import Gathered
-from lockflight.workflow.promotion import adopt
+from lockflight.workflow.gates.gatherer import Gathered
+from lockflight.workflow.promotions import adopt
 from tests.unit.workflow.promotion.site import API, NOW, TARGET, WEB, Site, waves
 from tests.workflow.world import INTEGRATION
 

@@ -9,14 +9,14 @@ from lockflight.api.auditrecord import AuditAction
 from lockflight.api.canaries import CanaryState as State
 from lockflight.api.canaries import CanaryStatus
 from lockflight.api.promotion import Phase
-from lockflight.policy.promotion.canaries.flagger import SKIPPED_ANNOTATION
-from lockflight.policy.promotion.canaries.progress import Goal, Patch, Progress
-from lockflight.policy.terms.plan import Ref
+from lockflight.policy.plans.model import Ref
+from lockflight.policy.promotions.canaries.flagger import SKIPPED_ANNOTATION
+from lockflight.policy.promotions.canaries.progress import Goal, Patch, Progress
 from lockflight.ports.errors import NotLeaderError, RefusedError, UnreachableError
 from lockflight.ports.helm import Rendered
-from lockflight.workflow.helm.run import Failure
-from lockflight.workflow.promotion import canaries
-from lockflight.workflow.promotion.external import Pause
+from lockflight.workflow.promotions import canaries
+from lockflight.workflow.promotions.external import Pause
+from lockflight.workflow.targets.deployers.run import Failure
 from tests.canaries import at_step, deployment, pod, rollout
 from tests.canaries import canary as flagger_canary
 from tests.unit.workflow.promotion.site import HOUR, MINUTE, NOW, ROLLBACK, SECOND, analysis, site_with

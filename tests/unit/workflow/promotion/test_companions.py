@@ -5,10 +5,10 @@ from dataclasses import replace
 import pytest
 
 from lockflight.api import reasons
-from lockflight.policy.terms.companions import Companion, Companions, Progress
-from lockflight.policy.terms.request import Request
-from lockflight.workflow.gather.gatherer import gather_cached
-from lockflight.workflow.promotion.companions import check_companions, with_checked_gates
+from lockflight.policy.common.request import Request
+from lockflight.policy.releases.groups import Companion, Companions, Progress
+from lockflight.workflow.gates.gatherer import gather_cached
+from lockflight.workflow.promotions.companions import check_companions, with_checked_gates
 from tests.unit.policy.builders import altered
 from tests.unit.workflow.promotion.site import site_with
 

@@ -11,14 +11,14 @@ from lockflight.api.canaries import CanaryStatus
 from lockflight.api.common import STACK_LABEL
 from lockflight.api.configuration import ReturningValues
 from lockflight.api.promotion import ComponentStatus, Execution, Phase, PromotionStatus, VerificationStatus
-from lockflight.policy.live.manifest_comparison import Drift
-from lockflight.policy.terms.plan import HelmStatus, Revision
+from lockflight.policy.plans.model import HelmStatus, Revision
+from lockflight.policy.targets.drift.manifest_comparison import Drift
 from lockflight.ports.errors import NotLeaderError, RefusedError
 from lockflight.ports.helm import HelmOutcome, HelmResult
-from lockflight.workflow.gather.gatherer import Gathered
-from lockflight.workflow.promotion import execute
-from lockflight.workflow.promotion.execute import Stage, stage_of
-from lockflight.workflow.promotion.phases import status_with_gates
+from lockflight.workflow.gates.gatherer import Gathered
+from lockflight.workflow.promotions import execute
+from lockflight.workflow.promotions.execute import Stage, stage_of
+from lockflight.workflow.promotions.phases import status_with_gates
 from lockflight.workflow.runtime.state import RunningPromotion
 from tests.unit.policy.builders import altered
 from tests.unit.workflow.promotion.site import (

@@ -6,12 +6,12 @@ from unittest.mock import AsyncMock
 import pytest
 
 from lockflight.api.promotion import Phase
-from lockflight.policy.terms.plan import HelmStatus
+from lockflight.policy.plans.model import HelmStatus
 from lockflight.ports.helm import Rendered
-from lockflight.workflow.gather.gatherer import Gathered
-from lockflight.workflow.helm.run import Failure
-from lockflight.workflow.promotion import execute
-from lockflight.workflow.promotion.external import Pause
+from lockflight.workflow.gates.gatherer import Gathered
+from lockflight.workflow.promotions import execute
+from lockflight.workflow.promotions.external import Pause
+from lockflight.workflow.targets.deployers.run import Failure
 from tests.fakes.helm import rendering
 from tests.unit.workflow.promotion.site import API, NEW, NOW, PAIR, TARGET, WEB, Site, _once, analysis, site_with
 from tests.unit.workflow.promotion.test_canaries import COMPLETE, POLL, RUNNING, Rollouts, canary

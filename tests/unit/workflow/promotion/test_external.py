@@ -7,9 +7,9 @@ from lockflight.api.auditrecord import AuditAction
 from lockflight.api.common import Meta, find
 from lockflight.api.promotion import ComponentStatus, Execution, Phase, Promotion, PromotionStatus
 from lockflight.ports.errors import ConflictError, NotLeaderError
-from lockflight.workflow.helm.run import Failure
-from lockflight.workflow.promotion import external
-from lockflight.workflow.promotion.reconcile import reconcile
+from lockflight.workflow.promotions import external
+from lockflight.workflow.promotions.reconcile import reconcile
+from lockflight.workflow.targets.deployers.run import Failure
 from tests.unit.workflow.promotion.site import HOUR, MINUTE, NEW, NOW, RETRY, ROLLBACK, SECOND, TARGET, site_with
 
 CHART = {"chart": {"oci": "oci://registry.example/app", "version": "1.0.0"}}

@@ -4,7 +4,7 @@ import pytest
 
 from lockflight.api import reasons
 from lockflight.api.promotion import Phase
-from lockflight.workflow.promotion.interruptions import report_interruption
+from lockflight.workflow.promotions.interruptions import report_interruption
 from tests.unit.workflow.promotion.site import HOUR, MINUTE, NOW, RETRY, SECOND, site_with
 
 

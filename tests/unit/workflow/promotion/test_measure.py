@@ -5,8 +5,8 @@ from datetime import timedelta
 import pytest
 
 from lockflight.api.analysis import AnalysisState, Reference
-from lockflight.policy.analysis.servers import MetricsServer
-from lockflight.workflow.analysis.measure import measure_all, next_measurement
+from lockflight.policy.promotions.analysis.servers import MetricsServer
+from lockflight.workflow.promotions.analysis.measure import measure_all, next_measurement
 from lockflight.workflow.runtime.context import Options
 from tests.fakes import FakeClock
 from tests.fakes.metrics_servers import FakeMetricsServers

@@ -7,9 +7,9 @@ from lockflight.api.analysis import AnalysisState
 from lockflight.api.authorization import Authorization
 from lockflight.api.promotion import Execution, GateStatus, Outcome, Phase, PromotionStatus, VerificationStatus
 from lockflight.ports.errors import ConflictError, NotLeaderError
-from lockflight.workflow.helm.run import Failure
-from lockflight.workflow.promotion import metrics
-from lockflight.workflow.promotion.external import Pause
+from lockflight.workflow.promotions import metrics
+from lockflight.workflow.promotions.external import Pause
+from lockflight.workflow.targets.deployers.run import Failure
 from tests.unit.workflow.promotion.site import HOUR, MINUTE, NEW, NOW, ROLLBACK, SECOND, analysis, site_with, waves
 from tests.workflow.measured import RULE
 

@@ -11,11 +11,11 @@ from lockflight.api.analysis import WatchStatus
 from lockflight.api.auditrecord import AuditAction
 from lockflight.api.authorization import Authorization
 from lockflight.api.promotion import Phase
-from lockflight.policy.promotion.decision import Finish, Wait
-from lockflight.policy.retention.in_use import is_active
-from lockflight.policy.terms.request import Request
+from lockflight.policy.audit.retention.in_use import is_active
+from lockflight.policy.common.request import Request
+from lockflight.policy.gates.start_decision import Finish, Wait
 from lockflight.ports.errors import ConflictError, GoneError, NotLeaderError, RefusedError, UnreachableError
-from lockflight.workflow.promotion import monitor
+from lockflight.workflow.promotions import monitor
 from tests.unit.policy.builders import asking
 from tests.unit.workflow.deps import make_deps
 from tests.unit.workflow.promotion.site import (

@@ -9,16 +9,16 @@ from lockflight.api import reasons
 from lockflight.api.analysis import AnalysisState, WatchStatus
 from lockflight.api.configuration import ReturningValues
 from lockflight.api.promotion import Execution, Outcome, Phase, PromotionStatus, VerificationStatus
-from lockflight.policy.environments.outage import CLUSTER_PROBLEMS
-from lockflight.policy.terms.long_lists import within_limits
-from lockflight.policy.terms.plan import PlanProblem, RemovedHelmRelease
-from lockflight.policy.terms.request import Request
-from lockflight.policy.terms.verdicts import NamedVerdict, Verdict
+from lockflight.policy.common.long_lists import within_limits
+from lockflight.policy.common.request import Request
+from lockflight.policy.common.verdicts import NamedVerdict, Verdict
+from lockflight.policy.plans.model import PlanProblem, RemovedHelmRelease
+from lockflight.policy.targets.clusters.outage import CLUSTER_PROBLEMS
 from lockflight.ports.errors import ConflictError, UnreachableError
 from lockflight.ports.operator import Severity
-from lockflight.workflow.gather.gatherer import Gathered
-from lockflight.workflow.promotion import phases
-from lockflight.workflow.promotion.waves import finish_cluster
+from lockflight.workflow.gates.gatherer import Gathered
+from lockflight.workflow.promotions import phases
+from lockflight.workflow.promotions.waves import finish_cluster
 from tests.unit.policy.builders import altered
 from tests.unit.workflow.promotion.site import DIGEST, HOUR, NOW, ROLLBACK, site_with, waves
 

@@ -10,15 +10,15 @@ from lockflight.api.analysis import AnalysisState, WatchStatus
 from lockflight.api.auditrecord import AuditAction
 from lockflight.api.authorization import Authorization
 from lockflight.api.promotion import GateStatus, Outcome, Phase
-from lockflight.policy.promotion.decision import Finish, Wait
-from lockflight.policy.snapshot import Assumption
-from lockflight.policy.terms.plan import PlannedStep, PlanProblem
-from lockflight.policy.terms.request import Request
-from lockflight.policy.terms.verdicts import NamedVerdict, Verdict
+from lockflight.policy.common.request import Request
+from lockflight.policy.common.verdicts import NamedVerdict, Verdict
+from lockflight.policy.gates.start_decision import Finish, Wait
+from lockflight.policy.plans.model import PlannedStep, PlanProblem
+from lockflight.policy.promotions.gate_input import Assumption
 from lockflight.ports.errors import ConflictError, GoneError, NotLeaderError, RefusedError, UnreachableError
-from lockflight.workflow.gather.gatherer import gather_fresh
-from lockflight.workflow.promotion import reconcile as module
-from lockflight.workflow.promotion.reconcile import interrupt, reconcile
+from lockflight.workflow.gates.gatherer import gather_fresh
+from lockflight.workflow.promotions import reconcile as module
+from lockflight.workflow.promotions.reconcile import interrupt, reconcile
 from tests.fakes.helm import rendering
 from tests.unit.policy.builders import altered
 from tests.unit.workflow.promotion.site import (

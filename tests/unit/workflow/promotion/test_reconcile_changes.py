@@ -12,12 +12,12 @@ from lockflight.api.common import ChangeType
 from lockflight.api.environment_rules import RATIFICATION, REVIEW
 from lockflight.api.promotion import Action, Outcome, Phase
 from lockflight.policy.changes.bulk import part_for_stack
-from lockflight.policy.promotion.decision import Start
-from lockflight.policy.terms.request import Request
-from lockflight.policy.terms.verdicts import NamedVerdict, SkippedGate, Verdict
+from lockflight.policy.common.request import Request
+from lockflight.policy.common.verdicts import NamedVerdict, SkippedGate, Verdict
+from lockflight.policy.gates.start_decision import Start
 from lockflight.ports.errors import ConflictError
-from lockflight.workflow.gather.gatherer import gather_fresh
-from lockflight.workflow.promotion import reconcile as module
+from lockflight.workflow.gates.gatherer import gather_fresh
+from lockflight.workflow.promotions import reconcile as module
 from lockflight.workflow.runtime.keys import key_of
 from tests.unit.policy.builders import altered
 from tests.unit.workflow.gather.installation import bulk_change, standard_change

@@ -10,14 +10,14 @@ from lockflight.api.auditrecord import AuditAction
 from lockflight.api.deployer import tool_in
 from lockflight.api.environment import RemovedTarget
 from lockflight.api.promotion import Phase
-from lockflight.policy.environments.way_back import WayBack
-from lockflight.policy.terms.plan import HelmStatus, Revision
+from lockflight.policy.history.way_back import WayBack
+from lockflight.policy.plans.model import HelmStatus, Revision
 from lockflight.ports.errors import NotLeaderError, RefusedError
 from lockflight.ports.helm import HelmOutcome, HelmResult, Rendered
-from lockflight.workflow.helm.run import Failure, Run
-from lockflight.workflow.promotion import remediate as module
-from lockflight.workflow.promotion.remediate import remediate
+from lockflight.workflow.promotions import remediate as module
+from lockflight.workflow.promotions.remediate import remediate
 from lockflight.workflow.runtime.caches import RevisionCache
+from lockflight.workflow.targets.deployers.run import Failure, Run
 from tests.fakes.helm import rendering
 from tests.unit.workflow.promotion.site import API, HOUR, NEW, NOW, OLD, ROLLBACK, TARGET, WEB, site_with, waves
 from tests.workflow.test_deployers import ARGO_CD

@@ -7,11 +7,11 @@ import pytest
 from lockflight.api.auditrecord import AuditAction
 from lockflight.api.promotion import Phase, RemovedStatus
 from lockflight.api.removals import HookObject
-from lockflight.policy.terms.plan import HelmStatus, Ref, Revision
+from lockflight.policy.plans.model import HelmStatus, Ref, Revision
 from lockflight.ports.errors import NotLeaderError, RefusedError
 from lockflight.ports.helm import HelmOutcome, HelmResult
-from lockflight.workflow.helm.remains import Remains
-from lockflight.workflow.promotion import remove
+from lockflight.workflow.promotions import remove
+from lockflight.workflow.targets.deployers.remains import Remains
 from tests.fakes.tools import FakeTools
 from tests.unit.workflow.promotion.site import API, HOUR, NOW, OLD, TARGET, WEB, site_with, waves
 from tests.workflow.test_deployers import ARGO_CD

@@ -11,9 +11,9 @@ from lockflight.api.promotion import Phase, VerificationStatus
 from lockflight.ports.errors import NotLeaderError, RefusedError, UnreachableError
 from lockflight.ports.helm import HelmOutcome, HelmResult
 from lockflight.ports.kubernetes import JobResult
-from lockflight.workflow.helm.run import Failure
-from lockflight.workflow.promotion import verify
-from lockflight.workflow.promotion.failure_log import log_tail
+from lockflight.workflow.promotions import verify
+from lockflight.workflow.promotions.failure_log import log_tail
+from lockflight.workflow.targets.deployers.run import Failure
 from tests.unit.workflow.promotion.site import API, MINUTE, NOW, SECOND, WEB, site_with, waves
 from tests.waiting import until
 from tests.workflow.measured import RULE

@@ -1,0 +1,1 @@
+"""Drafts the release that takes over what Helm, Argo CD, or Flux has deployed."""

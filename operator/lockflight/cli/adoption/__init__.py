@@ -1,1 +1,0 @@
-"""``adopt --from``: moves what Argo CD or Flux deploys from Git into a stack."""

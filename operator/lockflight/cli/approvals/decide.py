@@ -1,0 +1,631 @@
+"""``approve``, ``reject``, ``withdraw``, ``rule``, ``sign-off``, and ``delegate``: decisions, and deputies for them."""
+
+from collections.abc import Callable, Sequence
+from contextlib import suppress
+from dataclasses import dataclass, replace
+from datetime import UTC, datetime
+from functools import cache, partial
+from typing import Any, Final, cast
+from zoneinfo import ZoneInfo
+
+import click
+lazy from pydantic import ValidationError
+
+from lockflight.api.changerequest import ChangeRequest
+from lockflight.api.common import Reason
+from lockflight.api.delegation import Delegation, DelegationSpec
+from lockflight.api.environment import Environment
+from lockflight.api.freezewindow import FreezeWindow
+from lockflight.api.in_force import as_written
+from lockflight.api.kinds import BY_NAME, CHANGE_REQUEST, DELEGATION, PROMOTION, Kind
+from lockflight.api.models import RULE_MODELS, Rule
+from lockflight.api.promotion import Phase, Promotion
+from lockflight.api.releasecalendar import ReleaseCalendar
+from lockflight.cli import output
+from lockflight.cli.app import App, command_options, pass_app
+from lockflight.cli.approvals.sign_off_result import check_that_it_counts
+from lockflight.cli.changes.diff import read_change_diff, show_change_diff
+from lockflight.cli.client import Manifest
+from lockflight.cli.commands import Command, Group
+from lockflight.cli.objects import parse
+from lockflight.cli.options import (
+    RoleType,
+    behalf_option,
+    change_argument,
+    changes_argument,
+    comment_option,
+    confirm,
+    parse_moment,
+    promotion_argument,
+    yes_option,
+)
+from lockflight.insight.approvals.decisions import Choice
+from lockflight.insight.calendar.train_move import pending_moves
+from lockflight.insight.common.wording import short
+from lockflight.insight.rules.rule import describe_settings, describe_versions
+from lockflight.operations.approvals.decisions import Decider, Vote, change_of, conditions_to_confirm, require_valid
+from lockflight.operations.approvals.delegations import overlapping_delegations
+from lockflight.operations.approvals.rejections import rejections_to_accept, roles_to_take_back
+from lockflight.operations.approvals.subjects import APPROVALS, APPROVED, REJECTED, SIGN_OFFS, VERBS, Matter
+from lockflight.operations.approvals.vote_effects import warnings_for
+from lockflight.operations.calendar.under_way import note_too_late_for_change
+from lockflight.operations.common.errors import CliError, ForbiddenError, InputError, NotFoundError
+from lockflight.operations.common.objects import create, edit, first_problem, get, list_all
+from lockflight.operations.common.reading import readable_objects, readable_release, zone_of_stack
+from lockflight.policy.approvals.answers import open_deferrals
+from lockflight.policy.approvals.conditions import list_conditions
+from lockflight.policy.approvals.standing_rejections import accept_options, describe_accepted
+from lockflight.policy.common.kubectl import approve_arguments
+from lockflight.policy.releases.fixes.undone_text import accept_command, awaiting_acceptance
+from lockflight.policy.releases.routes.status import route_lines
+from lockflight.policy.rules.upstream_environments import declared_upstream
+from lockflight.policy.targets.health.text import health_of_promotion
+from lockflight.writers.notes import note
+
+Decision = Choice
+
+_RULE_KINDS: Final = [BY_NAME[model.__name__] for model in RULE_MODELS]
+
+
+@dataclass(frozen=True, slots=True)
+class DecisionOptions:
+    """Options of a decision."""
+
+    role: str | None
+    """None: the caller's only role that counts."""
+    comment: str | None
+    yes: bool
+    on_behalf_of: str | None = None
+    condition: str | None = None
+    plan: str | None = None
+    """The digest of the plan that was decided on, if that was earlier or elsewhere."""
+    confirms: Sequence[int] = ()
+    """The indexes of the approvals whose condition is confirmed."""
+    accepts_loss_of: Sequence[str] = ()
+    """The fixes that production may lose."""
+    takes_back: Sequence[int] = ()
+    """The numbers of the person's own conditions that no longer apply."""
+    generation: int | None = None
+    """The generation that was decided on, like ``plan``."""
+
+    def vote(self, decision: Decision) -> Vote:
+        """The decision with these options."""
+        comment, condition = self.comment or "", self.condition or ""
+        return Vote(
+            decision,
+            self.role or "",
+            comment,
+            condition,
+            self.confirms,
+            self.on_behalf_of,
+            self.accepts_loss_of,
+            self.takes_back,
+        )
+
+
+own_role_option = click.option(
+    "--role", type=RoleType(), help="Role in which you decide. [default: your only role that counts here]"
+)
+_reason_option = click.option(
+    "--comment", "--reason", "comment", metavar="TEXT", help="Reason, kept permanently. Asked for if it is missing."
+)
+condition_option = click.option(
+    "--condition", metavar="TEXT", help="Approve under this condition. Nothing starts until it is confirmed."
+)
+_accept_loss_option = click.option(
+    "--accept-loss",
+    "accepts_loss_of",
+    metavar="NAME",
+    multiple=True,
+    help="Accept this lost fix, loss of values, undone rollback, or rejected sign-off. Can be repeated.",
+)
+_take_back_option = click.option(
+    "--take-back",
+    "takes_back",
+    type=click.IntRange(min=0),
+    metavar="NUMBER",
+    multiple=True,
+    help="Take back your own condition with this number. Can be repeated.",
+)
+
+
+def _version_options[F: Callable[..., Any]](command: F) -> F:
+    plan = click.option("--plan", metavar="DIGEST", help="The status.planDigest that was read. No other is approved.")
+    generation = click.option(
+        "--generation",
+        type=click.IntRange(min=1),
+        metavar="NUMBER",
+        help="The metadata.generation that was read. No other is approved.",
+    )
+    return generation(plan(command))
+
+
+@dataclass(frozen=True, slots=True)
+class Subject:
+    """The object of a decision, as shown to the user."""
+
+    kind: Kind
+    name: str
+    generation: int
+    digest: str
+    """The digest of the plan or rule, to which the decision is bound."""
+    show: Callable[[], None]
+    field: str = APPROVALS
+    decider: Decider | None = None
+    matter: Matter | None = None
+
+    def read(self, app: App) -> tuple[Decider, Matter]:
+        """Who decides, and the object behind what is shown. Raises CliError."""
+        decider = self.decider or Decider(app)
+        return decider, self.matter or decider.read(self.kind, self.name, self.field)
+
+
+def decide(
+    app: App,
+    subject: Subject,
+    decision: Decision,
+    options: DecisionOptions,
+    *,
+    question: str,
+    result: str | None = None,
+) -> Manifest | None:
+    """Check the decision, show the object, ask, and append the decision. None if the user declines."""
+    decider, matter = subject.read(app)
+    vote = decider.check(matter, options.vote(decision))
+    digest = subject.digest
+    if matter.is_no(decision):
+        digest = matter.digest_for(decision, options.plan) or ""
+        named = {"--generation": (options.generation, subject.generation), "--plan": (options.plan, digest)}
+        for option in (option for option, (given, current) in named.items() if given not in (None, current)):
+            note(f"warning: {option} has no effect, because this counts for {subject.name} as it is now")
+    elif matter.policy.is_versioned:
+        _check_version(app, matter, options, vote.role, is_relay=decider.is_program(matter))
+    if not vote.lacks_reason:
+        require_valid(vote.errors)
+    if not app.as_data:
+        subject.show()
+    for warning in warnings_for(app, matter, vote, decider.name):
+        note(f"! {warning}")
+    if vote.lacks_reason:
+        vote = _with_reason(app, vote, yes=options.yes)
+    plan = f", plan {short(digest)}" if digest else ""
+    if not confirm(app, f"{question} as {vote.role}{plan}?", yes=options.yes):
+        note(f"{subject.name}: nothing was changed")
+        return None
+    written = decider.record(matter, subject.generation, vote.fields(digest))
+    if not app.as_data:
+        who = f"{decider.name} for {vote.on_behalf_of}" if vote.on_behalf_of else decider.name
+        message = f"{result or decision.lower()} as {vote.role} by {who}{f', plan {digest}' if digest else ''}"
+        output.show_object(app, written, subject.kind.plural, message)
+    return written
+
+
+def _with_reason(app: App, vote: Vote, *, yes: bool) -> Vote:
+    """Ask for the reason of a rejection. Raises InputError if there is none, except for a script."""
+    if yes:
+        # If a script that gives none failed, what it rejects could still be approved.
+        note("a rejection needs a reason, and this one is recorded without: add --comment REASON next time")
+        return replace(vote, comment="")
+    if not app.terminal():
+        msg = "A rejection needs a reason, which the team reads: add --comment REASON"
+        raise InputError(msg)
+    vote = replace(vote, comment=click.prompt("Reason (the team reads it)").strip())
+    require_valid(vote.errors)
+    return vote
+
+
+def _check_version(app: App, matter: Matter, options: DecisionOptions, role: str, *, is_relay: bool) -> None:
+    """Raises CliError if an approval is for another version, or if a relay does not say which one it is for."""
+    subject = cast("ChangeRequest | Rule", matter.subject)
+    generation = subject.metadata.generation
+    is_named = options.plan is not None and (options.generation is not None or generation == 1)
+    if options.on_behalf_of and is_relay and not is_named:
+        msg = (
+            f"a relay must name the plan that {options.on_behalf_of} decided on: give --generation and --plan with the "
+            "values that metadata.generation and status.planDigest had then"
+        )
+        raise CliError(msg)
+    if options.plan not in (None, matter.digest):
+        problem = f"the decision is for plan {options.plan!r}, but the plan of {matter.name} is {matter.digest}"
+    elif options.generation not in (None, generation):
+        problem = f"the decision is for generation {options.generation}, but {matter.name} is at {generation}"
+    else:
+        return
+    if isinstance(subject, ChangeRequest):
+        # Only the person knows the other options, such as a condition.
+        advice = f"{app.command(f'diff {matter.name}')}, and then give --generation {generation} --plan {matter.digest}"
+    else:
+        advice = app.command(approve_arguments(subject, f"--role {role}"))
+    msg = f"{problem}: it has to be reviewed again: {advice}"
+    raise CliError(msg)
+
+
+def decide_on_changes(
+    app: App,
+    changes: Sequence[str],
+    decision: Decision,
+    options: DecisionOptions,
+    is_left_out: Callable[[ChangeRequest], bool] | None = None,
+) -> None:
+    """Decide on each change. After an error, continues with the others. Raises CliError if any failed.
+
+    ``is_left_out`` is asked about the very version to which the decision would be bound.
+    """
+    if not options.vote(decision).lacks_reason:
+        require_valid(options.vote(decision).errors)
+    failed: list[CliError | InputError] = []
+    results: list[Manifest] = []
+    decider, zone = Decider(app), cache(partial(zone_of_stack, app))
+    for name in dict.fromkeys(changes):
+        try:
+            subject = _change(app, decider, name, decision, zone)
+            if is_left_out is not None and subject.matter is not None and is_left_out(change_of(subject.matter)):
+                continue
+            written = _decide_on_change(app, subject, decision, options)
+        except (CliError, InputError) as error:
+            failed.append(error)
+            if len(changes) > 1:
+                note(f"{name}: {error.message}")
+            continue
+        if written is not None:
+            results.append(written)
+    if app.as_data:
+        output.show_data(app, results[0] if len(changes) == 1 and results else results)
+    if failed and len(changes) == 1:
+        raise failed[0]
+    if failed:
+        msg = f"{len(failed)} of {len(changes)} decisions failed"
+        raise CliError(msg)
+
+
+def _decide_on_change(app: App, subject: Subject, decision: Decision, options: DecisionOptions) -> Manifest | None:
+    if decision == APPROVED and subject.matter is not None and subject.matter.is_ratification:
+        return decide(app, subject, decision, options, question=f"Ratify {subject.name}", result="ratified")
+    if options.accepts_loss_of:
+        accepted = describe_accepted(options.accepts_loss_of)
+        question, result = f"Accept {accepted}, and approve {subject.name}", f"approved despite {accepted}"
+        return decide(app, subject, decision, options, question=question, result=result)
+    question, result = f"{VERBS[decision].capitalize()} {subject.name}", decision.lower()
+    if numbers := ", ".join(map(str, options.takes_back)):
+        question = f"Take back condition {numbers}, and {VERBS[decision]} {subject.name}"
+        result = f"condition {numbers} taken back, and {decision.lower()}"
+    written = decide(app, subject, decision, options, question=question, result=result)
+    if written and decision in (REJECTED, "Withdrawn") and subject.matter:
+        note_too_late_for_change(app, change_of(subject.matter))
+    change = change_of(subject.matter) if written and decision == APPROVED and subject.matter else None
+    # An approval is all that a rollback asks for.
+    if change is not None and (waiting := [each for each in awaiting_acceptance(change) if not each.is_rollback]):
+        loss = "values" if all(each.reason for each in waiting) else "a fix"
+        note(f"! this does not accept the loss of {loss}, for which it still waits: {accept_command(change, waiting)}")
+    if change is not None and subject.matter is not None and (rejections := rejections_to_accept(subject.matter)):
+        command = app.command(approve_arguments(change, accept_options(rejections)))
+        note(f"! {rejections[0]}, and this approval does not end that: to accept it, run {command}")
+    return written
+
+
+def _subject(decider: Decider, matter: Matter, show: Callable[[], None]) -> Subject:
+    generation = matter.subject.metadata.generation
+    return Subject(matter.kind, matter.name, generation, matter.digest or "", show, matter.field, decider, matter)
+
+
+def _change(app: App, decider: Decider, name: str, decision: Decision, zone: Callable[[], ZoneInfo | None]) -> Subject:
+    matter = decider.read(CHANGE_REQUEST, name, APPROVALS)
+    change = change_of(matter)
+
+    def show() -> None:
+        show_change_diff(read_change_diff(app, change), zone())
+        for statement in (change.status.missing_statements or ()) if decision == APPROVED else ():
+            note(f"{name} is not complete, and an edit voids your approval: {statement.message}")
+        for each in change.status.unmet_conditions or ():
+            place = f", from change {each.change}" if each.change else ""
+            output.line(f"condition {each.index} of {each.by} ({each.role}){place}, not confirmed yet: {each.text}")
+        for deferral in open_deferrals(change) if decision != REJECTED else ():
+            if deferral.by == decider.name:
+                output.line(f"this takes back your deferral: {deferral.entry.comment or 'no reason given'}")
+        click.echo()
+
+    return _subject(decider, matter, show)
+
+
+def _unchanged[F: Callable[..., Any]](command: F) -> F:
+    return command
+
+
+def _on_changes(name: str, decision: Decision, text: str) -> click.Command:
+    @click.command(name, cls=Command, help=text)
+    @changes_argument
+    @own_role_option
+    @(_reason_option if decision == REJECTED else comment_option)
+    @(condition_option if decision == "Approved" else _unchanged)
+    @(_accept_loss_option if decision == "Approved" else _unchanged)
+    @(_unchanged if decision == REJECTED else _take_back_option)
+    @behalf_option
+    @_version_options
+    @yes_option
+    @command_options
+    @pass_app
+    def command(app: App, /, *, changes: Sequence[str], **given: Any) -> None:
+        if given.get("takes_back") and len(set(changes)) > 1:
+            msg = "--take-back names a condition of one change: give only that change"
+            raise click.UsageError(msg)
+        decide_on_changes(app, changes, decision, DecisionOptions(**given))
+
+    return command
+
+
+approve = _on_changes(
+    "approve",
+    "Approved",
+    "Approve changes, or ratify emergencies.\n\nShows exactly what would be applied, and asks. The approval binds to "
+    "the generation and the plan shown: if either changed meanwhile, the API server refuses it.",
+)
+reject = _on_changes("reject", "Rejected", "Reject changes, with a reason; a rejection is final.")
+withdraw = _on_changes(
+    "withdraw",
+    "Withdrawn",
+    "Withdraw your approval or your deferral of changes.\n\nYour conditions stay, unless you name them.",
+)
+
+
+@click.command("confirm", cls=Command)
+@change_argument
+@own_role_option
+@click.option(
+    "--only", type=click.IntRange(min=0), metavar="NUMBER", help="Confirm only the condition with this number."
+)
+@comment_option
+@behalf_option
+@_version_options
+@yes_option
+@command_options
+@pass_app
+def confirm_conditions(app: App, /, *, change: str, role: str | None, only: int | None, **given: Any) -> None:
+    """Confirm that the conditions of a change's approvals are met.
+
+    Shows the change and its conditions, and asks. You need the role in which they were set. A confirmation is also
+    your approval of the plan shown.
+    """
+    subject = _change(app, Decider(app), change, APPROVED, partial(zone_of_stack, app))
+    decider, matter = subject.read(app)
+    options = DecisionOptions(role, **given)
+    role = role or decider.confirming_role(matter, options.on_behalf_of, only)
+    chosen = conditions_to_confirm(matter, role, only)
+    options = replace(options, role=role, confirms=[each.index for each in chosen])
+    question = f"Confirm {list_conditions(chosen)}, and approve {change}"
+    written = decide(app, subject, APPROVED, options, question=question, result="confirmed")
+    if app.as_data and written is not None:
+        output.show_data(app, written)
+
+
+@click.group(cls=Group)
+def rule() -> None:
+    """Approve the rules themselves: environments, calendars, edited freezes, standard changes, and ticket systems.
+
+    Rules for all stacks are in the operator's namespace: -n lockflight-system.
+    """
+
+
+class _RuleType(click.ParamType[tuple[Kind, str]]):
+    """A parameter of the form KIND/NAME."""
+
+    name = "rule"
+
+    def convert(self, value: object, param: click.Parameter | None, ctx: click.Context | None) -> tuple[Kind, str]:
+        """Parse kind and name."""
+        kind_name, slash, name = str(value).partition("/")
+        kind = next((k for k in _RULE_KINDS if kind_name.lower() in (k.name.lower(), k.plural, k.short)), None)
+        if kind is None or not slash or not name:
+            allowed = ", ".join(f"{kind.short}/NAME" for kind in _RULE_KINDS)
+            self.fail(f"{value!r} is not a rule: write {allowed}", param, ctx)
+        return kind, name
+
+
+def _on_rule(name: str, decision: Decision, text: str) -> None:
+    @rule.command(name, help=text)
+    @click.argument("which", metavar="KIND/NAME", type=_RuleType())
+    @own_role_option
+    @(_reason_option if decision == REJECTED else comment_option)
+    @_version_options
+    @yes_option
+    @command_options
+    @pass_app
+    def command(app: App, /, *, which: tuple[Kind, str], **given: Any) -> None:
+        subject = _rule(app, *which)
+        question = f"{VERBS[decision].capitalize()} {subject.kind.short} {subject.name}"
+        written = decide(app, subject, decision, DecisionOptions(**given), question=question)
+        if app.as_data and written is not None:
+            output.show_data(app, written)
+
+
+_on_rule(
+    "approve",
+    "Approved",
+    "Approve the current version of a rule.\n\nShows what has changed since the last approved version, or a new rule "
+    "as a whole, and asks.",
+)
+_on_rule(
+    "reject",
+    "Rejected",
+    "Reject the current version of a rule. If that is an edit, the last approved version stays in force.",
+)
+_on_rule("withdraw", "Withdrawn", "Withdraw your approval of a rule.")
+
+
+def _implied_upstream(app: App, rule_object: Rule) -> list[str]:
+    """What an approval covers of an environment that does not name the environments before it."""
+    stack = rule_object.metadata.namespace
+    if not isinstance(rule_object, Environment) or rule_object.spec.promotes_from is not None or stack == app.root:
+        return []
+    environments = readable_objects(app, Environment, stack)
+    upstream = ", ".join(declared_upstream(rule_object, environments)) or "no other environment"
+    return [f"releases come here from {upstream}; an approval covers that, too"] if environments else []
+
+
+def _rule(app: App, kind: Kind, name: str) -> Subject:
+    decider = Decider(app)
+    matter = decider.read(kind, name, APPROVALS)
+    rule_object = cast("Rule", matter.subject)
+    meta, status = rule_object.metadata, rule_object.status
+
+    def show() -> None:
+        output.heading(f"{rule_object.kind} {meta.namespace}/{meta.name}")
+        # The creator is never listed among the editors.
+        editors = ", ".join(sorted(meta.editors)) or "nobody else"
+        is_edited = bool(meta.editors) or meta.generation > 1
+        output.line(f"created by {meta.creator or '?'}{f', edited by {editors}' if is_edited else ''}", 2)
+        for approval in status.approvals:
+            output.line(
+                f"{approval.role}: {approval.choice} by {approval.by or '?'}, generation {approval.generation or '?'}",
+                2,
+            )
+        if versions := describe_versions(rule_object):
+            output.line(versions, 2)
+        for text in (*describe_settings(rule_object), *_implied_upstream(app, as_written(rule_object))):
+            output.line(text, 2)
+        if isinstance(rule_object, ReleaseCalendar):
+            _show_moves(app, rule_object)
+
+    return _subject(decider, matter, show)
+
+
+def _show_moves(app: App, calendar: ReleaseCalendar) -> None:
+    if not pending_moves(calendar, (), app.now()):
+        return
+    freezes: list[FreezeWindow] = []
+    for namespace in dict.fromkeys((app.root, calendar.metadata.namespace)):
+        try:
+            freezes += list_all(app, FreezeWindow, namespace)
+        except ForbiddenError:
+            output.line(f"! you may not read the freezes in {namespace}, so conflicts with them are not shown", 2)
+    for move in pending_moves(calendar, freezes, app.now()):
+        output.line(f"the dates of train {move.train} after this edit:", 2)
+        for text in (*move.date_lines(), *(f"! {each}" for each in move.conflicts)):
+            output.line(text, 4)
+
+
+@click.command("sign-off", cls=Command)
+@promotion_argument
+@own_role_option
+@click.option(
+    "--reject",
+    "refuse",
+    is_flag=True,
+    help="Reject it: the release keeps running here, but cannot be promoted further.",
+)
+@click.option(
+    "--withdraw",
+    "revoke",
+    is_flag=True,
+    help="Take back your own sign-off or rejection, even after the promotion has ended.",
+)
+@comment_option
+@yes_option
+@command_options
+@pass_app
+def sign_off(app: App, /, *, promotion: str, refuse: bool, revoke: bool, **given: Any) -> None:
+    """Sign off on what a promotion deployed, or reject it.
+
+    Shows what runs and the result of its verification, and asks. If too few sign-offs are left after --withdraw,
+    the release cannot be promoted further. Fails if somebody has replaced the release by hand.
+    """
+    if refuse and revoke:
+        msg = "give either --reject or --withdraw, not both"
+        raise click.UsageError(msg)
+    decision: Decision = "Withdrawn" if revoke else "Rejected" if refuse else "Approved"
+    verb = {"Approved": "Sign off", "Rejected": "Reject", "Withdrawn": "Withdraw your sign-off of"}[decision]
+    result = "signed off" if decision == "Approved" else None
+    decider = Decider(app)
+    matter = decider.read(PROMOTION, promotion, SIGN_OFFS)
+    signed = cast("Promotion", matter.subject)
+    if revoke and roles_to_take_back(matter, decider.name):
+        verb, result = "Permit a new test, and take back your rejection of", "rejection taken back"
+    subject = _subject(decider, matter, partial(_show_promotion, app, signed))
+    written = decide(app, subject, decision, DecisionOptions(**given), question=f"{verb} {promotion}", result=result)
+    if app.as_data and written is not None:
+        output.show_data(app, written)
+    if written is not None and decision == APPROVED:
+        check_that_it_counts(app, signed)
+
+
+def _show_promotion(app: App, promotion: Promotion) -> None:
+    status, phase = promotion.status, promotion.status.phase or Phase.WAITING
+    output.heading(f"{promotion.metadata.name}: {phase.value}")
+    output.line(f"release {promotion.spec.release_ref.name}, digest {short(status.release_digest)}", 2)
+    output.line(f"environment {promotion.spec.environment_ref.name}", 2)
+    for text in route_lines(readable_release(app, promotion.spec.release_ref.name), promotion):
+        output.line(text, 2)
+    with suppress(NotFoundError, ForbiddenError):
+        for text in health_of_promotion(promotion, get(app, Environment, promotion.spec.environment_ref.name)):
+            output.line(text, 2)
+    for result in status.verification:
+        output.line(f"verification {result.name}: {result.outcome}{' ' + result.message if result.message else ''}", 2)
+    for entry in status.sign_offs:
+        output.line(f"{entry.role}: {entry.choice} by {entry.by or '?'}", 2)
+
+
+@click.group(cls=Group)
+def delegate() -> None:
+    """Let a deputy decide for you in a role, for a limited time."""
+
+
+@delegate.command("to")
+@click.argument("deputy", metavar="USER")
+@click.option("--role", "roles", required=True, multiple=True, type=RoleType(), help="One of your roles; repeat.")
+@click.option("--reason", required=True, help="Reason, such as vacation.")
+@click.option("--start", metavar="TIME", help="RFC 3339, such as 2026-12-01T00:00:00Z. [default: now]")
+@click.option("--end", required=True, metavar="TIME|DURATION", help="RFC 3339, or a duration such as 2w; at most 30d.")
+@click.option("--name", help="Name of the object. [default: generated]")
+@command_options
+@pass_app
+def delegate_to(
+    app: App, *, deputy: str, roles: Sequence[str], reason: str, start: str | None, end: str, name: str | None
+) -> None:
+    """Delegate your roles to USER, named as in kubectl auth whoami.
+
+    Decisions of the deputy count as yours. If both of you decide, it counts once.
+    """
+    person = app.api.whoami().user
+    begins = _instant("--start", start) if start else app.now()
+    try:
+        spec = DelegationSpec.model_validate(
+            {
+                "from": person,
+                "to": deputy,
+                "roles": list(roles),
+                "start": begins,
+                "end": _instant("--end", end, begins),
+                "reason": reason,
+            }
+        )
+    except ValidationError as error:
+        raise click.UsageError(first_problem(error)) from error
+    created = create(app, Delegation, name, spec.dump(), prefix="delegation-")
+    output.show_object(app, created, DELEGATION.plural, f"{deputy} decides for {person} as {', '.join(roles)}")
+
+
+@delegate.command("revoke")
+@click.argument("name")
+@click.option("--reason", required=True, help="Reason, stored in the object.")
+@command_options
+@pass_app
+def revoke_delegation(app: App, name: str, reason: str) -> None:
+    """End a delegation. That withdraws the deputy's approvals, and so also stops a deployment that relies on them."""
+    manifest = app.api.get(DELEGATION, app.namespace, name)
+    delegation = parse(Delegation, manifest)
+    if delegation.spec.revoke:
+        output.show_object(app, manifest, DELEGATION.plural, "unchanged")
+    else:
+        ended = edit(app, DELEGATION, manifest, {"revoke": Reason(reason=reason).dump()})
+        output.show_object(app, ended, DELEGATION.plural, "revoked")
+    for other in overlapping_delegations(app, delegation):
+        command = f"lockflight -n {other.metadata.namespace} delegate revoke {other.metadata.name} --reason WHY"
+        note(f"! approvals of {other.spec.to} still count under another delegation: to end it, run {command}")
+
+
+def _instant(option: str, text: str, start: datetime | None = None) -> datetime:
+    advice = "write RFC 3339 such as 2026-12-01T00:00:00Z"
+    instant = parse_moment(option, text, advice, start)
+    if instant.tzinfo is None:
+        msg = f"{option} {text!r} has no offset: {advice}"
+        raise click.UsageError(msg)
+    return instant.astimezone(UTC)

@@ -1,0 +1,1 @@
+"""The commands for the calendar, trains, freezes, and holds."""

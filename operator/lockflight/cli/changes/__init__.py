@@ -1,0 +1,1 @@
+"""The commands for changes, emergencies, and their tickets."""

@@ -1,0 +1,1 @@
+"""The commands that promote, roll back, wait, and show the board."""

@@ -1,0 +1,1 @@
+"""The commands that create releases and attest evidence for them."""

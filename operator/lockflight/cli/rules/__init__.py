@@ -1,0 +1,1 @@
+"""The commands for environments, stacks, and the whole process."""

@@ -1,0 +1,1 @@
+"""The commands for pipelines' logins and for Git servers."""

@@ -1,0 +1,1 @@
+"""The commands for drift, the guard, and clusters."""

@@ -1,0 +1,1 @@
+"""``adopt``: brings in what Helm, Argo CD, or Flux has deployed."""

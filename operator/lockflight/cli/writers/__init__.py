@@ -1,1 +1,0 @@
-"""Writes documents to files. The formats are in ``lockflight.writers``."""

@@ -1,0 +1,1 @@
+"""The agenda and minutes of the CAB, and who may decide."""

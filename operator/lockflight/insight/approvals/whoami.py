@@ -1,0 +1,118 @@
+"""How a name is understood and what it may decide in a stack, for ``lockflight whoami`` and the page "me"."""
+
+from collections.abc import Collection, Mapping
+from dataclasses import dataclass
+from typing import Any, Final, NamedTuple
+
+from lockflight.api.common import CANARY, GROUP
+from lockflight.policy.approvals.persons import Identity, Kind
+from lockflight.policy.approvals.rights import (
+    APPROVAL_ROLES,
+    APPROVE,
+    ATTEST,
+    DEPUTIZE,
+    EVIDENCE_TYPES,
+    RELAY,
+    SIGN_OFF,
+    WAIVE,
+)
+
+
+class Permission(NamedTuple):
+    """A verb on one of Lockflight's resources."""
+
+    verb: str
+    resource: str
+    name: str = ""
+
+    def __str__(self) -> str:
+        """Such as ``approve as cab`` or ``attest unit-tests``."""
+        return f"{self.verb} as {self.name}" if self.resource == APPROVAL_ROLES else f"{self.verb} {self.name}"
+
+
+_OF_PERSONS: Final = (APPROVE, SIGN_OFF, "review", "submit", WAIVE, DEPUTIZE)
+_VERBS: Final = {APPROVAL_ROLES: (*_OF_PERSONS, RELAY), EVIDENCE_TYPES: (ATTEST,)}
+_USABLE_BY: Final = {Kind.PERSON: (*_OF_PERSONS, ATTEST), Kind.PROGRAM: (RELAY, ATTEST), Kind.UNATTRIBUTED: (ATTEST,)}
+_ANY: Final = Permission(APPROVE, APPROVAL_ROLES, CANARY)
+"""Reveals the wildcards of somebody who has no role by name."""
+_RELEASING: Final = (Permission("create", "releases"), Permission("create", "promotions"))
+
+
+@dataclass(frozen=True, slots=True)
+class StackDuties:
+    """What somebody may decide in one stack."""
+
+    stack: str
+    may: tuple[Permission, ...]
+    notes: tuple[str, ...]
+    """Why permissions that RBAC grants have no effect, or only in part."""
+
+    @property
+    def summary(self) -> str:
+        """Such as ``approve as cab, sign-off as qa``."""
+        return ", ".join(map(str, self.may)) or "nothing"
+
+    def dump(self) -> dict[str, object]:
+        """As JSON."""
+        return {"stack": self.stack, "may": [each._asdict() for each in self.may], "notes": list(self.notes)}
+
+
+def permissions_to_check(review: Mapping[str, Any], roles: Collection[str]) -> tuple[Permission, ...]:
+    """What to ask the API server, given a SelfSubjectRulesReview and the roles that the stack requires.
+
+    Only RBAC lists its rules. With other authorizers, such as that of AKS, each role has to be asked for.
+    """
+    status = review.get("status", {})
+    named = {
+        Permission(verb, resource, name)
+        for rule in status.get("resourceRules") or ()
+        if {GROUP, "*"} & set(rule.get("apiGroups") or ())
+        for resource in _VERBS.keys() & set(rule.get("resources") or ())
+        for verb in _VERBS[resource]
+        if {verb, "*"} & set(rule.get("verbs") or ())
+        for name in rule.get("resourceNames") or (roles if resource == APPROVAL_ROLES else ())
+    }
+    if status.get("incomplete"):
+        named |= {Permission(verb, APPROVAL_ROLES, role) for role in roles for verb in _VERBS[APPROVAL_ROLES]}
+    wildcards = {wildcard for each in (*named, _ANY) for wildcard in _wildcards(each)}
+    return tuple(sorted({*named, *wildcards, *_RELEASING}))
+
+
+def duties_in(stack: str, identity: Identity, granted: Collection[Permission]) -> StackDuties:
+    """What somebody may decide, given which of ``permissions_to_check`` the API server grants."""
+    by_name = sorted(
+        each
+        for each in granted
+        if each.verb in _VERBS.get(each.resource, ()) and not any(other in granted for other in _wildcards(each))
+    )
+    may = tuple(each for each in by_name if each.verb in _USABLE_BY[identity.kind])
+    notes = []
+    if unusable := [str(each) for each in by_name if each not in may]:
+        needed = "a program" if identity.is_person else "a person"
+        notes.append(f"RBAC lets you {', '.join(unusable)}, but only {needed} can do that")
+    if any(CANARY in (each.verb, each.resource) for each in granted):
+        notes.append(
+            "what you have through a wildcard, as administrators do, does not count: roles are granted by name"
+        )
+    if any(each in granted for each in _RELEASING) and any(each.verb in (APPROVE, DEPUTIZE) for each in may):
+        notes.append(
+            "you may create releases or promotions, so you cannot approve rules, or changes that require "
+            "independence: Function"
+        )
+    return StackDuties(stack, may, tuple(notes))
+
+
+def describe(identity: Identity) -> str:
+    """How the name is understood, as a sentence that begins with it."""
+    return identity.refusal or f"{identity.name} is the person {identity.id}"
+
+
+def dump_identity(identity: Identity) -> dict[str, object]:
+    """How the name is understood, as JSON."""
+    person = identity.id if identity.is_person else None
+    return {"name": identity.name, "kind": identity.kind.value, "person": person, "problem": identity.refusal or None}
+
+
+def _wildcards(permission: Permission) -> tuple[Permission, Permission]:
+    """The permission with a verb and a resource that do not exist: only wildcards allow those."""
+    return permission._replace(verb=CANARY), permission._replace(resource=CANARY)

@@ -1,0 +1,1 @@
+"""What auditors read: queries, the population of changes, exceptions, and evidence packs."""

@@ -1,0 +1,145 @@
+"""Verifies a chain of audit records while it is read, and keeps what its comparison and its summary need."""
+
+from collections.abc import Iterable, Sequence
+from datetime import datetime
+from typing import NamedTuple, Self
+
+from lockflight.api.auditrecord import AuditAction, AuditRecord, record_name
+from lockflight.policy.audit.archive import start_of
+from lockflight.policy.audit.chain import ChainVerifier, Finding, Flaw, Head, genesis
+from lockflight.policy.audit.events import Event
+from lockflight.policy.audit.losses import Loss, losses_after
+from lockflight.policy.audit.record_comparison import (
+    ActualState,
+    ChainComparison,
+    SealedComparison,
+    last_comparison,
+    uses_helm,
+)
+
+
+class HelmAction(NamedTuple):
+    """A record that says that Helm was used."""
+
+    sequence: int
+    record: str
+    at: datetime
+    namespace: str
+
+
+class ChainSurvey:
+    """What all records of one chain say together. It holds only a few of them."""
+
+    def __init__(
+        self, stack: str, holds: Sequence[Head] = (), *, complete: bool = False, compares: bool = True
+    ) -> None:
+        """``holds`` are positions that the chain must contain. With ``complete``, the archive is read, too.
+
+        Unless it ``compares``, no facts are read, so that even records with absurd ones can be verified.
+        """
+        self.stack, self._holds, self._is_complete, self._compares = stack, holds, complete, compares
+        self.count = 0
+        self.first: AuditRecord | None = None
+        self.last: AuditRecord | None = None
+        self.sealed: SealedComparison | None = None
+        """The operator's last comparison."""
+        self.helm_actions: list[HelmAction] = []
+        """Those that ``sealed`` does not cover."""
+        self.losses: tuple[Loss, ...] = ()
+        """The accepted ones. That is only true of records that end with those in the cluster."""
+        self._links: list[AuditRecord] = []
+        self._verifier = ChainVerifier(stack, holds, partial=not complete)
+        self._comparison = ChainComparison()
+        self._problem = ""
+        self._differences: tuple[Finding, ...] | None = None
+
+    @classmethod
+    def of(
+        cls,
+        stack: str,
+        records: Iterable[AuditRecord],
+        holds: Sequence[Head] = (),
+        *,
+        complete: bool = False,
+        compares: bool = True,
+    ) -> Self:
+        """Of records that are at hand."""
+        survey = cls(stack, holds, complete=complete, compares=compares)
+        for record in records:
+            survey.add(record)
+        return survey
+
+    @property
+    def earliest(self) -> datetime | None:
+        """The time of its oldest record."""
+        return self._comparison.first_record_at
+
+    @property
+    def namespaces_in_use(self) -> frozenset[str]:
+        """The namespaces in which something runs, according to the records."""
+        return self._comparison.namespaces_in_use
+
+    def add(self, record: AuditRecord) -> None:
+        """Take in the next record."""
+        self.count, self.first, self.last = self.count + 1, self.first or record, record
+        self._verifier.add(record)
+        self.losses = losses_after(record.spec, self.losses)
+        if record.spec.action in (AuditAction.ARCHIVED, AuditAction.IMPORTED):
+            self._links = [record]
+        try:
+            if self._compares:
+                self._read_facts(record)
+        except ValueError as error:
+            self._problem = self._problem or str(error)
+
+    def _read_facts(self, record: AuditRecord) -> None:
+        spec = record.spec
+        self._comparison.add(record)
+        if spec.action is AuditAction.COMPARED and (sealed := last_comparison([record])) is not None:
+            self.sealed, self.helm_actions = (
+                sealed,
+                [each for each in self.helm_actions if each.sequence > sealed.up_to],
+            )
+        elif uses_helm(spec) and spec.sequence > (self.sealed.up_to if self.sealed else 0):
+            namespace = Event.of(spec).namespace
+            self.helm_actions.append(HelmAction(spec.sequence, record.metadata.name, spec.instant, namespace))
+
+    def flaws(self) -> tuple[Finding, ...]:
+        """The flaws of the chain itself, even if its beginning is only in the archive."""
+        if self._is_complete or self.first is None:
+            return self._verifier.findings(genesis(self.stack), losses=self.losses)
+        try:
+            start = start_of(self.stack, [self.first, *self._links])
+        except ValueError as error:
+            return (self._unreadable(str(error)),)
+        findings = self._verifier.findings(start, held_from=start.sequence, losses=self.losses)
+        if earlier := max((head.sequence for head in self._holds if head.sequence < start.sequence), default=0):
+            message = f"the checkpoint is at number {earlier}, which is only in the archive: give --archive"
+            return Finding(Flaw.NOT_COMPARED, record_name(self.stack, earlier), message), *findings
+        return findings
+
+    def differences(self, state: ActualState) -> tuple[Finding, ...]:
+        """Between the records and what is there. A survey is compared once, because that may read every object."""
+        if self._differences is None:
+            try:
+                self._differences = (
+                    (self._unreadable(self._problem),) if self._problem else self._comparison.findings(state)
+                )
+            except ValueError as error:
+                self._differences = (self._unreadable(str(error)),)
+            self._comparison.forget_promotions()
+        return self._differences
+
+    def add_late(self, record: AuditRecord) -> None:
+        """After ``differences``: take in a record, if it is new. It is verified, and may settle a difference."""
+        if self.last is None or record.spec.sequence <= self.last.spec.sequence:
+            return
+        self.count, self.last = self.count + 1, record
+        self._verifier.add(record)
+        try:
+            self._differences = self._differences and self._comparison.with_late(self._differences, record)
+        except ValueError as error:
+            self._differences = (*(self._differences or ()), self._unreadable(str(error)))
+
+    def _unreadable(self, problem: str) -> Finding:
+        return Finding(Flaw.UNREADABLE, self.first.metadata.name if self.first else "", problem)

@@ -1,0 +1,490 @@
+"""Joins chains of audit records, writes evidence packs, and finds the records of a change and the versions of rules."""
+
+import hashlib
+import json
+from collections import Counter, deque
+from collections.abc import Callable, Container, Iterable, Iterator, Mapping, Sequence
+from dataclasses import dataclass
+from datetime import UTC, datetime
+from typing import Any, Final, NamedTuple
+
+import rfc8785
+
+from lockflight.api.auditrecord import AuditAction, AuditRecord, record_name
+from lockflight.api.common import Meta
+from lockflight.api.freezewindow import FreezeWindow, FreezeWindowSpec
+from lockflight.insight.audit.chain_survey import ChainSurvey
+from lockflight.insight.audit.population import approvers
+from lockflight.insight.rules.rule import replaced_spec, without_edit
+from lockflight.policy.approvals.counted import standing_approvals
+from lockflight.policy.audit.chain import (
+    CHART_VALUES_KINDS,
+    DELETED_RULE_KEY,
+    ChainVerifier,
+    Finding,
+    Flaw,
+    Head,
+    head_of,
+    json_differences,
+)
+from lockflight.policy.audit.events import DECISION_WORDS, Decided, Difference, Event, RulesChanged, TookEffect
+from lockflight.policy.audit.losses import Loss, describe_losses, losses_after, losses_in, without_losses
+from lockflight.policy.calendar.windows import freeze_occurrences
+from lockflight.policy.common.digests import canonical_json
+from lockflight.policy.gates.rules import field_changes
+from lockflight.policy.plans.values.secrecy import mask_secrets, numbered_mask
+
+# Chains that are partly in the archive
+
+
+def joined_records(
+    stack: str, archived_records: Iterable[AuditRecord], cluster_records: Iterable[AuditRecord], findings: list[Finding]
+) -> Iterator[AuditRecord]:
+    """The complete chain from the archive and the cluster, in order. It adds their differences to ``findings``."""
+    by_sequence = {record.spec.sequence: record for record in cluster_records}
+    remaining, last_sequence, last_archived = deque(sorted(by_sequence)), max(by_sequence, default=0), 0
+    for record in archived_records:
+        sequence = record.spec.sequence
+        last_archived = max(last_archived, sequence)
+        while remaining and remaining[0] <= sequence:
+            yield by_sequence[remaining.popleft()]
+        if sequence not in by_sequence:
+            # Only the cluster can say which losses were accepted.
+            yield record if sequence < last_sequence else without_losses(record)
+        elif record.spec.dump() != by_sequence[sequence].spec.dump():
+            message = f"the record in the archive differs and has hash {record.spec.hash}"
+            findings.append(Finding(Flaw.EDITED, record.metadata.name, message))
+    yield from (by_sequence[sequence] for sequence in remaining)
+    if last_archived > last_sequence:
+        message = f"the archive has records up to number {last_archived}, the cluster only up to {last_sequence}"
+        findings.append(Finding(Flaw.CUT_OFF, record_name(stack, last_archived), message))
+
+
+def verify_chain(
+    stack: str, records: Sequence[AuditRecord], holds: Sequence[Head], *, complete: bool
+) -> tuple[Finding, ...]:
+    """Verify a chain, even if its beginning is only in the archive.
+
+    ``holds`` are positions that the chain must contain, such as checkpoints. With ``complete``, the archive was also
+    read, so all records must be present.
+    """
+    return ChainSurvey.of(stack, records, holds, complete=complete, compares=False).flaws()
+
+
+# Evidence packs, which can be verified without a cluster
+#
+# A pack is a set of files. ``manifest.json`` contains the SHA-256 of every other file, and where each chain begins
+# and ends. Its signature (Ed25519, RFC 8032) covers the whole pack. Each line is a record in canonical JSON (RFC 8785),
+# so that its hash is the same as in the cluster.
+
+
+FORMAT: Final = "lockflight.dev/evidence-pack/v1"
+MANIFEST: Final = "manifest.json"
+SIGNATURE: Final = "manifest.json.sig"
+REPORT: Final = "report.md"
+CHANGES: Final = "changes.csv"
+CHANGE_RECORDS: Final = "changes/"
+CUSTODY: Final = "custody.csv"
+
+
+class InvalidPack(ValueError):  # noqa: N818
+    """The files are not a valid evidence pack. The message names the file and the problem."""
+
+
+@dataclass(frozen=True, slots=True)
+class Chain:
+    """The records of a stack in a pack, and the position before the first one."""
+
+    stack: str
+    records: tuple[AuditRecord, ...]
+    after: Head
+
+    @property
+    def head(self) -> Head:
+        """The position of the last record."""
+        return head_of(self.records[-1].spec) if self.records else self.after
+
+
+def records_file(stack: str) -> str:
+    """The name of the file with a stack's records."""
+    return f"records/{stack}.jsonl"
+
+
+def objects_file(stack: str) -> str:
+    """The name of the file with a stack's objects as they are in the cluster."""
+    return f"objects/{stack}.jsonl"
+
+
+def manifest_of(
+    chains: Mapping[str, Sequence[AuditRecord]],
+    files: Mapping[str, tuple[int, str]],
+    made_at: datetime,
+    scope: Mapping[str, Any] | None,
+    tables: Mapping[str, Any] | None,
+) -> bytes:
+    """The manifest of a pack whose ``files`` have these sizes and SHA-256."""
+    manifest: dict[str, Any] = {
+        "format": FORMAT,
+        "madeAt": made_at.astimezone(UTC).strftime("%Y-%m-%dT%H:%M:%SZ"),
+        "chains": [_place(stack, records) for stack, records in sorted(chains.items()) if records],
+        "files": [{"name": name, "size": size, "sha256": digest} for name, (size, digest) in sorted(files.items())],
+    }
+    return rfc8785.dumps(manifest | {key: dict(each) for key, each in (("scope", scope), ("tables", tables)) if each})
+
+
+def part_for_period(
+    chain: Sequence[AuditRecord], begin: datetime, end: datetime, subjects: Container[str]
+) -> Sequence[AuditRecord]:
+    """The unbroken part of a chain with all records of [begin, end), and all about the UIDs in ``subjects``.
+
+    It has a record on each side of the period, where the chain does: their links prove that none in it is missing.
+    Across a loss, it goes on to the record that says who has accepted that.
+    """
+    times = [record.spec.instant for record in chain]
+    before = next((index for index, at in enumerate(times) if at >= begin), len(chain)) - 1
+    after = max((index for index, at in enumerate(times) if at < end), default=-1) + 1
+    about = [index for index, record in enumerate(chain) if record.spec.subject.uid in subjects]
+    first, last = max(0, min([before, *about])), min(max([after, *about]), len(chain) - 1)
+    if chain and (losses := losses_in(chain, stack := chain[0].spec.stack)):
+        has_gap = chain[last].spec.sequence - chain[first].spec.sequence > last - first
+        if has_gap or any(describe_losses(stack, losses, begin, end)):
+            last = max(last, next(index for index, each in enumerate(chain) if losses_after(each.spec, ()) == losses))
+    return chain[first : last + 1]
+
+
+def scope_of(files: Mapping[str, bytes]) -> Mapping[str, Any] | None:
+    """Period, tier, and stacks of a pack; None if it has whole chains. Raises InvalidPack."""
+    scope = _manifest(files).get("scope")
+    return scope if isinstance(scope, dict) else None
+
+
+def tables_of(files: Mapping[str, bytes]) -> Mapping[str, Any] | None:
+    """What the manifest says about the tables of a pack; None before version 0.6.0. Raises InvalidPack."""
+    tables = _manifest(files).get("tables")
+    return tables if isinstance(tables, dict) else None
+
+
+def open_ends(chains: Iterable[Chain], scope: Mapping[str, Any] | None) -> Iterator[str]:
+    """Where the records of a pack do not reach beyond its period, so that no link shows that none is missing there."""
+    if scope is None:
+        return
+    begin, end = str(scope.get("from")), str(scope.get("to"))
+    for chain in chains:
+        if not chain.records:
+            yield f"{chain.stack}: the pack has no records of it"
+            continue
+        first, last = chain.records[0].spec, chain.records[-1].spec
+        if first.sequence > 1 and first.at >= begin:
+            yield f"{chain.stack}: its records begin at {first.at}, so earlier ones of the period may be missing"
+        if last.at < end:
+            yield f"{chain.stack}: its records end at {last.at}, and no later one shows that the period has no more"
+
+
+def accepted_losses(chains: Iterable[Chain]) -> Iterator[str]:
+    """What the records of a pack say was lost from the time of the first of them on."""
+    for chain in (each for each in chains if each.records):
+        yield from describe_losses(chain.stack, losses_in(chain.records, chain.stack), chain.records[0].spec.instant)
+
+
+def chains_of(files: Mapping[str, bytes], hold: Callable[[AuditRecord], AuditRecord]) -> tuple[Chain, ...]:
+    """The chains that a pack holds. ``hold`` gives what is kept instead of a record. Raises InvalidPack."""
+    return tuple(Chain(stack, tuple(map(hold, records)), after) for stack, records, after in _chains(files))
+
+
+def _chains(files: Mapping[str, bytes]) -> Iterator[tuple[str, Iterator[AuditRecord], Head]]:
+    for chain in _manifest(files)["chains"]:
+        stack = str(chain["stack"])
+        name = records_file(stack)
+        if name not in files:
+            msg = f"{name} is missing"
+            raise InvalidPack(msg)
+        yield stack, _records(name, files[name]), Head(int(chain["after"]["sequence"]), str(chain["after"]["hash"]))
+
+
+def check(files: Mapping[str, bytes]) -> tuple[Finding, ...]:
+    """All problems of a pack except its signature: wrong or missing files, and broken chains.
+
+    Raises InvalidPack without a valid manifest.
+    """
+    return tuple(_pack_flaws(files))
+
+
+def _pack_flaws(files: Mapping[str, bytes]) -> Iterator[Finding]:
+    manifest = _manifest(files)
+    digests = {str(row["name"]): str(row["sha256"]) for row in manifest["files"]}
+    for name in sorted(files.keys() - digests.keys() - {MANIFEST, SIGNATURE}):
+        yield Finding(Flaw.MISNAMED, name, "this file is not in the manifest")
+    for name, digest in sorted(digests.items()):
+        if name not in files:
+            yield Finding(Flaw.GAP, name, "this file is in the manifest, but missing")
+        elif hashlib.sha256(files[name]).hexdigest() != digest:
+            yield Finding(Flaw.EDITED, name, f"its SHA-256 is not {digest}")
+    ends = {str(chains_by_stack["stack"]): chains_by_stack for chains_by_stack in manifest["chains"]}
+    for stack, records, after in _chains(files):
+        end = ends[stack]
+        until = Head(int(end["head"]["sequence"]), str(end["head"]["hash"]))
+        verifier, losses, sequence = ChainVerifier(stack, (until,)), tuple[Loss, ...](), after.sequence
+        for record in records:
+            verifier.add(record)
+            # Only a list after the last gap counts, because the hash of the head covers no earlier one.
+            losses = losses_after(record.spec, losses if record.spec.sequence == sequence + 1 else ())
+            sequence = record.spec.sequence
+        yield from verifier.findings(after, losses=losses)
+
+
+def _manifest(files: Mapping[str, bytes]) -> dict[str, Any]:
+    if MANIFEST not in files:
+        msg = f"{MANIFEST} is missing: this is not an evidence pack"
+        raise InvalidPack(msg)
+    try:
+        parsed = json.loads(files[MANIFEST])
+        if parsed["format"] != FORMAT:
+            msg = f"{MANIFEST}: format is {parsed['format']!r}, this program reads {FORMAT}"
+            raise InvalidPack(msg)
+        for chain in parsed["chains"]:
+            for end in ("after", "head"):
+                int(chain[end]["sequence"]), str(chain[end]["hash"])
+        [(str(row["name"]), str(row["sha256"])) for row in parsed["files"]]
+    except (ValueError, KeyError, TypeError) as error:
+        if isinstance(error, InvalidPack):
+            raise
+        msg = f"{MANIFEST} cannot be read: {error}"
+        raise InvalidPack(msg) from error
+    manifest: dict[str, Any] = parsed
+    return manifest
+
+
+def _records(name: str, content: bytes) -> Iterator[AuditRecord]:
+    for number, line in enumerate(content.splitlines(), 1):
+        try:
+            yield AuditRecord.model_validate(json.loads(line))
+        except ValueError as error:
+            msg = f"{name}, line {number}, is not an audit record: {str(error).splitlines()[0]}"
+            raise InvalidPack(msg) from error
+
+
+def _place(stack: str, records: Sequence[AuditRecord]) -> dict[str, Any]:
+    first, last_spec = records[0].spec, records[-1].spec
+    return {
+        "stack": stack,
+        "records": len(records),
+        "after": {"sequence": first.sequence - 1, "hash": first.previous},
+        "head": {"sequence": last_spec.sequence, "hash": last_spec.hash},
+    }
+
+
+def json_lines(objects: Iterable[Mapping[str, Any]]) -> Iterator[bytes]:
+    """The lines of a file with records or objects."""
+    return (canonical_json(dict(obj)) + b"\n" for obj in objects)
+
+
+# Queries for auditors, over the records of a cluster or an archive
+
+
+def in_order_of_events(records: Iterable[AuditRecord]) -> list[AuditRecord]:
+    """By time. The mark on a rejected release follows the rejection, although it is written first."""
+    return sorted(
+        records, key=lambda r: (r.spec.at, r.spec.action is AuditAction.RELEASE_REJECTED, r.spec.stack, r.spec.sequence)
+    )
+
+
+def records_of_change(records: Iterable[AuditRecord], namespace: str, change: str) -> tuple[AuditRecord, ...]:
+    """All records of a change and of the promotions that ran under it, in chronological order.
+
+    For a bulk change, pass the records of all stacks. Records Described tell of no step, so they are left out, unless
+    there are no others.
+    """
+    ordered = in_order_of_events(records)
+    uids = {
+        r.spec.subject.uid
+        for r in ordered
+        if Event.of(r.spec).change_name == (change if r.spec.stack == namespace else f"{namespace}/{change}")
+        or (r.spec.subject.kind, r.spec.subject.namespace, r.spec.subject.name) == ("ChangeRequest", namespace, change)
+    }
+    own = tuple(r for r in ordered if r.spec.subject.uid in uids)
+    return tuple(r for r in own if r.spec.action is not AuditAction.DESCRIBED) or own
+
+
+def rules_on(records: Iterable[AuditRecord], instant: datetime) -> tuple[AuditRecord, ...]:
+    """The version of each rule object that was in force at ``instant``, by kind, namespace and name."""
+    latest: dict[tuple[str, str, str], AuditRecord] = {}
+    for r in versions_that_took_effect(records, instant):
+        latest[r.spec.subject.kind, r.spec.subject.namespace, r.spec.subject.name] = r
+    return tuple(r for _, r in sorted(latest.items()) if r.spec.key != DELETED_RULE_KEY)
+
+
+def versions_that_took_effect(records: Iterable[AuditRecord], instant: datetime) -> list[AuditRecord]:
+    """The records of rules until ``instant`` in their order, without the edits that were not approved by then."""
+    actions = (AuditAction.RULES_CHANGED, AuditAction.TOOK_EFFECT)
+    known = [r for r in records if r.spec.action in actions and r.spec.instant <= instant]
+    approved = {(r.spec.subject.uid, r.spec.key) for r in known if r.spec.action is AuditAction.TOOK_EFFECT}
+    return [
+        r
+        for r in sorted(known, key=lambda r: (r.spec.stack, r.spec.sequence))
+        if r.spec.action is AuditAction.RULES_CHANGED
+        and (RulesChanged.of(r.spec).stays_in_force is None or (r.spec.subject.uid, r.spec.key) in approved)
+    ]
+
+
+class RuleState(NamedTuple):
+    """Whether a version of a rule applied."""
+
+    text: str
+    is_approved: bool = True
+    """Whether it had the approvals that it needed."""
+    is_over: bool = False
+    """Whether it is a freeze that had ended, or was lifted."""
+
+
+_IN_FORCE: Final = RuleState("in force")
+_GOVERNED: Final = ("ChangeSystem", "Environment", "FreezeWindow", "ReleaseCalendar")
+"""Kinds for which governance requires approvals."""
+
+
+@dataclass(frozen=True, slots=True)
+class RuleVersion:
+    """One version of a rule object at a given time."""
+
+    record: AuditRecord
+    approvers: tuple[str, ...]
+    standing: RuleState
+    changes: tuple[str, ...]
+    """The differences from the version that was in force before."""
+    took_effect: datetime | None = None
+    """For an edit that waited for its approval: when it got that."""
+
+    @property
+    def since(self) -> datetime:
+        """From when this version applied."""
+        return self.took_effect or self.record.spec.instant
+
+    @property
+    def name(self) -> str:
+        """Kind, namespace, and name."""
+        subject = self.record.spec.subject
+        return f"{subject.kind} {subject.namespace}/{subject.name}"
+
+    @property
+    def generation(self) -> int | None:
+        """Number of the version."""
+        return RulesChanged.of(self.record.spec).generation
+
+    @property
+    def state(self) -> str:
+        """Its standing in words."""
+        return self.standing.text
+
+    @property
+    def is_in_force(self) -> bool:
+        """Whether it had the approvals that it needed."""
+        return self.standing.is_approved
+
+    @property
+    def is_over(self) -> bool:
+        """Whether it is a freeze that had ended, or was lifted."""
+        return self.standing.is_over
+
+    def data(self) -> dict[str, Any]:
+        """What the record itself does not say."""
+        return {"approvedBy": list(self.approvers), "state": self.state}
+
+
+def rule_version(record: AuditRecord, records: Sequence[AuditRecord], instant: datetime) -> RuleVersion:
+    """The version in ``record`` as of ``instant``; ``records`` are those of the stack and of the operator."""
+    spec, version = record.spec, RulesChanged.of(record.spec)
+    own = [each for each in records if each.spec.subject.uid == spec.subject.uid]
+    edits = _unapproved_edits(version, own, instant)
+    # An edit that undoes another one is the same version.
+    generations = {each.generation for each in (version, *edits) if _has_same_spec(each, version)}
+    digest = _digest_with_identities(version, records, instant)
+    decisions = [
+        each
+        for each in Decided.among(own)
+        if each.record.action in DECISION_WORDS
+        and each.generation in generations
+        and digest in (None, each.plan_digest)
+        and each.record.instant <= instant
+    ]
+    effect = next((each for each in TookEffect.among(own) if each.record.key == spec.key), None)
+    changes = tuple(
+        str(change)
+        for row in _differences(version, effect, own)
+        for change in field_changes(row["path"], row.get("from"), row.get("to"))
+    )
+    state = _state(version, decisions, _required(version, records, instant))
+    if state == _IN_FORCE and spec.subject.kind == "FreezeWindow":
+        state = _state_of_freeze(version.spec, decisions, instant)
+    if edits and (latest := edits[-1].generation) not in generations:
+        state = state._replace(text=f"{state.text}; version {latest} was not approved")
+    return RuleVersion(record, approvers(decisions), state, changes, effect.record.instant if effect else None)
+
+
+def _has_same_spec(one: RulesChanged, other: RulesChanged) -> bool:
+    """Only the digests tell if one record has a secret, and the other its mask."""
+    return one.spec == other.spec or (one.digest is not None and one.digest == other.digest)
+
+
+def _state_of_freeze(recorded: Mapping[str, Any], decisions: Sequence[Decided], instant: datetime) -> RuleState:
+    """Whether a freeze that had its approvals still applied, or would."""
+    try:
+        spec = FreezeWindowSpec.model_validate(recorded, extra="ignore")
+        nearest = freeze_occurrences(FreezeWindow(metadata=Meta(name="recorded", namespace=""), spec=spec)).around(
+            instant
+        )
+    except ValueError:
+        return _IN_FORCE
+    if spec.train is not None and spec.lift is None:
+        return RuleState(f"in force for train {spec.train.name}")
+    approved = Counter(each.role for each in standing_approvals(decisions))
+    needs = spec.override.approvals if spec.override else ()
+    if spec.lift is not None and all(approved[need.role] >= need.count for need in needs):
+        return RuleState("lifted", is_over=True)
+    return _IN_FORCE if nearest.current or nearest.next else RuleState("ended", is_over=True)
+
+
+def _differences(version: RulesChanged, effect: TookEffect | None, own: Sequence[AuditRecord]) -> Iterable[Difference]:
+    """A record has those from the edit before it, which may never have been in force."""
+    replaced = next((each for each in RulesChanged.among(own) if effect and each.generation == effect.replaces), None)
+    old = replaced_spec(replaced, version, own) if replaced else without_edit(version.spec, version.diff or ())
+    return json_differences(*mask_secrets([old, version.spec], numbered_mask()))
+
+
+def _unapproved_edits(version: RulesChanged, own: Iterable[AuditRecord], instant: datetime) -> list[RulesChanged]:
+    """The edits that left a version in force, oldest first."""
+    edits = (each for each in RulesChanged.among(own) if each.stays_in_force and each.record.instant <= instant)
+    return sorted((e for e in edits if e.stays_in_force == version.generation), key=lambda each: each.generation or 0)
+
+
+def _digest_with_identities(version: RulesChanged, records: Sequence[AuditRecord], instant: datetime) -> str | None:
+    """The digest that approvals of a baseline need, if values of the chart changed during this version of it."""
+    in_force = rules_on((r for r in records if r.spec.subject.kind in CHART_VALUES_KINDS), instant)
+    for values in RulesChanged.among(sorted(in_force, key=lambda each: -each.spec.sequence)):
+        for baseline in values.baselines:
+            if baseline.uid == version.record.subject.uid and baseline.generation >= (version.generation or 0):
+                return baseline.plan_digest
+    return None
+
+
+def _state(version: RulesChanged, decisions: Sequence[Decided], needs: Mapping[str, int]) -> RuleState:
+    """Whether the version was in force. New freezes are in force at once."""
+    kind, new, holds_train = version.record.subject.kind, version.generation == 1, "train" in version.spec
+    if kind in CHART_VALUES_KINDS and needs:
+        return RuleState("in force where the baseline is approved")
+    if kind not in _GOVERNED or not needs or (kind == "FreezeWindow" and (new or holds_train)):
+        return _IN_FORCE
+    if any(each.decision == "Rejected" for each in decisions):
+        return RuleState("rejected: nothing could be promoted under it", is_approved=False)
+    counts = Counter(each.role for each in standing_approvals(decisions))
+    missing = [f"{count - counts[role]} of {role}" for role, count in needs.items() if counts[role] < count]
+    return RuleState(f"not approved: lacked {', '.join(missing)}", is_approved=False) if missing else _IN_FORCE
+
+
+def _required(version: RulesChanged, records: Iterable[AuditRecord], instant: datetime) -> dict[str, int]:
+    """The approvals that rules needed at that time, by role, from the governance of baselines and environments."""
+    environments = rules_on((each for each in records if each.spec.subject.kind == "Environment"), instant)
+    needs: dict[str, int] = {}
+    for environment in (each for each in RulesChanged.among(environments) if version.tier in (None, each.tier)):
+        for need in (environment.spec.get("governance") or {}).get("approvals") or ():
+            role = str(need.get("role"))
+            needs[role] = max(needs.get(role, 0), int(need.get("count") or 1))
+    return needs

@@ -1,0 +1,104 @@
+"""What the audit records say has moved to the archive, and how it joins what is still in the cluster."""
+
+from collections.abc import Collection, Iterable, Iterator, Sequence
+from datetime import datetime
+from typing import cast
+
+from lockflight.api.auditrecord import AuditAction, AuditRecord
+from lockflight.api.changerequest import ChangeRequest
+from lockflight.api.promotion import Promotion
+from lockflight.api.release import Release
+from lockflight.api.release_record import PrunedEntry
+from lockflight.policy.audit.retention.archived import pruned_entries
+
+Named = tuple[str, str]
+"""Kind and name of an object."""
+
+
+def entries_in(records: Iterable[AuditRecord], stack: str) -> Iterator[PrunedEntry]:
+    """The files in the archive that the records of a stack name, oldest first. Raises UnreadableRecordError."""
+    return (entry for record in records if record.spec.stack == stack for entry in pruned_entries(record.spec))
+
+
+def names_in(entry: PrunedEntry) -> set[Named]:
+    """The objects in a file."""
+    release = [("Release", entry.name)] if entry.release else []
+    return {*release, *(("Promotion", n) for n in entry.promotions), *(("ChangeRequest", n) for n in entry.changes)}
+
+
+def without_moved(described: Iterable[AuditRecord], records: Iterable[AuditRecord], stack: str) -> list[AuditRecord]:
+    """The records Described whose changes have not moved to the archive since. Raises UnreadableRecordError."""
+    moved = {name: r.spec.sequence for r in records for entry in entries_in([r], stack) for name in entry.changes}
+    return [each for each in described if moved.get(each.spec.subject.name, 0) < each.spec.sequence]
+
+
+def is_of_release(entry: PrunedEntry, release: Release) -> bool:
+    """Whether a file is about this release. Below UAT, the name of a pruned one can be used for other content."""
+    digests = {release.status.digest, entry.release.digest if entry.release else None} - {None}
+    return entry.name == release.metadata.name and len(digests) <= 1
+
+
+def names_of(objects: Iterable[Release | Promotion | ChangeRequest]) -> set[Named]:
+    """The same for objects that are at hand."""
+    return {(each.kind, each.metadata.name) for each in objects}
+
+
+def subjects_of(records: Iterable[AuditRecord]) -> set[Named]:
+    """The same for what records are about."""
+    return {(record.spec.subject.kind, record.spec.subject.name) for record in records}
+
+
+def overlaps(entry: PrunedEntry, begin: datetime, end: datetime) -> bool:
+    """Whether something may have happened to its objects from ``begin`` to ``end``."""
+    return entry.since <= end and begin <= entry.until
+
+
+def archived_before(records: Iterable[AuditRecord], stack: str) -> datetime | None:
+    """When the records of a stack begin, if earlier ones are only in the archive."""
+    own = [record.spec for record in records if record.spec.stack == stack]
+    has_link = any(spec.action in (AuditAction.ARCHIVED, AuditAction.IMPORTED) for spec in own)
+    return own[0].instant if has_link and own[0].sequence > 1 else None
+
+
+def with_archived[T: Release | Promotion | ChangeRequest](
+    model: type[T], in_cluster: Sequence[T], archived: Collection[object]
+) -> list[T]:
+    """Each object once, by name. That in the cluster counts, and otherwise the one that was archived last."""
+    own = [each for each in archived if isinstance(each, model)]
+    by_uid = {each.metadata.uid: each for each in (*own, *in_cluster)}
+    by_name: dict[tuple[str, str], T] = {}
+    # A promotion or change that has the name of an earlier one is still another one. A release is the same.
+    for each in (*(old for old in own if by_uid[old.metadata.uid] is old), *in_cluster):
+        meta = each.metadata
+        earlier = by_name.get((meta.namespace, meta.name))
+        if isinstance(each, Release) and isinstance(earlier, Release):
+            by_name[meta.namespace, meta.name] = cast("T", _with_past(each, earlier))
+            continue
+        if earlier is not None:
+            name = f"{meta.name}.{earlier.metadata.uid[:8]}"
+            by_name[meta.namespace, name] = cast(
+                "T", earlier.with_fields(metadata=earlier.metadata.with_fields(name=name))
+            )
+        by_name[meta.namespace, meta.name] = each
+    return [by_name[key] for key in sorted(by_name)]
+
+
+def _with_past(release: Release, earlier: Release) -> Release:
+    """A release that was brought back has the maker, the evidence, and the passages that it had before it left."""
+    if release.status.digest not in (None, earlier.status.digest):
+        return release
+    old, new = earlier.status, release.status
+    passages = {each.name: each for each in old.environments}
+    for passage in new.environments:
+        signed_off_at = passage.signed_off_at or passages.get(passage.name, passage).signed_off_at
+        passages[passage.name] = passage.with_fields(signed_off_at=signed_off_at)
+    status = old.with_fields(
+        environments=tuple(passages.values()),
+        evidence=(*old.evidence, *new.evidence),
+        scans=(*(old.scans or ()), *(new.scans or ())) or None,
+        earlier_passages=new.earlier_passages,
+        earlier_hold=new.earlier_hold,
+        in_use=new.in_use,
+    )
+    made = {"annotations": earlier.metadata.annotations, "creation_timestamp": earlier.metadata.creation_timestamp}
+    return release.with_fields(metadata=release.metadata.with_fields(**made), status=status)

@@ -1,0 +1,1 @@
+"""The calendar, and a release train with all that its meetings need."""

@@ -1,0 +1,1 @@
+"""A change for its approvers, and its record."""

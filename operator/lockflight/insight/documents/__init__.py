@@ -1,1 +1,0 @@
-"""Governance documents: change records, release notes, and histories of environments."""

@@ -1,0 +1,1 @@
+"""Delivery figures, and what became of recorded deployments."""

@@ -1,0 +1,1 @@
+"""Where promotions stand: one of them, the board, and the pipeline."""

@@ -1,0 +1,1 @@
+"""A release for people: its note, its timeline, and what fixes have displaced."""

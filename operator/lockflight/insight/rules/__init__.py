@@ -1,0 +1,1 @@
+"""The rules as people read them: one rule, the history of an environment, and the whole process."""

@@ -1,0 +1,1 @@
+"""Drift, and the objects of Argo CD and Flux."""

@@ -1,0 +1,1 @@
+"""What will need attention once this version replaces the one that runs."""

@@ -1,0 +1,60 @@
+"""The releases whose train gets other times with the upgrade, because they had kept those with which they boarded."""
+
+from collections.abc import Iterator, Sequence
+from contextlib import suppress
+from dataclasses import dataclass
+from datetime import datetime
+
+from lockflight.api.common import Tier
+from lockflight.api.environment import Environment
+from lockflight.api.models import AnyObject
+from lockflight.api.release import Release
+from lockflight.api.releasecalendar import ReleaseCalendar
+from lockflight.policy.calendar.boarding import calendar_key, kept_train
+from lockflight.policy.calendar.on_train import Place, place_of
+from lockflight.policy.calendar.times import InvalidTime, local_and_utc
+from lockflight.policy.calendar.trains import trains
+
+
+@dataclass(frozen=True, slots=True)
+class NewTimes:
+    """What changes for one release."""
+
+    release: Release
+    message: str
+    is_earlier: bool
+    """Whether it may enter UAT or production earlier than the installed version would let it."""
+
+
+def new_times(objects: Sequence[AnyObject], shared: Sequence[AnyObject], now: datetime) -> Iterator[NewTimes]:
+    """Those of the releases among the ``objects`` of one stack that have yet to go live."""
+    calendars = [each for each in (*objects, *shared) if isinstance(each, ReleaseCalendar) and each.spec.sprint]
+    environments = (each for each in objects if isinstance(each, Environment))
+    production = {each.metadata.name for each in environments if each.spec.tier is Tier.PRODUCTION}
+    for release in (each for each in objects if isinstance(each, Release)):
+        if production and production <= {each.name for each in release.status.environments if each.verified_at}:
+            continue
+        for calendar in calendars:
+            # An invalid calendar lets no train leave, before and after the upgrade.
+            with suppress(InvalidTime):
+                yield from _of_place(place_of(release, calendar, now))
+
+
+def _of_place(place: Place) -> Iterator[NewTimes]:
+    if (before := place.recorded) is None:
+        return
+    after, zone = kept_train(place.calendar, before, place.now), trains(place.calendar).zone
+    times = {
+        "may enter UAT from": (before.candidate, after.candidate),
+        "may enter production from": (before.production, after.production),
+        "has to start there by": (before.production_until, after.production_until),
+    }
+    changed = {what: pair for what, pair in times.items() if pair[0] != pair[1] and max(pair) > place.now}
+    if changed:
+        listed = "; ".join(
+            f"it {what} {local_and_utc(new, zone)} instead of {local_and_utc(old, zone)}"
+            for what, (old, new) in changed.items()
+        )
+        message = f"it will follow the times of train {after.name} in calendar {calendar_key(place.calendar)}: {listed}"
+        is_earlier = after.candidate < before.candidate or after.production < before.production
+        yield NewTimes(place.release, message, is_earlier)

@@ -1,0 +1,1 @@
+"""Approves, rejects, signs off, and reviews."""

@@ -1,0 +1,1 @@
+"""Reads the audit trail and the archive, for reports and evidence packs."""

@@ -1,0 +1,111 @@
+"""Holds many audit records in little memory. A parsed one takes about 25 KB, and one on a shelf half a kilobyte."""
+
+import json
+import sys
+from collections.abc import Iterator
+from contextlib import contextmanager
+from datetime import datetime
+from functools import lru_cache
+from typing import Any, Final, NamedTuple, Self, cast
+
+from lockflight.api.auditrecord import AuditRecord
+from lockflight.api.schema import read_json
+from lockflight.memory import MIB
+from lockflight.memory.spool import Spool
+from lockflight.operations.common.errors import CliError
+
+_PARSED_BYTES: Final = MIB
+"""Of the JSON of the records that stay parsed."""
+_RECENT: Final = 16
+
+
+@contextmanager
+def using_temporary_files() -> Iterator[None]:
+    """Turns the failure of a ``Spool`` into a CliError."""
+    try:
+        yield
+    except OSError as error:
+        msg = f"cannot write a temporary file ({error.strerror or error}): set TMPDIR to a folder with free space"
+        raise CliError(msg) from error
+
+
+class Shelf:
+    """The first records stay as they are. Later ones go to a temporary file."""
+
+    def __init__(self) -> None:
+        spool = self._spool = Spool()
+        self._size = 0
+        self.load = lru_cache(_RECENT)(lambda place: AuditRecord.model_validate(read_json(spool.get(place))))
+
+    def put(self, record: AuditRecord) -> AuditRecord:
+        """What to keep instead of the record. It can be read like one; ``whole`` makes it one again.
+
+        Raises CliError.
+        """
+        try:
+            content = record.model_dump_json(by_alias=True, exclude_none=True).encode()
+        except ValueError:
+            # Only the slower way writes half of a surrogate pair.
+            content = json.dumps(record.dump()).encode()
+        self._size += len(content)
+        if self._size <= _PARSED_BYTES:
+            return record
+        with using_temporary_files():
+            return cast("AuditRecord", _ShelvedRecord(record, _ShelvedSpec(record, self, self._spool.put(content))))
+
+
+def whole(record: AuditRecord) -> AuditRecord:
+    """The record itself, if it was put on a shelf."""
+    held: object = record
+    return held.spec.load() if isinstance(held, _ShelvedRecord) else record
+
+
+class _Subject(NamedTuple):
+    kind: str
+    namespace: str
+    name: str
+    uid: str
+
+
+_subject = lru_cache(256)(_Subject)
+"""The records of a promotion are close to each other, and share one."""
+
+
+class _ShelvedSpec:
+    """Has the fields by which records are sorted and found. Any other is read from the file."""
+
+    __slots__ = ("_place", "_shelf", "action", "at", "by", "key", "sequence", "stack", "subject")
+
+    def __init__(self, record: AuditRecord, shelf: Shelf, place: int) -> None:
+        spec, subject = record.spec, record.spec.subject
+        self._shelf, self._place = shelf, place
+        self.stack, self.sequence, self.at, self.action = sys.intern(spec.stack), spec.sequence, spec.at, spec.action
+        self.by, self.key = spec.by and sys.intern(spec.by), sys.intern(spec.key)
+        self.subject = _subject(sys.intern(subject.kind), sys.intern(subject.namespace), subject.name, subject.uid)
+
+    @property
+    def instant(self) -> datetime:
+        return datetime.fromisoformat(self.at)
+
+    def load(self) -> AuditRecord:
+        return self._shelf.load(self._place)
+
+    def __getattr__(self, name: str) -> Any:
+        return getattr(self.load().spec, name)
+
+
+class _ShelvedRecord:
+    __slots__ = ("name", "namespace", "spec")
+
+    def __init__(self, record: AuditRecord, spec: _ShelvedSpec) -> None:
+        self.name, self.namespace, self.spec = record.metadata.name, sys.intern(record.metadata.namespace), spec
+
+    @property
+    def metadata(self) -> Self:
+        return self
+
+    def dump(self) -> dict[str, Any]:
+        return self.spec.load().dump()
+
+    def with_fields(self, **fields: Any) -> AuditRecord:
+        return self.spec.load().with_fields(**fields)

@@ -1,0 +1,1 @@
+"""Freezes, holds, and the steps of a release train."""

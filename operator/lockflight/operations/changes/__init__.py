@@ -1,0 +1,1 @@
+"""Raises and edits changes and emergencies."""

@@ -1,0 +1,1 @@
+"""Promotes, aborts, rolls back, and removes."""

@@ -1,0 +1,1 @@
+"""Reads releases, replaces candidates, and brings back what was displaced."""

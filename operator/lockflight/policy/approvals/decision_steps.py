@@ -1,0 +1,93 @@
+"""The steps with which people decide on a change. Its status and the gates ask for the same ones."""
+
+from collections.abc import Sequence
+from datetime import datetime
+
+from lockflight.api.approval_conditions import ApprovalCondition
+from lockflight.api.change_records import ReviewOutcome
+from lockflight.api.changerequest import ChangeRequest
+from lockflight.api.environment_rules import RATIFICATION, REVIEW, Debt
+from lockflight.api.next_steps import NextStep, StepAction
+from lockflight.api.release import Release
+from lockflight.policy.approvals.conditions import how_to_confirm, list_conditions
+from lockflight.policy.approvals.decisions import how_to_review
+from lockflight.policy.approvals.required import barred_from_reviewing
+from lockflight.policy.changes.covered_rollback import review_waits_until
+from lockflight.policy.changes.debts import SETTLED_BY_REVIEW, acceptance, debt_title, open_debts
+from lockflight.policy.changes.emergency import describe_refusal, environments_to_roll_back, ratification_refused_by
+from lockflight.policy.changes.outcome import actual_outcome
+from lockflight.policy.changes.review import owes_security_impact, review_command_for
+from lockflight.policy.common.kubectl import approve_command, confirm_command, how_to_approve
+from lockflight.policy.common.steps import step
+
+
+def approval_step(change: ChangeRequest, role: str, count: int, *, ratifies: bool = False) -> NextStep:
+    """``count`` more people approve the current plan in this role."""
+    return step(
+        StepAction.RATIFY if ratifies else StepAction.APPROVE,
+        role,
+        f"{'ratify' if ratifies else 'approve'} change {change.metadata.name}",
+        change,
+        why="it was carried out as an emergency, which the CAB has to approve afterward" if ratifies else None,
+        count=count,
+        command=approve_command(change, f"--role {role}"),
+        kubectl=how_to_approve(change, role, change.status.plan_digest),
+    )
+
+
+def confirmation_step(change: ChangeRequest, role: str, unmet: Sequence[ApprovalCondition]) -> NextStep:
+    """Somebody confirms those of the ``unmet`` conditions that were set in this role."""
+    own = [each for each in unmet if each.role == role]
+    return step(
+        StepAction.CONFIRM,
+        role,
+        f"confirm the condition of change {change.metadata.name}, once it is met",
+        change,
+        why=f"it is approved under the condition {list_conditions(own)}",
+        command=confirm_command(change, role),
+        kubectl=how_to_confirm(change, own[0]),
+    )
+
+
+def review_step(
+    change: ChangeRequest, release: Release | None, role: str, accepted: Sequence[Debt], now: datetime
+) -> NextStep:
+    """The review, which accepts the debts that cannot be made up for.
+
+    A review ends the time in which the change covers a rollback, so it is not due before that, unless it is overdue
+    earlier.
+    """
+    owed = [each for each in open_debts(change) if each.gate != RATIFICATION]
+    by = min((each.due_by for each in owed), default=None)
+    covered_until = review_waits_until(change)
+    titles, why = ", ".join(debt_title(each) for each in accepted), "somebody who was not involved has to close it"
+    outcome = actual_outcome(change)
+    if (person := ratification_refused_by(change)) is not None:
+        why = describe_refusal(person, can_roll_back=bool(environments_to_roll_back(change, release)))
+        outcome = outcome if outcome is ReviewOutcome.BACKED_OUT else ReviewOutcome.FAILED
+    if covered_until is not None and now < covered_until:
+        why += "; a review ends the time in which it covers a rollback"
+    review = how_to_review(
+        change,
+        role,
+        outcome,
+        with_security_impact=owes_security_impact(change),
+        accepts=[each.gate for each in accepted],
+    )
+    return step(
+        StepAction.REVIEW,
+        role,
+        f"review change {change.metadata.name}{f', and accept that it has skipped {titles}' if titles else ''}",
+        change,
+        why=why,
+        barred=tuple(barred_from_reviewing(change, release)) or None,
+        at=covered_until if by is None or (covered_until is not None and covered_until < by) else None,
+        by=by,
+        command=review_command_for(change, role) + acceptance(accepted),
+        kubectl=review,
+    )
+
+
+def is_settled_by_decisions(debt: Debt) -> bool:
+    """Whether the ratification or the review settles it, so that it needs no step of its own."""
+    return debt.gate in (RATIFICATION, REVIEW, *SETTLED_BY_REVIEW)

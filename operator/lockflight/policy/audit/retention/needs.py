@@ -1,0 +1,220 @@
+"""Which releases are still needed, and why. Retention and the protection against deletion both ask ``needs``.
+
+A release stays for its own sake, or because the answer of a gate for one that stays depends on it.
+"""
+
+from collections import defaultdict
+from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
+from dataclasses import dataclass, replace
+from datetime import UTC, datetime
+from enum import StrEnum
+from functools import cached_property
+from typing import Final
+
+from lockflight.api.changerequest import ChangePhase, ChangeRequest
+from lockflight.api.common import Tier
+from lockflight.api.environment import Environment
+from lockflight.api.promotion import Promotion
+from lockflight.api.release import Release
+from lockflight.policy.changes.debts import is_open_or_owes
+from lockflight.policy.releases.base_release import all_passages
+from lockflight.policy.releases.lasting_record import names_with_hold
+from lockflight.policy.releases.routes.status import held_candidates
+from lockflight.policy.releases.versions import version_order
+
+_NONE: Final = (datetime.min.replace(tzinfo=UTC), "")
+
+
+class Need(StrEnum):
+    """Why a release stays. The first reason that applies is the one that is shown."""
+
+    IN_USE = "it runs somewhere, or is being promoted"
+    CHANGE = "a change for it is open, or still owes something"
+    WAY_BACK = "a rollback in UAT or Production would return to it"
+    BACK_MERGE = "it is a hotfix that has not been merged back"
+    HOLD = "a late fix inherits its hold"
+    HOLD_BY_NAME = "it is on hold, and a Release of another name would not inherit that"
+    BASE = "a release that is needed is based on it, or includes it"
+    # Nothing below keeps people from deleting a release.
+    LAST_VERIFIED = "it is the last release that was verified in an environment, apart from what runs there"
+    MANAGED = "Argo CD, Flux, or Helm manages it, or one of its promotions or changes"
+    YOUNG = "it is not old enough"
+    DRAFT = "a change for it is still a draft"
+    TRAIN = "it waits for its train"
+    RECENT = "it is among the latest deployments to an environment"
+    HIGHEST = "it is the highest version, or the highest in an environment"
+    FIX = "production keeps it on record as a fix"
+    ADOPTED = "it was adopted, and could not be created again"
+    IRREVERSIBLE = "it is the latest in an environment that cannot be rolled back"
+    REMOVAL = "its removal shows that earlier releases no longer run"
+    STANDARD_CHANGE = "its standard change has failed, or is not counted yet"
+    LAPSED_TESTS = "an emergency rollback to it would owe the tests that it never passed"
+    WAIVER = "it has a waiver for all releases"
+    HELM_RELEASE = "it is the last one to name a Helm release"
+    UNRELEASED = "production does not have its work items or reviewed commits yet"
+    AUTHORS = "no running release has taken note of its authors yet"
+    SECRETS = "it is the last one with the secrets among its values, which the archive does not keep"
+    RELATED = "a release that stays relies on it"
+
+    @property
+    def forbids_deletion(self) -> bool:
+        """Whether the API server refuses to delete the release, whoever asks."""
+        return self in (
+            Need.IN_USE,
+            Need.CHANGE,
+            Need.WAY_BACK,
+            Need.BACK_MERGE,
+            Need.HOLD,
+            Need.HOLD_BY_NAME,
+            Need.BASE,
+        )
+
+
+@dataclass(frozen=True, kw_only=True)
+class StackObjects:
+    """The objects of one stack, or those about one of its applications."""
+
+    releases: Mapping[str, Release]
+    promotions: Sequence[Promotion]
+    changes: Sequence[ChangeRequest]
+    environments: Sequence[Environment]
+
+    @cached_property
+    def by_application(self) -> Mapping[str, list[Release]]:
+        """The releases of each application, lowest version first."""
+        releases = defaultdict(list)
+        for release in sorted(self.releases.values(), key=lambda each: version_order(each.spec.version)):
+            releases[release.spec.application].append(release)
+        return releases
+
+    @cached_property
+    def tiers(self) -> Mapping[str, Tier]:
+        """By name of the environment."""
+        return {each.metadata.name: each.spec.tier for each in self.environments}
+
+
+Reasons = Iterable[tuple[str, Need]]
+"""Names of releases, each with a reason to stay. A name can come several times, and need not exist."""
+
+
+def needs(objects: StackObjects) -> dict[str, Need]:
+    """By name: the releases that run, wait, or are owed, the ways back, and what all of these are built on."""
+    found = first_reasons({}, _own_needs(objects))
+    with_dependencies(found, lambda name: built_on(objects.releases.get(name)), Need.BASE)
+    for releases in objects.by_application.values():
+        first_reasons(found, ((name, Need.LAST_VERIFIED) for name in rollback_releases(releases)))
+    return found
+
+
+def mark_for(release: Release, need: Need | None) -> str | None:
+    """The value of ``status.neededBecause``, with which the API server refuses to delete the release."""
+    if need is Need.IN_USE:
+        # status.inUse takes over once it is set, so that an ordinary build takes no further write.
+        return None if release.status.in_use else release.status.needed_because
+    return need.value if need and need.forbids_deletion else None
+
+
+def mark_after_use(release: Release, objects: StackObjects) -> str | None:
+    """The same for a release that is given with the status that is about to end its use.
+
+    While an environment or a promotion is behind, ``IN_USE`` hides the reason that follows, and stands in for it.
+    An ordinary build goes without that, because removing it would take another write.
+    """
+    name = release.metadata.name
+    need = needs(replace(objects, releases={**objects.releases, name: release})).get(name)
+    if need is Need.IN_USE:
+        return None if _is_ordinary_build(release, objects) else need.value
+    return mark_for(release, need)
+
+
+def _is_ordinary_build(release: Release, objects: StackObjects) -> bool:
+    name = release.metadata.name
+    tiers = (objects.tiers.get(each.name) for each in all_passages(release))
+    has_reached_uat = any(tier and tier.rank >= Tier.UAT.rank for tier in tiers)
+    has_change = release.status.bulk_changes or any(each.spec.release == name for each in objects.changes)
+    is_base = any(name in built_on(each) for each in objects.releases.values())
+    return not (has_reached_uat or has_change or is_base)
+
+
+def first_reasons(found: dict[str, Need], reasons: Reasons) -> dict[str, Need]:
+    """Add those releases to ``found`` that have no reason to stay yet, and return it."""
+    for name, need in reasons:
+        found.setdefault(name, need)
+    return found
+
+
+def with_dependencies(found: dict[str, Need], dependencies: Callable[[str], Iterable[str]], need: Need) -> None:
+    """Add to ``found`` whatever its releases depend on, directly or through others."""
+    pending = list(found)
+    while pending:
+        for name in dependencies(pending.pop()):
+            if name not in found:
+                found[name] = need
+                pending.append(name)
+
+
+def built_on(release: Release | None) -> tuple[str, ...]:
+    """The names of its base and of the hotfixes that it includes."""
+    if release is None:
+        return ()
+    return *((release.spec.based_on.name,) if release.spec.based_on else ()), *release.spec.includes
+
+
+def rollback_releases(releases: Iterable[Release]) -> frozenset[str]:
+    """The names of the releases that were verified last in each environment, apart from what runs there."""
+    last_verified: dict[str, tuple[datetime, str]] = {}
+    for release in releases:
+        for passage in release.status.environments:
+            if passage.verified_at is not None and passage.running_since is None:
+                last_verified[passage.name] = max(
+                    last_verified.get(passage.name, _NONE), (passage.verified_at, release.metadata.name)
+                )
+    return frozenset(name for _, name in last_verified.values())
+
+
+def _own_needs(objects: StackObjects) -> Reasons:
+    yield from ((name, Need.IN_USE) for name in _in_use(objects))
+    for change in objects.changes:
+        if change.spec.release and is_open_or_owes(change) and change.status.phase not in (None, ChangePhase.NEW):
+            yield change.spec.release, Need.CHANGE
+        fix, wanted = objects.releases.get(change.spec.release), change.spec.replaces
+        if fix is not None and wanted is not None and is_open_or_owes(change):
+            yield from ((each.metadata.name, Need.HOLD) for each in held_candidates(fix, wanted, objects.releases))
+    yield from ((name, Need.CHANGE) for name, each in objects.releases.items() if each.status.bulk_changes)
+    for environment in objects.environments:
+        if environment.spec.tier.rank >= Tier.UAT.rank:
+            yield from ((name, Need.WAY_BACK) for name in _ways_back(objects, environment))
+    running = {target.application for each in objects.environments for target in each.status.targets}
+    for name, release in objects.releases.items():
+        owed = release.status.back_merge
+        if owed is not None and not (owed.merged_by or owed.backed_out) and release.spec.application in running:
+            yield name, Need.BACK_MERGE
+        if release.spec.hold is not None and len(names_with_hold(release)) > 1:
+            yield name, Need.HOLD_BY_NAME
+
+
+def _in_use(objects: StackObjects) -> Iterator[str]:
+    """The status of a release can be behind, so its environments and promotions are asked, too."""
+    yield from (name for name, each in objects.releases.items() if each.status.in_use)
+    for environment in objects.environments:
+        for target in (*environment.status.targets, *(environment.status.left_behind or ())):
+            yield target.release
+            yield from filter(None, (each.release for each in target.components or ()))
+    for promotion in objects.promotions:
+        if promotion.status.in_use or promotion.status.phase is None or not promotion.status.phase.final:
+            yield promotion.spec.release_ref.name
+
+
+def _ways_back(objects: StackObjects, environment: Environment) -> Iterator[str]:
+    """For each application that runs there: the lower version that was verified there last."""
+    targets = (each for each in environment.status.targets if each.application in objects.by_application)
+    for application, version in {(each.application, each.version) for each in targets}:
+        arrivals = [
+            (passage.deployed_at, version_order(release.spec.version), release.metadata.name)
+            for release in objects.by_application[application]
+            for passage in all_passages(release)
+            if passage.verified_at and passage.environment_uid == environment.metadata.uid
+            if version_order(release.spec.version) < version_order(version)
+        ]
+        if arrivals:
+            yield max(arrivals)[2]

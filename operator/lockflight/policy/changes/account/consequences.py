@@ -1,0 +1,374 @@
+"""What follows from a deployment, a rollback, or a removal. Commands, forms, and changes all take it from here.
+
+No gate reads a consequence, and no approval is bound to one.
+"""
+
+import shlex
+from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
+from dataclasses import dataclass
+from datetime import UTC, datetime, timedelta, tzinfo
+from functools import cached_property
+from typing import Protocol
+
+from lockflight.api.changerequest import ChangeRequest
+from lockflight.api.common import Tier
+from lockflight.api.consequences import MAX_MESSAGE, Consequence
+from lockflight.api.consequences import ConsequenceKind as Kind
+from lockflight.api.environment import Environment, TargetStatus
+from lockflight.api.fixes import TakenBack
+from lockflight.api.promotion import Action
+from lockflight.api.release import Release
+from lockflight.api.removals import RemovalOptions
+from lockflight.policy.approvals.coverage import brings
+from lockflight.policy.common.commands import removal_flags, unhold_environment_command
+from lockflight.policy.history.outcome import Outcome, State
+from lockflight.policy.history.outcomes import Outcomes
+from lockflight.policy.promotions.gate_input import EffectiveEnvironment
+from lockflight.policy.releases.fixes.acceptance import is_stopped_by
+from lockflight.policy.releases.fixes.record import losses_shown
+from lockflight.policy.releases.related_applications import accepts, required_version
+from lockflight.policy.releases.services import service_of
+from lockflight.policy.releases.versions import version_order
+from lockflight.policy.rules.tightening import hold_in_force
+from lockflight.policy.targets.drift.routine import scaled_by_hand_in
+
+
+class Surroundings(Protocol):
+    """A stack, as far as its reader may see it. The operator only watches what is asked for."""
+
+    @property
+    def stack(self) -> str:
+        """Its namespace."""
+
+    def environments(self) -> Mapping[str, EffectiveEnvironment]:
+        """By name."""
+
+    def running(self, environment: str, application: str) -> Sequence[TargetStatus]:
+        """What runs of an application there, the latest deployment first. Clusters may differ."""
+
+    def release(self, name: str) -> Release | None:
+        """That of any application."""
+
+    def releases(self, application: str) -> Mapping[str, Release]:
+        """By name."""
+
+    def dependents(self, application: str) -> Iterable[str]:
+        """The other applications of which some release requires it."""
+
+    def outcomes(self, application: str) -> Outcomes:
+        """What became of its deployments."""
+
+    def open_changes(self) -> Iterable[ChangeRequest]:
+        """Those that deploy a release of the stack. Of a bulk change, the part for the stack."""
+
+    def command(self, rest: str) -> str:
+        """A command for this stack."""
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class Order:
+    """What somebody is about to ask for, or to approve."""
+
+    action: Action
+    release: Release
+    """What is deployed, returned to, or removed."""
+    environment: str
+    is_emergency: bool = False
+    incident: str = "INCIDENT"
+    uninstalls: bool = False
+    """Whether the removal is the rollback of a first deployment."""
+    removal: RemovalOptions | None = None
+    current_values: bool = False
+    earlier_secrets: bool = False
+    also_in: Sequence[str] = ()
+    """The other environments in which the same is asked for."""
+    values_change: str | None = None
+    """The change that has only changed values, and covers restoring them, if the order goes back further."""
+
+    @property
+    def application(self) -> str:
+        """That of the release."""
+        return self.release.spec.application
+
+    @property
+    def result(self) -> Release | None:
+        """What runs afterward."""
+        return None if self.action is Action.REMOVE else self.release
+
+
+def consequences_of(order: Order, around: Surroundings, now: datetime, zone: tzinfo | None) -> list[Consequence]:
+    """All that whoever orders it has to know, the gravest first."""
+    target = _Target.of(order, around, zone)
+    if target is None:
+        return []
+    if order.removal is not None and order.removal.left_in:
+        return list(target.hold())
+    own = (target.lost_fixes(), target.values(), target.scaling(), target.stopped_changes(now))
+    return [*target.for_approvers(), *target.setbacks(), *(each for found in own for each in found)]
+
+
+def consequences_for_approvers(order: Order, around: Surroundings) -> list[Consequence]:
+    """Those that a change does not have in its history or in its plan."""
+    target = _Target.of(order, around, UTC)
+    if target is None:
+        return []
+    return list(target.hold() if order.removal is not None and order.removal.left_in else target.for_approvers())
+
+
+def hold_of(effective: EffectiveEnvironment, subject: Release | str) -> Iterator[Consequence]:
+    """The hold of an environment, or of a release's or an application's service there."""
+    hold, environment = hold_in_force(effective, subject), effective.environment
+    if hold is None or environment is None:
+        return
+    held = ((hold.baseline and effective.baseline) or environment).metadata
+    what = f"{hold.application} is on hold in {effective.name}" if hold.application else f"{effective.name} is on hold"
+    message = f"{what} ({hold.reason[:512]}), so this does not start until somebody ends the hold"
+    command = unhold_environment_command(held.namespace, held.name, hold.application)
+    yield _consequence(Kind.HELD, environment.metadata.namespace, effective.name, message, command)
+
+
+def left_running(release: Release, environment: str, around: Surroundings) -> Iterator[Consequence]:
+    """If the release still runs there, although another environment of production has rolled it back since."""
+    name, application = release.metadata.name, release.spec.application
+    others = _other_productions(around, environment)
+    if not others or not (outcomes := _rollbacks(around.outcomes(application), around.stack, name, others)):
+        return
+    running = next((each for each in around.running(environment, application) if each.release == name), None)
+    if (
+        running is not None
+        and (outcome := next((f for f in outcomes if f.at >= running.deployed_at), None)) is not None
+    ):
+        message = (
+            f"{name} still runs in {environment}, but no longer in {outcome.environment}. {outcome.explain()[:512]}"
+        )
+        command = around.command(f"rollback {application} --env {environment} --reason WHY")
+        yield _consequence(Kind.STILL_RUNS, around.stack, environment, message, command, name)
+
+
+def _consequence(
+    kind: Kind, stack: str, environment: str, message: str, command: str | None, release: str | None = None
+) -> Consequence:
+    return Consequence(
+        kind=kind, stack=stack, environment=environment, release=release, message=message[:MAX_MESSAGE], command=command
+    )
+
+
+def _other_productions(around: Surroundings, environment: str) -> list[str]:
+    """Empty unless the environment is one of production, too."""
+    names = [name for name, each in around.environments().items() if each.spec.tier is Tier.PRODUCTION]
+    return sorted(name for name in names if name != environment) if environment in names else []
+
+
+def _rollbacks(outcomes: Outcomes, stack: str, release: str, environments: Iterable[str]) -> list[Outcome]:
+    """Where somebody, or its watch period, has rolled it back, and it has not returned."""
+    found = (outcomes.of_release(stack, release, name) for name in environments)
+    return [each for each in found if each is not None and each.state is State.ROLLED_BACK]
+
+
+def _is_contained(outcome: Outcome, release: Release, releases: Mapping[str, Release], running: Sequence[str]) -> bool:
+    return (
+        outcome.is_rolled_back and outcome.release in releases and brings(release, outcome.version, releases, running)
+    )
+
+
+@dataclass(frozen=True)
+class _Target:
+    """An order in its environment. Each method finds one kind of consequence."""
+
+    order: Order
+    around: Surroundings
+    effective: EffectiveEnvironment
+    environment: Environment
+    zone: tzinfo | None
+
+    @classmethod
+    def of(cls, order: Order, around: Surroundings, zone: tzinfo | None) -> _Target | None:
+        effective = around.environments().get(order.environment)
+        if effective is None or effective.environment is None:
+            return None
+        return cls(order, around, effective, effective.environment, zone)
+
+    @cached_property
+    def running(self) -> TargetStatus | None:
+        """If clusters differ, what the order replaces. An ordinary change never asks, and so does not watch it."""
+        rows, own = (
+            self.around.running(self.order.environment, self.order.application),
+            self.order.release.metadata.name,
+        )
+        return next((each for each in rows if each.release != own), next(iter(rows), None))
+
+    def _found(self, kind: Kind, message: str, command: str | None = None, release: str | None = None) -> Consequence:
+        return _consequence(kind, self.around.stack, self.order.environment, message, command, release)
+
+    def _same_for(self, application: str, environment: str) -> str:
+        """The command that takes back another application, or the same one elsewhere."""
+        order, place = self.order, f"{application} --env {environment}"
+        verb = "remove" if order.action is Action.REMOVE and not order.uninstalls else "rollback"
+        if order.is_emergency:
+            return self.around.command(f"emergency {verb} {place} --incident {shlex.quote(order.incident)}")
+        options = f" --assessment RISK{removal_flags(order.removal)}" if verb == "remove" else ""
+        return self.around.command(f"{verb} {place} --reason WHY{options}")
+
+    def _releases_running(self, application: str) -> list[Release]:
+        releases, rows = self.around.releases(application), self.around.running(self.order.environment, application)
+        return [releases[name] for name in dict.fromkeys(each.release for each in rows) if name in releases]
+
+    def for_approvers(self) -> Iterator[Consequence]:
+        finders: tuple[Callable[[], Iterator[Consequence]], ...]
+        finders = self.hold, self.broken_dependents, self.requirements, self.other_regions
+        return (each for find in finders for each in find())
+
+    def hold(self) -> Iterator[Consequence]:
+        return hold_of(self.effective, self.order.release)
+
+    def broken_dependents(self) -> Iterator[Consequence]:
+        """A deployment breaks nothing, because gate Requires stops it, and says why."""
+        order, environment = self.order, self.order.environment
+        for application in self.around.dependents(order.application) if order.action is not Action.DEPLOY else ():
+            for dependent in self._releases_running(application):
+                if accepts(dependent, order.application, order.result):
+                    continue
+                if order.action is Action.ROLLBACK:
+                    effect = f"going back to {order.release.spec.version} breaks it, unless it is rolled back first"
+                elif order.uninstalls:
+                    effect = "the uninstall breaks it, unless it is rolled back first"
+                else:
+                    effect = "it cannot run without it, and has to go first, or get a release that can"
+                name, allowed = dependent.metadata.name, required_version(dependent, order.application)
+                message = f"{name} runs in {environment} and requires {order.application} {allowed}, so {effect}"
+                yield self._found(Kind.BREAKS_DEPENDENT, message, self._same_for(application, environment), name)
+
+    def requirements(self) -> Iterator[Consequence]:
+        """What the release requires and lacks. For a deployment, that is only news after a rollback."""
+        release, environment, stack = self.order.result, self.order.environment, self.around.stack
+        for need in release.spec.requires if release else ():
+            running = self._releases_running(need.application)
+            if release is None or (running and all(accepts(release, need.application, each) for each in running)):
+                continue
+            outcomes, releases = self.around.outcomes(need.application), self.around.releases(need.application)
+            fitting = [
+                outcome
+                for outcome in outcomes.of_application(stack, need.application, environment)
+                if outcome.release in releases and accepts(release, need.application, releases[outcome.release])
+            ]
+            text = f"{release.metadata.name} requires {need.application} {need.version}"
+            is_rollback = self.order.action is Action.ROLLBACK
+            effect = "it may not work" if is_rollback else "it waits until such a version runs there"
+            if fitting and (last := fitting[-1]).is_taken_back:
+                message = f"{text}, but {last.release} no longer runs in {environment}, so {effect}"
+                yield self._found(Kind.LACKS_REQUIREMENT, f"{message}. {last.explain(self.zone)}", None, last.release)
+            elif is_rollback:
+                versions = ", ".join(each.spec.version for each in running) or "none"
+                yield self._found(Kind.LACKS_REQUIREMENT, f"{text}, but {environment} runs {versions}, so {effect}")
+
+    def other_regions(self) -> Iterator[Consequence]:
+        """Where production keeps the release that a rollback, a removal, or an emergency fix takes away."""
+        order = self.order
+        if (order.action is Action.DEPLOY and not order.is_emergency) or self.running is None or self._only_values:
+            return
+        name = self.running.release
+        for other in _other_productions(self.around, order.environment):
+            rows = self.around.running(other, order.application) if other not in order.also_in else ()
+            if all(each.release != name for each in rows):
+                continue
+            command = self._same_for(order.application, other)
+            if order.action is Action.DEPLOY:
+                fix = f"{order.release.metadata.name} --env {other} --incident {shlex.quote(order.incident)}"
+                command = self.around.command(f"emergency deploy {fix}")
+            message = f"{name} goes on running in {other}, unless the same is done there"
+            yield _consequence(Kind.KEEPS_RUNNING, self.around.stack, other, message, command, name)
+
+    def setbacks(self) -> Iterator[Consequence]:
+        """Each time that the release, or one that it brings along, was taken back here or elsewhere in production."""
+        release, order = self.order.result, self.order
+        running = [self.running.version] if self.running else []
+        if release is None or running == [release.spec.version]:
+            return
+        name, outcomes = release.metadata.name, self.around.outcomes(order.application)
+        releases = self.around.releases(order.application)
+        # In test environments, some builds always fail, so what it contains only matters in production.
+        is_production = self.effective.spec.tier is Tier.PRODUCTION
+        for place in (order.environment, *_other_productions(self.around, order.environment)):
+            for outcome in outcomes.setbacks_in(self.around.stack, place):
+                story = f"was in {place} before. {outcome.explain(self.zone)}"
+                if outcome.release == name:
+                    yield self._found(Kind.WAS_TAKEN_BACK, f"{name} {story}", None, name)
+                elif is_production and _is_contained(outcome, release, releases, running):
+                    message = f"{name} contains {outcome.release}, which {story}"
+                    yield self._found(Kind.CONTAINS_ROLLED_BACK, message, None, outcome.release)
+
+    def lost_fixes(self) -> Iterator[Consequence]:
+        """The change of an emergency names them, with the command that accepts their loss."""
+        order, environment = self.order, self.environment
+        if order.action is not Action.ROLLBACK or order.is_emergency or self._only_values:
+            return
+        for loss in losses_shown(order.release, self.around.releases(order.application), environment, environment.spec):
+            message = loss.describe(order.release.metadata.name, order.environment)
+            yield self._found(Kind.UNDOES_FIX, message, None, loss.fix.release)
+
+    @property
+    def _only_values(self) -> bool:
+        release = self.order.result
+        return release is not None and self.running is not None and release.metadata.name == self.running.release
+
+    def values(self) -> Iterator[Consequence]:
+        order = self.order
+        if order.values_change is not None:
+            message = f"change {order.values_change} has only changed values, and restoring those needs no approval"
+            command = self.around.command(f"rollback {order.application} --env {order.environment}")
+            yield self._found(Kind.GOES_TOO_FAR, message, command)
+        if order.action is not Action.ROLLBACK or order.current_values or self._only_values:
+            return
+        name, is_adopted = order.release.metadata.name, order.release.spec.adopts is not None
+        if (values := self.environment.values_returning_with(name)) is None:
+            return
+        again = f"rollback {order.application} --env {order.environment} --to {name}"
+        if order.is_emergency:
+            again = f"emergency {again} --incident {shlex.quote(order.incident)}"
+        if plain := values.without_secrets():
+            message = f"the rollback brings back the earlier values of {plain}"
+            keeping = None if is_adopted else self.around.command(f"{again} --current-values")
+            yield self._found(
+                Kind.VALUES_RETURN, f"{message}, unless it keeps today's" if keeping else message, keeping
+            )
+        if values.from_secrets and (order.earlier_secrets or is_adopted):
+            yield self._found(
+                Kind.SECRETS_RETURN, f"the rollback brings back the earlier secret values of {values.secrets}"
+            )
+        elif values.from_secrets:
+            message = (
+                f"the rollback keeps the secret values that run now, unless the chart of {name} cannot be used, which "
+                f"its status will say; to bring back the earlier ones of {values.secrets}"
+            )
+            yield self._found(Kind.SECRETS_STAY, message, self.around.command(f"{again} --earlier-secrets"))
+
+    def scaling(self) -> Iterator[Consequence]:
+        is_rollback = self.order.action is Action.ROLLBACK
+        if is_rollback and (scaled := scaled_by_hand_in(self.environment, self.order.application)):
+            message = f"the rollback undoes scaling by hand ({'; '.join(scaled)}): scale again afterward if you need it"
+            yield self._found(Kind.UNDOES_SCALING, message)
+
+    def stopped_changes(self, now: datetime) -> Iterator[Consequence]:
+        """The changes that wait once what runs is rolled back."""
+        order, running, to, name = self.order, self.running, self.order.result, self.order.environment
+        is_rollback = order.action is Action.ROLLBACK or order.uninstalls
+        if running is None or not is_rollback or self.effective.spec.tier is not Tier.PRODUCTION:
+            return
+        only_values = self._only_values and not order.release.spec.adopts
+        if not (to is None or only_values or version_order(to.spec.version) < version_order(running.version)):
+            return
+        at = now + timedelta(seconds=1)
+        taken_back = TakenBack(release=running.release, version=running.version, at=at, only_values=only_values or None)
+        for change in self.around.open_changes():
+            release = self.around.release(change.spec.release or "")
+            # A release under a new name knows of the old one before the environment does.
+            if release is None or order.application not in service_of(self.environment, release).names:
+                continue
+            is_used = any(each.environment == name and each.finished for each in change.status.used_by)
+            is_here = not {name, f"{self.around.stack}/{name}"}.isdisjoint(change.spec.environments)
+            if is_here and not is_used and is_stopped_by(taken_back, release, change):
+                message = (
+                    f"after this rollback, {release.metadata.name} waits until one approver accepts its change "
+                    f"{change.metadata.name} anew, so that {taken_back.subject} does not come back unseen"
+                )
+                yield self._found(Kind.STOPS_CHANGE, message, None, release.metadata.name)

@@ -1,0 +1,1 @@
+"""What approvers have to know about the releases of a change: their way, what people decided, and what went wrong."""

@@ -1,0 +1,79 @@
+"""Tier SystemTest is passed only with a check that ran. An emergency goes on without one, and owes it.
+
+The promotion itself does not fail: the emergency is often raised only after its release was deployed there.
+"""
+
+from dataclasses import replace
+
+from lockflight.api import reasons
+from lockflight.api.change_records import Bypass
+from lockflight.api.changerequest import ChangeRequest
+from lockflight.api.common import Tier
+from lockflight.api.environment import Environment
+from lockflight.api.next_steps import DELIVERY_TEAM, NextStep, StepAction
+from lockflight.api.promotion import Action, Outcome, Promotion
+from lockflight.api.release import Passage, Release
+from lockflight.policy.common.commands import edit_environment_command
+from lockflight.policy.common.steps import step
+from lockflight.policy.common.verdicts import SkippedGate, Verdict
+from lockflight.policy.promotions.gate_input import EffectiveEnvironment, PartialInput
+from lockflight.policy.promotions.status_text import describe_missing_check, ways_to_a_check
+from lockflight.policy.promotions.urgency import is_emergency
+from lockflight.policy.releases.build_steps import (
+    promote_to,
+)
+from lockflight.policy.releases.routes.route import emergencies_ahead
+
+
+def with_checks(
+    passage: Passage | None, before: Passage | None, promotion: Promotion, environment: Environment | None
+) -> Passage | None:
+    """The proof with whether a check ran in ``promotion``. A release that had passed ``before`` stays passed."""
+    status = promotion.status
+    is_deployment = promotion.spec.action is Action.DEPLOY and status.verified_at is not None
+    if passage is None or passage.promotion_uid != promotion.metadata.uid or not is_deployment:
+        return passage
+    is_required = environment is not None and environment.spec.tier is Tier.SYSTEM_TEST
+    had_passed = before is not None and before.signed_off_at is not None and not before.needs_check
+    needs_check = is_required and bool(status.without_tests) and not (status.is_checked or had_passed)
+    return passage.with_fields(unchecked=not status.is_checked or None, needs_check=needs_check or None)
+
+
+def emergency_owing_checks(s: PartialInput) -> ChangeRequest | None:
+    """The emergency under which the promotion goes on without the check. Its approval is a matter for other gates."""
+    if s.effective is not None and s.effective.spec.change_control is None:
+        return next((change for change, _, _ in emergencies_ahead(s)), None)
+    return s.change if s.change is not None and is_emergency(s.change) else None
+
+
+def with_owed_checks(order: Verdict, s: PartialInput) -> Verdict:
+    """The verdict of gate Order with the environments that an emergency has to pass afterward, for lack of a check."""
+    if s.release is None or order.outcome is not Outcome.PASSED or s.request.action is not Action.DEPLOY:
+        return order
+    skipped = {each.upstream for each in order.skipped_gates if each.gate == Bypass.ORDER}
+    lacking = (each for each in s.release.status.environments if each.needs_check and each.name not in skipped)
+    owed = [
+        SkippedGate(Bypass.ORDER, describe_missing_check(each), each.name)
+        for each in lacking
+        if each.name in s.objects.upstream
+    ]
+    if not owed or (emergency := emergency_owing_checks(s)) is None:
+        return order
+    message = f"emergency {emergency.metadata.name} has to make up for this: {'; '.join(each.message for each in owed)}"
+    if order.skipped_gates:
+        message = f"{order.message}; {message}"
+    return replace(order, reason=reasons.BYPASSED, message=message, skipped_gates=(*order.skipped_gates, *owed))
+
+
+def step_to_check(release: Release, effective: EffectiveEnvironment) -> NextStep | None:
+    """What gets the release a check that runs in the environment; None if it does not need one there."""
+    stack, name = release.metadata.namespace, effective.name
+    passage = next((each for each in release.status.environments if each.name == name and each.needs_check), None)
+    if passage is None or effective.environment is None:
+        return None
+    problem, checks = describe_missing_check(passage), effective.spec.exit.verification if effective.spec.exit else ()
+    if any(each.name not in (passage.no_tests or ()) and not each.ignores_failure for each in checks):
+        return promote_to(release, name).with_fields(why=f"{problem}; {name} has another check by now")
+    edit = edit_environment_command(stack, name)
+    what, why = f"get {release.metadata.name} a check that runs in {name}", f"{problem}: {ways_to_a_check(name)}"
+    return step(StepAction.REPAIR, DELIVERY_TEAM, what, effective.environment, why=why, command=edit, kubectl=edit)

@@ -1,0 +1,1 @@
+"""What every subject needs: digests, YAML, verdicts, steps, and the commands that messages print."""

@@ -1,0 +1,115 @@
+"""The kinds of steps that several gates return. Each gate says in its own words what to do."""
+
+from collections.abc import Mapping
+from datetime import datetime, timedelta
+from typing import Final
+
+from lockflight.api.changerequest import ChangeRequest
+from lockflight.api.next_steps import DELIVERY_TEAM, PLATFORM_TEAM, REQUESTER, NextStep, StepAction
+from lockflight.api.promotion import Action
+from lockflight.policy.common.commands import (
+    create_change_command,
+    create_release_command,
+    promote_command,
+    remove_command,
+    schedule_command,
+)
+from lockflight.policy.common.request import Request
+from lockflight.policy.common.steps import create_change, create_object, patch_spec, step
+
+READING_AGAIN: Final = "the operator to read the target again; if this stays, tell the platform team"
+"""What a gate waits for while it is not known what runs."""
+
+
+def repair(request: Request, who: str, what: str, command: str | None = None) -> NextStep:
+    """Somebody corrects what keeps the gate closed. ``command`` may be one of kubectl."""
+    kubectl = command if command and command.startswith("kubectl ") else None
+    return step(StepAction.REPAIR, who, what, request.subject, command=command, kubectl=kubectl)
+
+
+def platform_repairs(request: Request, what: str, command: str | None = None) -> NextStep:
+    """The cause is in the rules, a cluster, or the installation."""
+    return repair(request, PLATFORM_TEAM, what, command)
+
+
+def team_repairs(request: Request, what: str, command: str | None = None) -> NextStep:
+    """The delivery team can remove the cause, and keep the release."""
+    return repair(request, DELIVERY_TEAM, what, command)
+
+
+def new_version(request: Request, application: str, first: str = "", options: str = "") -> NextStep:
+    """The cause is in the release itself, so only another one can pass. ``first`` is what to do differently."""
+    what = f"{first}{', and ' if first else ''}release a new version of {application}"
+    command = " ".join(filter(None, (create_release_command(request.stack, application), options)))
+    failed = request.release if request.action is Action.DEPLOY else None
+    return step(StepAction.END, DELIVERY_TEAM, what, request.subject, command=command, instead_of=failed)
+
+
+def wait_until(request: Request, what: str, at: datetime) -> NextStep:
+    """The gate opens by itself at a known time. Never pass that of a regular check, which would change at each pass."""
+    return step(StepAction.WAIT, None, what, request.subject, at=at)
+
+
+def in_progress(request: Request, what: str) -> NextStep:
+    """The gate opens by itself once ``what`` is done, such as "the registry to answer"."""
+    return step(StepAction.UNDER_WAY, None, what, request.subject)
+
+
+def edit_change(change: ChangeRequest, what: str, options: str, spec: Mapping[str, object]) -> NextStep:
+    """The requester edits the change, with these ``options`` of the command, which set ``spec``."""
+    meta = change.metadata
+    return step(
+        StepAction.EDIT_CHANGE,
+        REQUESTER,
+        f"{what} in change {meta.name}",
+        change,
+        command=" ".join((f"lockflight -n {meta.namespace} change edit {meta.name}", options)),
+        kubectl=patch_spec(change, spec),
+    )
+
+
+def schedule_step(change: ChangeRequest, start: datetime) -> NextStep:
+    """Without a schedule, its approvals would expire before ``start``."""
+    meta, at = change.metadata, start.isoformat(timespec="seconds")
+    end = (start + timedelta(days=7)).isoformat(timespec="seconds")
+    return step(
+        StepAction.EDIT_CHANGE,
+        REQUESTER,
+        f"give change {meta.name} a schedule, and have it approved again",
+        change,
+        why="its approvals will expire before it can start",
+        command=schedule_command(meta.namespace, meta.name, at),
+        kubectl=patch_spec(change, {"schedule": {"start": at, "end": end}}),
+    )
+
+
+def raise_change(request: Request, application: str) -> NextStep:
+    """The request needs a change, or another one. The next steps add the options that keep a release on its route."""
+    stack, release, environment = request.stack, request.release, request.environment
+    command, more = create_change_command(stack, release, environment), dict[str, object]()
+    if request.action is Action.REMOVE:
+        command = remove_command(stack, application, environment, request.removal, raises_change=True)
+        more = {"action": request.action} | ({"removal": request.removal.dump()} if request.removal else {})
+    return step(
+        StepAction.RAISE_CHANGE,
+        REQUESTER,
+        f"raise a change for {release} in {environment}",
+        request.subject,
+        command=command,
+        kubectl=create_change(stack, release, environment, more),
+    )
+
+
+def ask_again(request: Request, application: str, what: str, *, has_change: bool) -> NextStep:
+    """Another promotion asks for the same. A removal that ``has_change`` needs a new one of those, too."""
+    stack, release, environment = request.stack, request.release, request.environment
+    command = promote_command(stack, release, environment)
+    spec: dict[str, object] = {"releaseRef": {"name": release}, "environmentRef": {"name": environment}}
+    if request.promotion is not None:
+        spec |= request.promotion.spec.dump({"action", "removal", "current_values", "earlier_secrets"})
+    if request.action is Action.ROLLBACK:
+        command += " --rollback"
+    elif request.action is Action.REMOVE:
+        command = remove_command(stack, application, environment, request.removal, raises_change=has_change)
+    kubectl = create_object("Promotion", stack, f"{release}-{environment}", spec | {"action": request.action})
+    return step(StepAction.PROMOTE, DELIVERY_TEAM, what, request.subject, command=command, kubectl=kubectl)

@@ -1,1 +1,0 @@
-"""Environments: their requirements, the releases that passed them, and what runs in them."""

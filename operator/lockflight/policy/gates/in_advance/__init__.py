@@ -1,0 +1,1 @@
+"""Asks the gates before a promotion exists: for a change, a command, or a form."""

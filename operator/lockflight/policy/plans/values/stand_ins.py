@@ -1,0 +1,275 @@
+"""Stand-ins for values from Secrets, so that plans never contain secrets.
+
+Charts are rendered with a stand-in of the same type for each string and number. It depends only on the Secret and key,
+so rotating a Secret does not change the plan. Before an apply, ``find_unapproved_difference`` checks that the chart
+renders the same objects with the real values.
+"""
+
+import base64
+import binascii
+import hashlib
+import hmac
+import json
+import re
+from collections.abc import Iterator, Mapping, Sequence
+from dataclasses import dataclass, field
+from functools import cached_property
+from typing import Any, Final
+from urllib.parse import quote, quote_plus
+
+from lockflight.policy.common.digests import canonical_digest
+from lockflight.policy.common.yaml import YamlError, read_document
+
+CHECKSUM: Final = "checksum/"
+"""Prefix of the annotations with which charts restart pods when a ConfigMap or Secret changed."""
+
+_SHORTEST: Final = 8
+"""Shorter texts are not replaced, because they could also occur by chance."""
+_INDENT: Final = re.compile(r"[ -]*")
+_INT_FROM, _INTS = 20_000, 12_000
+_MAX_RESTORED: Final = 64 * 1_048_576
+"""So many characters of secret values are put back into one rendering: a chart may repeat one without end."""
+
+Scalar = str | int | float
+
+
+class SecretsRepeatedError(ValueError):
+    """A chart repeats secret values so often that they would fill the memory."""
+
+
+@dataclass(frozen=True)
+class StandIns:
+    """Maps each stand-in to the secret value that it replaces."""
+
+    values: dict[Scalar, Scalar] = field(default_factory=dict)
+
+    def __bool__(self) -> bool:
+        return bool(self.values)
+
+    def replace(self, value: Any, source: str, example: Any = None) -> Any:
+        """Replace each string and number in ``value`` with a stand-in, and remember it.
+
+        ``source`` identifies the Secret and the key. ``example`` may contain non-secret values of the same form.
+        """
+        if isinstance(value, Mapping):
+            rows = example if isinstance(example, Mapping) else {}
+            return {key: self.replace(member, f"{source}/{key}", rows.get(key)) for key, member in value.items()}
+        if isinstance(value, list):
+            members = [*example, *([None] * len(value))] if isinstance(example, list) else [None] * len(value)
+            return [self.replace(member, f"{source}/{n}", members[n]) for n, member in enumerate(value)]
+        if value is None or value == "" or isinstance(value, bool):
+            return value
+        stand_in = example if type(example) is type(value) and example != "" else self._stand_in_for(value, source)
+        self.values[stand_in] = value
+        return stand_in
+
+    def _stand_in_for(self, value: Scalar, source: str) -> Scalar:
+        seed = hashlib.sha256(source.encode())
+        if isinstance(value, str):
+            # 32 characters that are a name, a hexadecimal number and Base64, as far as charts look.
+            return f"a{seed.hexdigest()[:31]}"
+        number = _INT_FROM + int.from_bytes(seed.digest()[:4], "big") % _INTS
+        while number in self.values or number + 0.5 in self.values:
+            number += 1
+        return number if isinstance(value, int) else number + 0.5
+
+    @cached_property
+    def pattern(self) -> re.Pattern[str]:
+        """Matches the stand-ins in a text, longest first."""
+        texts = sorted((s for s in self.values if isinstance(s, str) and len(s) >= _SHORTEST), key=len, reverse=True)
+        numbers = [str(number) for number in self.values if not isinstance(number, str)]
+        parts = [*map(re.escape, texts), *(rf"(?<![0-9.]){re.escape(number)}(?![0-9])" for number in numbers)]
+        return re.compile("|".join(parts) or r"(?!)")
+
+    def within(self, value: Any) -> bool:
+        """Whether ``value`` is or contains a stand-in."""
+        if isinstance(value, str):
+            return value in self.values or self.pattern.search(value) is not None
+        return isinstance(value, int | float) and not isinstance(value, bool) and value in self.values
+
+    def secret(self, secret_value: str) -> Scalar:
+        """The secret value for a stand-in that was found in a text."""
+        return self.values[secret_value] if secret_value in self.values else self.values[json.loads(secret_value)]
+
+
+NO_STAND_INS: Final = StandIns()
+
+
+def exposed_secrets_digest(objects: Sequence[Mapping[str, Any]], stand_ins: StandIns, key: bytes) -> str:
+    """A keyed digest of the secret values used in ``objects`` outside of Secrets; empty if there are none."""
+    if not stand_ins:
+        return ""
+    exposed: dict[str, Any] = {}
+    for value in scalars(objects):
+        if not isinstance(value, str):
+            exposed |= {str(value): stand_ins.values[value]} if value in stand_ins.values else {}
+        elif value in stand_ins.values:
+            exposed[value] = stand_ins.values[value]
+        else:
+            exposed |= {each: stand_ins.secret(each) for each in stand_ins.pattern.findall(value)}
+    if not exposed:
+        return ""
+    return "hmac-sha256:" + hmac.new(key, canonical_digest(exposed).encode(), hashlib.sha256).hexdigest()
+
+
+def scalars(value: Any) -> Iterator[Any]:
+    """Every string and number in ``value``, including keys."""
+    if isinstance(value, Mapping):
+        yield from value
+        for member in value.values():
+            yield from scalars(member)
+    elif isinstance(value, list | tuple):
+        for member in value:
+            yield from scalars(member)
+    elif value is not None and not isinstance(value, bool):
+        yield value
+
+
+def mask_stand_ins(text: str, stand_ins: StandIns) -> str:
+    """``text`` with stand-ins replaced by ``<secret value>``, for messages."""
+    return stand_ins.pattern.sub("<secret value>", text) if stand_ins else text
+
+
+def restore_secrets(objects: Any, stand_ins: StandIns) -> Any:
+    """Replace stand-ins with the secret values, to compare objects. Never show the result.
+
+    Raises SecretsRepeatedError.
+    """
+    return _Restorer(stand_ins).restore(objects) if stand_ins else objects
+
+
+class _Restorer:
+    def __init__(self, stand_ins: StandIns) -> None:
+        self._stand_ins = stand_ins
+        self._left = _MAX_RESTORED
+
+    def restore(self, value: Any) -> Any:
+        if isinstance(value, Mapping):
+            restored = {self.restore(key): self.restore(member) for key, member in value.items()}
+            if value.get("kind") == "Secret" and isinstance(value.get("data"), Mapping):
+                restored["data"] = {key: self._encoded(text) for key, text in value["data"].items()}
+            return restored
+        if isinstance(value, list | tuple):
+            return [self.restore(member) for member in value]
+        if value is None or isinstance(value, bool):
+            return value
+        if value in self._stand_ins.values:
+            return self._stand_ins.values[value]
+        return self._stand_ins.pattern.sub(self._secret, value) if isinstance(value, str) else value
+
+    def _secret(self, match: re.Match[str]) -> str:
+        text = str(self._stand_ins.secret(match[0]))
+        self._left -= len(text)
+        if self._left < 0:
+            raise SecretsRepeatedError
+        return text
+
+    def _encoded(self, text: Any) -> Any:
+        """Data of a Secret: the value is restored inside of its Base64."""
+        try:
+            decoded = base64.b64decode(str(text), validate=True).decode()
+        except binascii.Error, ValueError:
+            return text
+        return base64.b64encode(str(self.restore(decoded)).encode()).decode()
+
+
+def find_unapproved_difference(
+    planned: Sequence[Mapping[str, Any]], real: Sequence[Mapping[str, Any]], stand_ins: StandIns
+) -> str | None:
+    """The first field in which ``real`` objects differ from the approved ``planned`` ones, or None.
+
+    Secret values in the place of their stand-ins, data of Secrets, and checksums may differ. The text has no secret.
+    """
+    if len(planned) != len(real):
+        return f"it makes {len(planned)} objects of stand-ins and {len(real)} of the real values"
+    for before, now in zip(planned, real, strict=True):
+        path = _differs(before, now, stand_ins, "")
+        if path is not None:
+            meta = before.get("metadata") or {}
+            return mask_stand_ins(
+                f"{before.get('kind')} {meta.get('name', '?')}, field {path.strip('.') or 'kind'}", stand_ins
+            )
+    return None
+
+
+def _differs(planned: Any, real: Any, stand_ins: StandIns, path: str) -> str | None:
+    """The path of the first field that differs, or None."""
+    if isinstance(planned, Mapping) and isinstance(real, Mapping):
+        return _member_differs(planned, real, stand_ins, path)
+    if isinstance(planned, list) and isinstance(real, list) and len(planned) == len(real):
+        for index, (planned_item, real_item) in enumerate(zip(planned, real, strict=True)):
+            if (item_path := _differs(planned_item, real_item, stand_ins, f"{path}[{index}]")) is not None:
+                return item_path
+        return None
+    return None if _same(planned, real, stand_ins) else path
+
+
+def _member_differs(planned: Mapping[Any, Any], real: Mapping[Any, Any], stand_ins: StandIns, path: str) -> str | None:
+    """Of a Secret's data, only the keys are compared. Checksums in annotations may differ."""
+    if len(planned) != len(real):
+        return path
+    free = ("data", "stringData") if planned.get("kind") == "Secret" and not path else ()
+    for key, member in planned.items():
+        name = str(restore_secrets(key, stand_ins))
+        if name not in real:
+            return f"{path}.{key}"
+        if key in free and isinstance(member, Mapping) and isinstance(real[name], Mapping):
+            member_path = f".{key}" if member.keys() != real[name].keys() else None
+        elif path.endswith(".annotations") and key.startswith(CHECKSUM):
+            member_path = None
+        else:
+            member_path = _differs(member, real[name], stand_ins, f"{path}.{key}")
+        if member_path is not None:
+            return member_path
+    return None
+
+
+def _same(planned: Any, real: Any, stand_ins: StandIns) -> bool:
+    if planned is None or isinstance(planned, Mapping | list | bool):
+        return type(planned) is type(real) and bool(planned == real)
+    if type(planned) is type(real) and planned == real:
+        return True
+    if planned in stand_ins.values:
+        return real in _as_yaml(stand_ins.values[planned])
+    return isinstance(planned, str) and isinstance(real, str) and _same_text(planned, real, stand_ins)
+
+
+def _as_yaml(secret: Scalar) -> list[Any]:
+    """A secret value, and what YAML makes of it without quotes: the text 5432 becomes a number."""
+    try:
+        return [secret, str(secret), read_document(str(secret))]
+    except YamlError:
+        return [secret]
+
+
+def _same_text(planned: str, real: str, stand_ins: StandIns) -> bool:
+    """Whether ``real`` is ``planned`` with the secrets filled in, whether escaped for JSON, YAML, or a URL."""
+    positions, end, line, searched = {0}, 0, 0, 0
+    for match in stand_ins.pattern.finditer(planned):
+        literal = planned[end : match.start()]
+        # A line can be long and have many secrets, so it is not searched from its beginning each time.
+        line, searched = max(line, planned.rfind("\n", searched, match.start()) + 1), match.start()
+        indented = _INDENT.match(planned, line, match.start())
+        indent = len(indented[0]) if indented is not None else 0
+        ways = {match[0], *_escaped_forms(str(stand_ins.secret(match[0])), indent)}
+        starts = {position + len(literal) for position in positions if real.startswith(literal, position)}
+        positions = {at + len(form) for at in starts for form in ways if real.startswith(form, at)}
+        end = match.end()
+        if not positions:
+            return False
+    return any(real[at:] == planned[end:] for at in positions)
+
+
+def _escaped_forms(secret: str, indent: int) -> Iterator[str]:
+    """The ways in which a template may write a string into another."""
+    yield secret
+    yield quote(secret, safe="")
+    yield quote_plus(secret)
+    for text in (json.dumps(secret, ensure_ascii=False), json.dumps(secret)):
+        escaped = text.replace("&", "\\u0026").replace("<", "\\u003c").replace(">", "\\u003e")
+        yield from (text, text[1:-1], escaped, escaped[1:-1])
+    yield "'" + secret.replace("'", "''") + "'"
+    lines = secret.rstrip("\n").split("\n")
+    for pad in (indent + 2, indent + 4):
+        block = "".join(f"\n{' ' * pad if line else ''}{line}" for line in lines)
+        yield from (f"|{block}", f"|-{block}", f"|+{block}")

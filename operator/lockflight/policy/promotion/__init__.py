@@ -1,1 +1,0 @@
-"""Decides what happens next with a promotion, and with drift after it."""

@@ -1,0 +1,188 @@
+"""The canaries in the status of a promotion: their deadlines, people's decisions, and the images that pods may run."""
+
+from collections.abc import Collection, Iterable, Iterator, Mapping, Sequence
+from datetime import UTC, datetime, timedelta
+from typing import Final
+
+from lockflight.api.canaries import (
+    DEFAULT_RESUME_WITHIN,
+    DEFAULT_ROLE,
+    MAX_CANARIES,
+    MAX_IMAGES,
+    CanaryRules,
+    CanaryState,
+    CanaryStatus,
+)
+from lockflight.api.common import Manifest, duration_field, parse_duration
+from lockflight.api.environment import EnvironmentSpec
+from lockflight.api.promotion import Attestation, Promotion
+from lockflight.api.schema import at
+from lockflight.policy.approvals.counting import Ballot
+from lockflight.policy.approvals.decisions import attested_in_role
+from lockflight.policy.plans.canary_problems import is_awaited
+from lockflight.policy.plans.images import is_copy_of
+from lockflight.policy.plans.model import Plan, Ref
+from lockflight.policy.promotions.canaries import flagger, rollouts
+from lockflight.policy.promotions.canaries.progress import Goal, Progress, is_after
+from lockflight.policy.promotions.gate_input import PartialInput
+from lockflight.policy.promotions.progress import start_order
+from lockflight.policy.promotions.urgency import is_emergency
+from lockflight.policy.targets.drift.canary_objects import API_VERSIONS, is_canary, is_rollout, pod_images
+from lockflight.policy.targets.drift.facts import ref_of
+from lockflight.policy.targets.drift.manifest_comparison import Difference
+
+_MAX_MESSAGE_LENGTH: Final = 1024
+
+
+def initial_canaries(s: PartialInput, plan: Plan) -> tuple[CanaryStatus, ...]:
+    """The canaries before anything is applied, without those that the environment does not wait for."""
+    spec = s.effective.spec if s.effective is not None else None
+    workloads = {part.name: part.workloads for part in plan.parts}
+    emergency = s.change is not None and is_emergency(s.change) and bool(spec and spec.change_control)
+    found = []
+    for index, component in enumerate(plan.components):
+        for canary in component.canaries:
+            if not is_awaited(canary.name, spec):
+                continue
+            later = (c for c in plan.components[index:] if canary.workload in workloads.get(c.helm_release, ()))
+            found.append(
+                CanaryStatus(
+                    name=canary.name,
+                    component=next(later, component).name,
+                    state=CanaryState.PENDING,
+                    role=_rules(spec).role or DEFAULT_ROLE,
+                    planned_duration=duration_field(canary.duration) if canary.duration else None,
+                    may_skip=True if emergency else None,
+                    skipped=True if canary.skips_analysis else None,
+                )
+            )
+    # A chart may render one canary differently for an upgrade.
+    return tuple({canary.name: canary for canary in found}.values())[:MAX_CANARIES]
+
+
+def _rules(spec: EnvironmentSpec | None) -> CanaryRules:
+    return (spec.canary if spec else None) or CanaryRules()
+
+
+def ref_of_canary(canary: CanaryStatus) -> Ref:
+    """The Rollout or the Canary."""
+    kind, _, name = canary.name.partition("/")
+    return Ref(API_VERSIONS[kind], kind, name)
+
+
+def related(obj: Manifest) -> tuple[Ref, ...]:
+    """What has to be read besides a live Rollout or Canary."""
+    return rollouts.related(obj) if is_rollout(obj) else flagger.related(obj)
+
+
+def judge(canary: CanaryStatus, live: Mapping[Ref, Manifest], goal: Goal, started_at: datetime) -> Progress:
+    """The progress of a canary in a deployment that began at ``started_at``."""
+    obj = live.get(ref_of_canary(canary))
+    if obj is None or not is_canary(obj):
+        return Progress(CanaryState.ABORTED, "it does not exist")
+    if canary.state not in (CanaryState.PENDING, CanaryState.COMPLETED):
+        # It was seen to run, so a failure is not left from an earlier deployment, whatever the controller's clock says.
+        started_at = datetime.min.replace(tzinfo=UTC)
+    return (rollouts.judge if is_rollout(obj) else flagger.judge)(obj, live, goal, started_at)
+
+
+def with_progress(
+    canary: CanaryStatus, progress: Progress, cluster: str, spec: EnvironmentSpec, timeout: timedelta, now: datetime
+) -> CanaryStatus:
+    """The status after ``progress``. Each step gets a new deadline, and so do the start and the end of a pause."""
+    if progress.state is CanaryState.ABORTED:
+        # The controllers reset step and weight, but people want to know where it failed.
+        return aborted(canary, progress.message)
+    is_held = progress.state.is_held
+    for_pause = parse_duration(_rules(spec).resume_within or DEFAULT_RESUME_WITHIN)
+    for_step = timeout + parse_duration(canary.planned_duration or "0s")
+    allowed = for_pause if is_held else max(for_pause, for_step) if progress.is_gated else for_step
+    has_moved = (progress.step or 0) > (canary.step or 0) or is_held != canary.state.is_held
+    due_by = now + allowed if has_moved or canary.due_by is None else canary.due_by
+    is_paused = progress.state is CanaryState.PAUSED
+    return canary.with_fields(
+        state=progress.state,
+        step=progress.step or canary.step,
+        steps=progress.steps or canary.steps,
+        weight=progress.weight,
+        due_by=None if progress.state.ended else due_by,
+        pause="/".join(filter(None, (cluster, f"step-{progress.step or 1}"))) if is_paused else None,
+        skipped=True if canary.skipped or progress.skipping else None,
+        message=progress.message[:_MAX_MESSAGE_LENGTH],
+    )
+
+
+def aborted(canary: CanaryStatus, message: str) -> CanaryStatus:
+    """The status of a canary that was aborted."""
+    return canary.with_fields(state=CanaryState.ABORTED, due_by=None, pause=None, message=message[:_MAX_MESSAGE_LENGTH])
+
+
+def open_decisions(promotion: Promotion, canary: CanaryStatus) -> Ballot[Attestation]:
+    """The decisions about the current pause, and those to skip the analysis if an emergency allows that."""
+    entries = [entry for entry in promotion.status.attestations if _is_open_decision(entry, canary)]
+    return attested_in_role(promotion, canary.role, entries)
+
+
+def _is_open_decision(entry: Attestation, canary: CanaryStatus) -> bool:
+    if entry.canary != canary.name:
+        return False
+    if entry.skip:
+        return bool(canary.may_skip) and not canary.skipped_by
+    return canary.pause is not None and entry.pause == canary.pause
+
+
+def strongest(decisions: Sequence[Attestation]) -> Attestation | None:
+    """The decision that counts: to abort, else to skip, else to resume."""
+    return min(decisions, key=lambda entry: (entry.result != "Failed", not entry.skip), default=None)
+
+
+def allowed_images(promotion: Promotion, others: Iterable[Promotion], spec: EnvironmentSpec) -> frozenset[str] | None:
+    """The images of the plan of ``promotion``, of the last verified one before, and of all that started after that.
+
+    Also the environment's sidecars. If nothing was verified before, the images that ran before take the place of that
+    plan. None if they are unknown, too.
+    """
+    others = tuple(others)
+    previous = previous_promotion(promotion, others)
+    noted = [each.images_before for each in promotion.status.canaries or () if each.images_before is not None]
+    if previous is None and not noted:
+        return None
+    started = (p for p in (*others, promotion) if p.status.execution is not None)
+    plans = (p.status.plan for p in started if start_order(p) >= start_order(previous or promotion))
+    planned = (image for plan in plans if plan for component in plan.components for image in component.images)
+    return frozenset(planned).union(*noted, spec.entry.images.local if spec.entry and spec.entry.images else ())
+
+
+def previous_promotion(promotion: Promotion, others: Iterable[Promotion]) -> Promotion | None:
+    """The last one that was verified before ``promotion`` started."""
+    verified = (p for p in others if p.status.execution is not None and p.status.verified_at)
+    return max((p for p in verified if start_order(p) < start_order(promotion)), key=start_order, default=None)
+
+
+def with_images_before(
+    canary: CanaryStatus, manifests: Iterable[Manifest], pods: Sequence[Manifest], earlier: Iterable[CanaryStatus]
+) -> CanaryStatus:
+    """The status with the images that its ``pods`` run now, and that they ran in the ``earlier`` clusters."""
+    own = (obj for obj in manifests if f"{obj.get('kind')}/{at(obj, 'metadata', 'name')}" == canary.name)
+    images = {image for obj in own for _, image in pod_images(obj, pods)}
+    images.update(*(each.images_before or () for each in earlier if each.name == canary.name))
+    return canary.with_fields(images_before=tuple(sorted(image[:512] for image in images))[:MAX_IMAGES])
+
+
+def foreign_images(
+    objects: Iterable[Manifest],
+    pods: Sequence[Manifest],
+    allowed: Collection[str],
+    since: datetime | None,
+    registries: Sequence[str],
+) -> Iterator[Difference]:
+    """Pods of the canaries among ``objects`` with other images than ``allowed``; with ``since``, only newer pods.
+
+    Those count even if they have ended. Copies in ``registries`` are allowed, too.
+    """
+    for canary in filter(is_canary, objects):
+        for pod, image in pod_images(canary, pods, ended=since is not None):
+            is_allowed = image in allowed or any(is_copy_of(image, each, registries) for each in allowed)
+            if not is_allowed and (since is None or is_after(at(pod, "metadata", "creationTimestamp"), since)):
+                what = f"runs image {image[:256]}, which neither the approved plan nor the previous one has"
+                yield Difference(ref_of(canary), "/spec/containers", what, image, pod=str(at(pod, "metadata", "name")))

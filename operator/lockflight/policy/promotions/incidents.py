@@ -1,0 +1,92 @@
+"""The incidents that planned work waits for in production, and the planned work that they need."""
+
+from collections.abc import Collection, Mapping, Sequence
+from dataclasses import dataclass
+from datetime import datetime, timedelta
+from typing import Final, NamedTuple
+
+from lockflight.api.release import Release
+from lockflight.policy.releases.versions import in_version_range, version_order
+
+MAX_WAIT: Final = timedelta(hours=24)
+
+
+class Work(NamedTuple):
+    """What a promotion or a change does in an environment."""
+
+    release: str
+    removes: bool = False
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class OpenIncident:
+    """A submitted emergency, or an approved rollback, that production is still waiting for."""
+
+    name: str
+    """That of the emergency's change, or of the rollback's promotion."""
+    is_emergency: bool
+    application: str
+    release: str
+    since: datetime
+    """When it was raised, or when the rollback is due."""
+    needs: frozenset[Work]
+    """Its own work, and the planned work without which it cannot start."""
+
+    @property
+    def until(self) -> datetime:
+        """When planned work stops waiting for it."""
+        return self.since + MAX_WAIT
+
+
+@dataclass(frozen=True, slots=True)
+class Planned:
+    """A promotion that waits to enter an environment, or to leave it."""
+
+    release: Release
+    removes: bool = False
+    group: tuple[Release, ...] = ()
+    """The releases that it belongs together with."""
+    takes_over: tuple[str, ...] = ()
+    """The applications that have to be handed over first."""
+
+    @property
+    def work(self) -> Work:
+        """What it does."""
+        return Work(self.release.metadata.name, self.removes)
+
+
+def needed_work(
+    urgent: Planned, waiting: Sequence[Planned], running: Mapping[str, Release], unverified: Collection[str]
+) -> frozenset[Work]:
+    """The work of an emergency, what it needs, and what that needs in turn. ``running`` is by application."""
+    needed, pending = {urgent.work}, [urgent]
+    while pending:
+        one = pending.pop()
+        for other in waiting:
+            name = other.release.spec.application
+            if other.work not in needed and _needs(one, other, running.get(name), is_unverified=name in unverified):
+                needed.add(other.work)
+                pending.append(other)
+    return frozenset(needed)
+
+
+def _needs(one: Planned, other: Planned, runs: Release | None, *, is_unverified: bool) -> bool:
+    """Whether ``other``, which would replace ``runs``, removes an obstacle of ``one``."""
+    own, theirs = one.release.spec, other.release.spec
+    if theirs.application == own.application:
+        return False
+    is_refused = runs is not None and not _accepts(runs, one)
+    if other.removes:
+        return is_refused or theirs.application in one.takes_over
+    named = (each.spec.version for each in one.group if each.spec.application == theirs.application)
+    if any(version_order(each) <= version_order(theirs.version) for each in named):
+        return True
+    is_required = not one.removes and any(each.application == theirs.application for each in own.requires)
+    is_missing = is_required and (runs is None or is_unverified or not _accepts(one.release, Planned(runs)))
+    return (is_missing and _accepts(one.release, other)) or (is_refused and _accepts(other.release, one))
+
+
+def _accepts(release: Release, other: Planned) -> bool:
+    spec = other.release.spec
+    ranges = (each.version for each in release.spec.requires if each.application == spec.application)
+    return all(not other.removes and in_version_range(spec.version, each) for each in ranges)

@@ -1,0 +1,65 @@
+"""The order of rollbacks in one environment: what requires a version goes back before that version does."""
+
+from collections.abc import Sequence
+from dataclasses import dataclass
+from datetime import datetime
+from typing import Final
+
+from lockflight.api import reasons
+from lockflight.api.promotion import Outcome, Phase, Promotion
+from lockflight.api.release import Release
+from lockflight.policy.common.internal_errors import internal_error_of
+from lockflight.policy.promotions.progress import is_in_all_clusters
+from lockflight.policy.releases.groups import has_ended, has_opened
+from lockflight.policy.releases.related_applications import accepts
+
+_NO_STOPS: Final = (
+    reasons.DEPENDENT_GOES_FIRST,
+    reasons.PLAN_MISSING,
+    reasons.SELF_TEST_PENDING,
+    # It holds every rollback there. If another one may start, the hold is over.
+    reasons.ENVIRONMENT_HELD,
+)
+
+
+@dataclass(frozen=True, slots=True, eq=False)
+class GoingBack:
+    """An application on its way from the release that runs to an earlier one; ``to`` is None for an uninstall."""
+
+    running: Release
+    to: Release | None
+
+    def needs_first(self, other: GoingBack) -> bool:
+        """Whether it would break what runs of the other application, but not what that one returns to."""
+        application = self.running.spec.application
+        is_mended = other.to is None or accepts(other.to, application, self.to)
+        return other is not self and is_mended and not accepts(other.running, application, self.to)
+
+
+def ahead_of(one: GoingBack, everything: Sequence[GoingBack]) -> list[GoingBack]:
+    """Those that go right before it. No order helps applications that need each other, so none of them is ahead."""
+    return [each for each in everything if one.needs_first(each) and one not in all_ahead_of(each, everything)]
+
+
+def all_ahead_of(one: GoingBack, everything: Sequence[GoingBack]) -> set[GoingBack]:
+    """Itself, and all that it needs first, also through others. Sorted by their number, rollbacks are in order."""
+    found, pending = {one}, [one]
+    while pending:
+        last = pending.pop()
+        new = [each for each in everything if each not in found and last.needs_first(each)]
+        found.update(new)
+        pending += new
+    return found
+
+
+def is_moving(rollback: Promotion, now: datetime) -> bool:
+    """Whether a rollback or a removal is being applied, or is about to be without anybody's help."""
+    status = rollback.status
+    if has_ended(rollback) or rollback.spec.abort or internal_error_of(rollback):
+        return False
+    if status.phase in (None, Phase.WAITING, Phase.ON_HOLD):
+        closed = (each for each in status.gates if each.outcome not in (Outcome.PASSED, Outcome.NOT_APPLICABLE))
+        return all(each.reason in _NO_STOPS or has_opened(each, now) for each in closed)
+    has_failed = status.execution is not None and status.execution.remediation is not None
+    is_applied = status.deployed_at is not None and is_in_all_clusters(status)
+    return not (has_failed or is_applied)

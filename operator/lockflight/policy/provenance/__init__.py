@@ -1,1 +1,0 @@
-"""Whether signatures and provenance meet ``entry.artifacts``."""

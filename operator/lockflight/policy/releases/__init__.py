@@ -1,0 +1,1 @@
+"""Releases: their versions, evidence, and services, which belong together, and which are past."""

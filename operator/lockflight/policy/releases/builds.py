@@ -1,0 +1,65 @@
+"""Which releases are the same build. A Config release is, and one with the same digest but a moved tag is not.
+
+Images in the digest would void stored approvals, and are only known once a chart has been rendered.
+"""
+
+from collections.abc import Iterable, Mapping
+from itertools import pairwise, takewhile
+
+from lockflight.api.failures import MAX_BUILD_IMAGES, Build
+from lockflight.api.promotion import Promotion
+from lockflight.api.release import Release, ReleaseType
+from lockflight.api.release_record import RecordedPromotion
+from lockflight.policy.common.digests import canonical_digest
+
+
+def build_of(release: Release | None) -> Build | None:
+    """The build of a release; None until the tag of one of its images is resolved."""
+    return _build(release.spec.version, (each.reference for each in release.status.images)) if release else None
+
+
+def deployed_build(promotion: Promotion, recorded: Iterable[RecordedPromotion]) -> Build | None:
+    """The build in the plan of a promotion. Its release may be gone, so its record tells the version."""
+    version = next((each.version for each in recorded if each.promotion_uid == promotion.metadata.uid), None)
+    components = promotion.status.plan.components if promotion.status.plan else ()
+    return _build(version, {image for each in components for image in each.images})
+
+
+def is_other_build(build: Build | None, release: Release) -> bool:
+    """Whether the build has another version than the release, and is known to have another image behind a tag.
+
+    Only then does a "no" to the one not count for the other, although their release digests are equal.
+    """
+    if build is None or build.version == release.spec.version:
+        return False
+    references = (each.reference for each in release.status.images)
+    return any(_tag_hash(each) in build.tags and _hash(each) not in build.images for each in references)
+
+
+def _build(version: str | None, references: Iterable[str]) -> Build | None:
+    known = sorted(each for each in references if "@" in each)[:MAX_BUILD_IMAGES]
+    if not known or version is None:
+        return None
+    return Build(version=version, tags=tuple(map(_tag_hash, known)), images=tuple(map(_hash, known)))
+
+
+def _tag_hash(reference: str) -> str:
+    return _hash(reference.partition("@")[0])
+
+
+def _hash(text: str) -> str:
+    return canonical_digest(text)[-12:]
+
+
+def bases_of(release: Release, releases: Mapping[str, Release]) -> list[Release]:
+    """Its ``basedOn``, and theirs, as far as they exist."""
+    chain = {release.metadata.name: release}
+    while (base := release.spec.based_on) and base.name in releases and base.name not in chain:
+        chain[base.name] = release = releases[base.name]
+    return list(chain.values())[1:]
+
+
+def config_bases(release: Release, releases: Mapping[str, Release]) -> list[Release]:
+    """The releases whose code a Config release has: its base and, if that is a Config release too, the base of that."""
+    pairs = pairwise((release, *bases_of(release, releases)))
+    return [base for _, base in takewhile(lambda pair: pair[0].spec.type is ReleaseType.CONFIG, pairs)]

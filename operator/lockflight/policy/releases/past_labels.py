@@ -1,0 +1,56 @@
+"""The labels by which readers leave out past builds. No gate of the operator depends on them.
+
+A build is a release with its promotions and changes. A label on the present objects would hide whatever the operator
+has not seen yet. A view that begins to show older builds has to extend policy/releases/past_builds.py.
+"""
+
+from collections.abc import Iterable
+from enum import StrEnum
+from typing import Final
+
+from lockflight.api.changerequest import ChangeRequest
+from lockflight.api.common import GROUP, Meta
+from lockflight.api.environment import Environment
+from lockflight.api.promotion import Promotion
+from lockflight.policy.changes.debts import is_open_or_owes, named_releases
+
+PAST_LABEL: Final = f"{GROUP}/past"
+"""Only on the objects of a past build. Its value is a ``Past``."""
+PAST_OF_LABEL: Final = f"{GROUP}/past-of"
+"""The application. It comes with ``PAST_LABEL``, and goes later, so that no object slips between two lists."""
+
+
+class Past(StrEnum):
+    """Who still needs a past build, besides the questions about its own application."""
+
+    NOTABLE = "Notable"
+    """The view of the next train, with its forecasts."""
+    ORDINARY = "Ordinary"
+    """Nobody."""
+
+
+PRESENT: Final = f"!{PAST_LABEL}"
+"""A label selector, like the next one."""
+PRESENT_OR_NOTABLE: Final = f"{PAST_LABEL} notin ({Past.ORDINARY})"
+
+
+def has_returned(meta: Meta) -> bool:
+    """Whether the object has just ceased to be past. The rest of its build may still have the label."""
+    return PAST_OF_LABEL in meta.labels and PAST_LABEL not in meta.labels
+
+
+def needed_releases(objects: Iterable[object]) -> set[tuple[str, str]]:
+    """Stack and name of what environments run or have to fix, promotions are about, and open or owing changes name."""
+    names: set[tuple[str, str]] = set()
+    for obj in objects:
+        match obj:
+            case Promotion():
+                names.add((obj.metadata.namespace, obj.spec.release_ref.name))
+            case Environment():
+                running = [row.release for row in obj.installed]
+                running += (each.release for row in obj.installed for each in row.components or () if each.release)
+                running += (each.release for each in obj.status.failed_migrations or ())
+                names.update((obj.metadata.namespace, name) for name in running)
+            case ChangeRequest() if is_open_or_owes(obj):
+                names |= named_releases(obj)
+    return names

@@ -1,0 +1,176 @@
+"""The route that a change asks for, as far as that does not depend on approvals.
+
+``route_of`` adds the approvals. Those depend on the train, so the train of a change is derived from this part alone.
+"""
+
+from collections.abc import Iterator
+from dataclasses import dataclass
+from typing import Self
+
+from lockflight.api.changerequest import ChangeRequest
+from lockflight.api.common import ChangeType, Tier
+from lockflight.api.promotion import Action
+from lockflight.api.release import Release, ReleaseType
+from lockflight.api.releasecalendar import HotfixRule
+from lockflight.api.routes import RouteKind
+from lockflight.policy.history.helm import redeploys_current_release, target_history
+from lockflight.policy.promotions.gate_input import Destination, EffectiveEnvironment, PartialInput
+from lockflight.policy.promotions.urgency import is_emergency
+from lockflight.policy.releases.base_release import (
+    all_passages,
+    is_behind_production,
+    runs_in_any_cluster,
+    wrong_base,
+)
+from lockflight.policy.releases.versions import runs_higher_version, version_order
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class AskedRoute:
+    """A change that asks for a route, seen from the promotion's environment."""
+
+    s: PartialInput
+    release: Release
+    effective: EffectiveEnvironment
+    change: ChangeRequest
+    kind: RouteKind
+    is_own: bool
+    """Whether the promotion runs under this change, so that gate ChangeControl judges it anyway."""
+    destination: Destination | None
+    """The environment of the change that enables this route."""
+
+    @classmethod
+    def of(cls, s: PartialInput, change: ChangeRequest, *, is_own: bool) -> Self | None:
+        """None for an ordinary normal change."""
+        kind = requested_route(change, s.release) if s.release is not None else None
+        if s.release is None or s.effective is None or kind is None:
+            return None
+        destination = next(_enabling(s, change, kind), None)
+        return cls(
+            s=s,
+            release=s.release,
+            effective=s.effective,
+            change=change,
+            kind=kind,
+            is_own=is_own,
+            destination=destination,
+        )
+
+    @property
+    def name(self) -> str:
+        """The name of the change."""
+        return self.change.metadata.name
+
+    @property
+    def hotfix_rule(self) -> HotfixRule | None:
+        """That of this environment's calendar, or else of production's."""
+        calendars = (self.s.objects.calendar, self.destination.calendar if self.destination else None)
+        return next((each.spec.hotfix for each in calendars if each is not None and each.spec.hotfix is not None), None)
+
+    @property
+    def needs_train(self) -> bool:
+        """Whether the release waits for a train here although the route is permitted. An emergency may skip that."""
+        if self.kind in (RouteKind.HOTFIX, RouteKind.EMERGENCY):
+            return self.hotfix_rule is None or self.effective.spec.tier not in self.hotfix_rule.tiers
+        return self.kind is RouteKind.TRAIN
+
+    @property
+    def not_enabled(self) -> str:
+        """What the rules lack."""
+        setting = "replacementApprovals" if self.kind is RouteKind.TRAIN else f"{self.kind} in the list enabled"
+        return (
+            f"change {self.name} is not for a production environment with this route: the platform team sets "
+            f"{setting} in its spec.routes, or in that of its baseline (docs/routes.md)"
+        )
+
+    @property
+    def obstacle(self) -> str | None:
+        """Why no approval can permit a hotfix, a standard change, or new values; None if one can."""
+        if self.kind is RouteKind.HOTFIX and self.change.spec.hotfix is None:
+            return f"change {self.name} does not confirm it: set its spec.hotfix.defect"
+        if self.destination is not None:
+            return None
+        if self.kind is RouteKind.HOTFIX and self.hotfix_rule is None:
+            return f"{self.effective.name} has no hotfix rules, and {self.not_enabled}"
+        if self.kind is RouteKind.HOTFIX:
+            return None if self.release.spec.type is ReleaseType.HOTFIX else self.not_enabled
+        is_between_trains = self.kind is RouteKind.VALUES or (self.kind is RouteKind.STANDARD and not self.is_own)
+        return self.not_enabled if is_between_trains else None
+
+
+def waits_for_train(s: PartialInput, change: ChangeRequest) -> bool:
+    """Return whether a normal change deploys its release with a train, once it has all its approvals."""
+    release, spec = s.release, change.spec
+    if release is None or spec.type is not ChangeType.NORMAL or spec.removes or not spec.release:
+        return False
+    if release.spec.adopts is not None or has_only_new_values(s, release) or _is_lower(s, release):
+        return False
+    asked = AskedRoute.of(s, change, is_own=True)
+    if asked is None or asked.obstacle is not None:
+        return True
+    # New values for a candidate go with it. A hotfix with a wrong base goes nowhere, so it has no train either.
+    return asked.needs_train or (asked.kind is RouteKind.VALUES and wrong_base(s) is not None)
+
+
+def has_only_new_values(s: PartialInput, release: Release) -> bool:
+    """Return whether the release runs here already, and the rules let new values go without a train."""
+    return s.enables(RouteKind.VALUES) and _runs_here(s, release)
+
+
+def _is_lower(s: PartialInput, release: Release) -> bool:
+    """Such a change is for a rollback, even where ``goes_back`` lacks the proof. Its approvals count at once."""
+    # A test environment counts the approvals of a route under production's rules, without knowing what runs there.
+    if s.environment is None or s.effective is None or s.environment.metadata.name != s.effective.name:
+        return False
+    return runs_higher_version(s.environment, release)
+
+
+def is_production(s: PartialInput) -> bool:
+    """Return whether the promotion's environment is of tier Production."""
+    return s.effective is not None and s.effective.spec.tier is Tier.PRODUCTION
+
+
+def requested_route(change: ChangeRequest, release: Release) -> RouteKind | None:
+    """Return the route that a change asks for; None for an ordinary normal change."""
+    spec = change.spec
+    if is_emergency(change):
+        return RouteKind.EMERGENCY
+    if spec.type is ChangeType.STANDARD:
+        return RouteKind.STANDARD
+    if spec.replaces is not None:
+        return RouteKind.TRAIN
+    if spec.hotfix is not None or release.spec.type is ReleaseType.HOTFIX:
+        return RouteKind.HOTFIX
+    return RouteKind.VALUES if release.spec.type is ReleaseType.CONFIG else None
+
+
+def goes_back(s: PartialInput, release: Release) -> bool:
+    """Return whether the promotion, or the one that a change is for, returns to an earlier release.
+
+    A change does not say that it is for a rollback, but gate Version lets nothing else go to a lower version.
+    """
+    is_rollback = s.request.action is Action.ROLLBACK
+    was_live = any(
+        each.verified_at and each.name in s.objects.production_environments for each in all_passages(release)
+    )
+    if not is_rollback and not (is_production(s) and was_live):
+        return False
+    versions, own = target_history(s).last_versions(), version_order(release.spec.version)
+    if not is_rollback:
+        return is_behind_production(s, release) and any(version_order(each) > own for each in versions)
+    return any(version_order(each) >= own for each in versions)
+
+
+def _runs_here(s: PartialInput, release: Release) -> bool:
+    passages = (each for each in target_history(s).passages(release) if each.digest == release.status.digest)
+    # Between two clusters, the release's own status does not show it as running.
+    is_shown = any(each.signed and (each.running_since or runs_in_any_cluster(s, [release])) for each in passages)
+    # Nothing starts without a plan, and with a plan, Helm's storage was read.
+    return is_shown and s.request.action is Action.DEPLOY and (s.observed.plan is None or redeploys_current_release(s))
+
+
+def _enabling(s: PartialInput, change: ChangeRequest, kind: RouteKind | None) -> Iterator[Destination]:
+    for each in s.objects.destinations:
+        is_enabled = bool(each.routes.replacement_approvals) if kind is RouteKind.TRAIN else kind in each.routes.enabled
+        if is_enabled and each.effective.name in change.spec.environments and not change.spec.removes:
+            yield each

@@ -1,0 +1,504 @@
+"""Merges an Environment with its tier's baseline: omitted fields are inherited, and others may only be stricter."""
+
+import json
+from collections.abc import Mapping, Sequence
+from dataclasses import dataclass, field
+from functools import lru_cache
+from typing import Final
+
+from lockflight.api.common import ChangeType, RiskLevel, RoleCount, Tier, parse_duration
+from lockflight.api.environment import (
+    ApplicationValues,
+    ChangeControl,
+    Entry,
+    Environment,
+    EnvironmentSpec,
+    Exit,
+    ImagePolicy,
+    Images,
+    Independence,
+    NormalChange,
+    OnFailure,
+    Require,
+    StandardControl,
+)
+from lockflight.api.environment_rules import DataClass, DataRules, DriftMode, DriftRules
+from lockflight.api.evidence import PULL_REQUEST
+from lockflight.api.in_force import as_written
+from lockflight.api.routes import RouteRules
+from lockflight.policy.approvals.required import merge_governance, merge_role_counts
+from lockflight.policy.plans.model import merge_data_rules as data_allowed
+from lockflight.policy.plans.values.file import merge_values
+from lockflight.policy.promotions.analysis.rules import check_metric_rules, merge_checks, merge_watch
+from lockflight.policy.promotions.gate_input import EffectiveEnvironment
+from lockflight.policy.releases.evidence import merge_trust
+from lockflight.policy.rules.baselines import merge_calendar, merge_soak, names_calendar
+from lockflight.policy.rules.tightening import (
+    DEFAULT_SEVERITIES,
+    bypassed_environments,
+    check_branches,
+    check_review_rules,
+    merge_canary_rules,
+    merge_drift_rules,
+    merge_emergency_control,
+    merge_helm_rules,
+    merge_repositories,
+    merge_reviews,
+)
+from lockflight.policy.rules.upstream_environments import declared_upstream, lower_at_approval, upstream_environments
+from lockflight.policy.supply_chain.artifacts.rules import merge_artifact_rules
+from lockflight.policy.supply_chain.scans.judgment import merge_scan_rules
+from lockflight.policy.targets.access import ladder
+from lockflight.policy.targets.access.ladder import merge_programs
+
+NO_STANDARD_CHANGES: Final = (
+    "spec.changeControl.standard is given: must be absent, because the baseline accepts no standard changes"
+)
+_BASICS = {"require": Require.ALL, "soak": "0s", "on_failure": OnFailure.ROLLBACK, "timeout": "10m"}
+_MASKED = DataRules(allowed=(DataClass.SYNTHETIC, DataClass.ANONYMIZED))
+_BUILD = ("static-analysis", "unit-tests")
+
+TIER_DEFAULTS: Final[Mapping[Tier, EnvironmentSpec]] = {
+    Tier.LOCAL: EnvironmentSpec(tier=Tier.LOCAL, auto_promote=True, data=_MASKED, **_BASICS),
+    Tier.INTEGRATION: EnvironmentSpec(
+        tier=Tier.INTEGRATION, auto_promote=True, entry=Entry(evidence=_BUILD), data=_MASKED, **_BASICS
+    ),
+    Tier.SYSTEM_TEST: EnvironmentSpec(
+        tier=Tier.SYSTEM_TEST,
+        auto_promote=True,
+        entry=Entry(tagged_only=True, evidence=(*_BUILD, "integration-tests"), waivable=("integration-tests",)),
+        exit=Exit(sign_offs=(RoleCount(role="qa"),)),
+        data=_MASKED,
+        **_BASICS,
+    ),
+    Tier.UAT: EnvironmentSpec(
+        tier=Tier.UAT,
+        auto_promote=False,
+        entry=Entry(images=Images(require=ImagePolicy.DIGEST)),
+        exit=Exit(sign_offs=(RoleCount(role="business"),)),
+        data=_MASKED,
+        **_BASICS,
+    ),
+    Tier.PRODUCTION: EnvironmentSpec(
+        tier=Tier.PRODUCTION,
+        auto_promote=False,
+        entry=Entry(images=Images(require=ImagePolicy.DIGEST)),
+        data=DataRules(allowed=tuple(DataClass)),
+        drift=DriftRules(mode=DriftMode.DETECT),
+        **_BASICS,
+    ),
+}
+"""The defaults of each tier, which a baseline may replace."""
+
+FLOOR_SIGN_OFFS: Final[Mapping[Tier, tuple[str, ...]]] = {Tier.SYSTEM_TEST: ("qa",), Tier.UAT: ("business",)}
+"""Roles that must always sign off in an environment of the tier."""
+
+DEFAULT_ATTEMPTS: Final = 2
+"""How many promotions one approved change permits."""
+
+
+@dataclass(slots=True)
+class _Problems:
+    problems: list[str] = field(default_factory=list)
+
+    def refuse(self, name: str, value: object, allowed: str) -> None:
+        self.problems.append(f"spec.{name} is {value}: must be {allowed}")
+
+
+def merge_baseline(
+    environment: Environment, baseline: Environment | None, stack: Sequence[Environment]
+) -> EffectiveEnvironment:
+    """The environment with its baseline and tier defaults applied, and any problems found.
+
+    ``stack`` are all environments of the stack, including this one.
+    """
+    problems = _Problems()
+    tier, spec = environment.spec.tier, environment.spec
+    base = TIER_DEFAULTS[tier]
+    if baseline:
+        base = _over_defaults(tier, baseline.spec.model_dump_json(by_alias=True, exclude_none=True, exclude_unset=True))
+    routes = _merge_routes(spec.routes, base.routes) if baseline else spec.routes
+    merged = _merge_spec(spec, base, problems).with_fields(routes=routes)
+    # The tier's default is All, too, but only a baseline that speaks of the upstream environments is a limit.
+    limits_upstream = baseline is not None and (baseline.spec.require is not None or base.promotes_from is not None)
+    if limits_upstream and spec.require is Require.ANY and base.require is Require.ALL:
+        problems.refuse("require", spec.require, "All, as the baseline says")
+    upstream = upstream_environments(environment, stack)
+    _check_tier_minimum(merged, problems)
+    check_metric_rules(merged, problems.refuse)
+    check_review_rules(merged.entry, problems.refuse)
+    path, new_tiers = _Problems(), _Problems()
+    _check_upstream(environment, upstream, stack, path, new_tiers)
+    path_problems = (*path.problems, *new_tiers.problems)
+    return EffectiveEnvironment(
+        environment.metadata.name,
+        merged,
+        upstream,
+        (*problems.problems, *path_problems),
+        names_calendar(baseline),
+        baseline,
+        path_problems=path_problems,
+        new_tier_problems=tuple(new_tiers.problems),
+        environment=environment,
+    )
+
+
+def baseline_problems(spec: EnvironmentSpec) -> tuple[str, ...]:
+    """Fields of a baseline that environments do not inherit, so that setting them there has no effect."""
+    fields = {"valuesFrom": bool(spec.values_from), "retired": spec.retired}
+    fields |= {f"applications.{name}.valuesFrom": bool(spec.own_sources(name)) for name in spec.applications or ()}
+    return tuple(
+        f"spec.{name} has no effect in the baseline of a tier: set it in the environments of each stack"
+        for name, is_set in fields.items()
+        if is_set
+    )
+
+
+def allowed_attempts(control: ChangeControl | None) -> int:
+    """How many promotions may use one change in an environment."""
+    return (control.attempts if control else None) or DEFAULT_ATTEMPTS
+
+
+def accepted_change_types(control: ChangeControl) -> tuple[ChangeType, ...]:
+    """The types of change that the environment accepts."""
+    rules = {
+        ChangeType.STANDARD: control.standard,
+        ChangeType.NORMAL: control.normal,
+        ChangeType.EMERGENCY: control.emergency,
+    }
+    return tuple(kind for kind, rule in rules.items() if rule is not None)
+
+
+def normal_change_approvals(rule: NormalChange, risk: RiskLevel) -> tuple[RoleCount, ...]:
+    """The approvals that a normal change of this risk level needs."""
+    return merge_role_counts((rule.approvals, rule.high_risk if risk is RiskLevel.HIGH else ()))
+
+
+def _bypassed(environment: Environment, stack: Sequence[Environment]) -> tuple[Environment, ...]:
+    """The bypassed environments, except new ones whose place on the path only waits for approval."""
+    bypassed = bypassed_environments(environment, stack, lambda e: upstream_environments(e, stack))
+    if not bypassed or environment.status.in_force is None or not environment.status.in_force.approvals:
+        return bypassed
+    after_approval = bypassed_environments(environment, stack, lambda e: declared_upstream(as_written(e), stack))
+    names = lower_at_approval(environment, stack) | {each.metadata.name for each in after_approval}
+    return tuple(each for each in bypassed if each.metadata.name in names)
+
+
+@lru_cache(maxsize=16)
+def _over_defaults(tier: Tier, baseline_json: str) -> EnvironmentSpec:
+    """The tier's defaults, with every field that the baseline sets replaced."""
+    return EnvironmentSpec.model_validate(merge_values(TIER_DEFAULTS[tier].dump(), json.loads(baseline_json)))
+
+
+def _merge_spec(spec: EnvironmentSpec, base: EnvironmentSpec, problems: _Problems) -> EnvironmentSpec:
+    _refuse_laxer_spec(spec, base, problems)
+    return base.with_fields(
+        promotes_from=spec.promotes_from,
+        require=spec.require or base.require,
+        soak=merge_soak(spec, base),
+        soak_metrics=merge_checks("soakMetrics", spec.soak_metrics, base.soak_metrics, problems.refuse),
+        watch=merge_watch(spec.watch, base.watch, problems.refuse),
+        target=spec.target or base.target,
+        url=spec.url or base.url,
+        entry=_merge_entry(spec.entry, base.entry, problems),
+        calendar_ref=merge_calendar(spec, base),
+        change_control=_merge_change_control(spec.change_control, base.change_control, problems),
+        exit=_merge_exit(spec.exit, base.exit, problems),
+        values=merge_values(base.values or {}, spec.values or {}) or None,
+        applications=_merge_applications(spec.applications or {}, base.applications or {}) or None,
+        hold=spec.hold,
+        retired=spec.retired,
+        values_from=spec.values_from,
+        access=ladder.enforce_highest_level(
+            ladder.merge_access(spec.access or (), base.access or ()), spec.tier, problems.refuse
+        )
+        or None,
+        programs=merge_programs(spec.programs, base.programs, problems.refuse),
+        data=data_allowed(spec.data, base.data, problems.refuse),
+        drift=merge_drift_rules(spec.drift, base.drift, problems.refuse),
+        on_failure=spec.on_failure or base.on_failure,
+        governance=merge_governance(spec.governance, base.governance, problems.refuse),
+        auto_promote=base.auto_promote if spec.auto_promote is None else spec.auto_promote,
+        auto_retries=base.auto_retries if spec.auto_retries is None else spec.auto_retries,
+        timeout=spec.timeout or base.timeout,
+        canary=merge_canary_rules(spec.canary, base.canary, problems.refuse),
+        helm=merge_helm_rules(spec.helm, base.helm, problems.refuse),
+        deployer=spec.deployer or base.deployer,
+    )
+
+
+def _merge_routes(own: RouteRules | None, base: RouteRules | None) -> RouteRules | None:
+    """What both permit. More is no error, because ``stack init`` enables routes without knowing the baseline."""
+    if own is None or base is None:
+        return base
+    needs = base.replacement_approvals
+    return RouteRules(
+        enabled=tuple(kind for kind in base.enabled if kind in own.enabled or not own.enabled),
+        replacement_approvals=merge_role_counts([needs, own.replacement_approvals or ()]) if needs else None,
+        test_before_approval=False if own.test_before_approval is False else base.test_before_approval,
+        automatic=False if own.automatic is False else base.automatic,
+    )
+
+
+def _refuse_laxer_spec(spec: EnvironmentSpec, base: EnvironmentSpec, problems: _Problems) -> None:
+    if spec.soak and base.soak and parse_duration(spec.soak) < parse_duration(base.soak):
+        problems.refuse("soak", spec.soak, f"at least {base.soak}, the baseline of tier {spec.tier}")
+    if spec.calendar_ref and base.calendar_ref and spec.calendar_ref != base.calendar_ref:
+        problems.refuse("calendarRef", spec.calendar_ref.name, f"{base.calendar_ref.name}, as the baseline says")
+
+
+def _merge_applications(
+    own: Mapping[str, ApplicationValues], base: Mapping[str, ApplicationValues]
+) -> dict[str, ApplicationValues]:
+    """The settings of each application; the Environment's own values override those of the baseline."""
+    # The author of a baseline was never asked for the right to read the Secrets of a stack.
+    merged = {name: settings.with_fields(values_from=None) for name, settings in base.items()}
+    for name, settings in own.items():
+        inherited = base.get(name, settings)
+        values = merge_values(inherited.values or {}, settings.values or {}) or None
+        merged[name] = settings.with_fields(values=values, hold=settings.hold or inherited.hold)
+    return merged
+
+
+def _merge_entry(own: Entry | None, base: Entry | None, problems: _Problems) -> Entry | None:
+    if own is None or base is None:
+        return own or base
+    _refuse_laxer_entry(own, base, problems)
+    return Entry(
+        signed=_merge_lists(base.signed or (), own.signed or ()) or None,
+        trust=merge_trust(own.trust, base.trust, problems.refuse),
+        waivable=own.waivable if own.waivable is not None else base.waivable,
+        branches=own.branches if own.branches is not None else base.branches,
+        fix_branches=own.fix_branches if own.fix_branches is not None else base.fix_branches,
+        tagged_only=bool(base.tagged_only or own.tagged_only),
+        evidence=_merge_lists(base.evidence or (), own.evidence or ()),
+        images=_merge_images(own.images, base.images, problems),
+        artifacts=merge_artifact_rules(own.artifacts, base.artifacts, problems.refuse),
+        scan=merge_scan_rules(own.scan, base.scan, problems.refuse),
+        require_window=base.require_window or own.require_window,
+        repositories=merge_repositories(own, base, problems.refuse),
+        reviews=merge_reviews(own.reviews, base.reviews, problems.refuse),
+    )
+
+
+def _refuse_laxer_entry(own: Entry, base: Entry, problems: _Problems) -> None:
+    check_branches(own, base, problems.refuse)
+    if base.tagged_only and own.tagged_only is False:
+        problems.refuse("entry.taggedOnly", "false", "true")
+    if base.require_window and own.require_window is False:
+        problems.refuse("entry.requireWindow", "false", "true")
+    required, waivable = base.evidence or (), base.waivable or ()
+    for kind in own.waivable or ():
+        is_required = kind in required or (kind == PULL_REQUEST and base.reviews is not None)
+        if is_required and kind not in waivable:
+            problems.refuse("entry.waivable", kind, ", ".join(waivable) or "nothing, as the baseline says")
+
+
+def _merge_images(own: Images | None, base: Images | None, problems: _Problems) -> Images | None:
+    if own is None or base is None:
+        return own or base
+    order = list(ImagePolicy)
+    if own.require and base.require and order.index(own.require) > order.index(base.require):
+        problems.refuse("entry.images.require", own.require, f"{base.require} or stricter")
+    strictest = min((r for r in (own.require, base.require) if r), key=order.index, default=None)
+    registries = _merge_lists(base.registries or (), own.registries or ()) or None
+    return Images(require=strictest, local=_merge_lists(base.local, own.local), registries=registries)
+
+
+def _merge_change_control(
+    own: ChangeControl | None, base: ChangeControl | None, problems: _Problems
+) -> ChangeControl | None:
+    if own is None or base is None:
+        return own or base
+    if own.attempts and base.attempts and own.attempts > base.attempts:
+        problems.refuse("changeControl.attempts", own.attempts, f"at most {base.attempts}")
+    standard = _merge_standard(own.standard, base.standard, problems)
+    emergency = merge_emergency_control(
+        own.emergency,
+        base.emergency,
+        problems.refuse,
+        lambda name, first, second: _merge_role_counts(name, first, second, problems),
+    )
+    if own.independence is Independence.PERSON and base.independence is Independence.FUNCTION:
+        problems.refuse("changeControl.independence", own.independence, "Function, as the baseline says")
+    if base.relays and not set(own.relays) <= set(base.relays):
+        problems.refuse("changeControl.relays", list(own.relays), f"a subset of {list(base.relays)}")
+    system = base.change_system_ref or own.change_system_ref
+    if system is not None and own.change_system_ref not in (None, system):
+        problems.refuse("changeControl.changeSystemRef", "another system", f"{system.name}, as the baseline says")
+    independences = [each for each in (own.independence, base.independence) if each]
+    return ChangeControl(
+        normal=_merge_normal(own.normal, base.normal, problems),
+        standard=standard,
+        emergency=emergency,
+        draft=base.draft if own.draft is None else own.draft,
+        attempts=min(filter(None, (own.attempts, base.attempts)), default=None),
+        relays=own.relays or base.relays,
+        change_system_ref=system,
+        independence=min(independences, key=list(Independence).index, default=None),
+    )
+
+
+def _merge_normal(own: NormalChange | None, base: NormalChange | None, problems: _Problems) -> NormalChange | None:
+    if own is None or base is None:
+        return own or base
+    if own.valid_for and base.valid_for and parse_duration(own.valid_for) > parse_duration(base.valid_for):
+        problems.refuse("changeControl.normal.validFor", own.valid_for, f"at most {base.valid_for}")
+    if own.valid_for_train and not base.valid_for_train:
+        problems.refuse("changeControl.normal.validForTrain", "true", "false, as in the baseline")
+    # A limit of the environment's own also holds for trains, unless it says otherwise.
+    allows_train = own.valid_for is None if own.valid_for_train is None else own.valid_for_train
+    periods = [each for each in (own.valid_for, base.valid_for) if each]
+    return NormalChange(
+        approvals=_merge_role_counts("changeControl.normal.approvals", own.approvals, base.approvals, problems),
+        high_risk=_merge_role_counts("changeControl.normal.highRisk", own.high_risk, base.high_risk, problems),
+        valid_for=min(periods, key=parse_duration, default=None),
+        valid_for_train=(base.valid_for_train and allows_train) or None,
+    )
+
+
+def _merge_standard(
+    own: StandardControl | None, base: StandardControl | None, problems: _Problems
+) -> StandardControl | None:
+    if own is None:
+        return base
+    if base is None:
+        problems.problems.append(NO_STANDARD_CHANGES)
+        return None
+    limit = base.suspend_after_failures
+    if own.suspend_after_failures and limit and own.suspend_after_failures > limit:
+        problems.refuse("changeControl.standard.suspendAfterFailures", own.suspend_after_failures, f"at most {limit}")
+    return StandardControl(
+        catalog=_merge_role_counts("changeControl.standard.catalog", own.catalog, base.catalog, problems),
+        suspend_after_failures=min((n for n in (own.suspend_after_failures, limit) if n), default=None),
+    )
+
+
+def _merge_exit(own: Exit | None, base: Exit | None, problems: _Problems) -> Exit | None:
+    if own is None or base is None:
+        return own or base
+    checks = {check.name: check for check in (*base.verification, *own.verification)}
+    for check in base.verification:
+        if checks[check.name] != check:
+            problems.refuse(
+                f"exit.verification[{check.name}]",
+                "a different check",
+                "identical to the baseline's check of that name",
+            )
+    return Exit(
+        verification=tuple(checks.values()),
+        sign_offs=_merge_role_counts("exit.signOffs", own.sign_offs, base.sign_offs, problems),
+    )
+
+
+def _merge_role_counts(
+    name: str, own: tuple[RoleCount, ...], base: tuple[RoleCount, ...], problems: _Problems
+) -> tuple[RoleCount, ...]:
+    """The roles of both, each with the larger count. A smaller count in ``own`` is a problem."""
+    counts = {need.role: need.count for need in base}
+    for need in own:
+        if need.count < counts.get(need.role, 0):
+            problems.refuse(f"{name}[{need.role}].count", need.count, f"at least {counts[need.role]}")
+        counts[need.role] = max(need.count, counts.get(need.role, 0))
+    return tuple(RoleCount(role=role, count=count) for role, count in counts.items())
+
+
+def _check_tier_minimum(spec: EnvironmentSpec, problems: _Problems) -> None:
+    """Report what every environment of the tier must have, whatever its baseline says."""
+    _check_minimum_of_exit(spec, problems)
+    if spec.tier is not Tier.PRODUCTION and spec.data and DataClass.PRODUCTION in spec.data.allowed:
+        problems.refuse("data.allowed", ", ".join(spec.data.allowed), "Synthetic and Anonymized below tier Production")
+    _check_minimum_of_entry(spec.entry, spec.tier, problems)
+    _check_minimum_of_change_control(spec.change_control, spec.tier, problems)
+
+
+def _check_minimum_of_exit(spec: EnvironmentSpec, problems: _Problems) -> None:
+    signers = {need.role for need in (spec.exit.sign_offs if spec.exit else ())}
+    for role in FLOOR_SIGN_OFFS.get(spec.tier, ()):
+        if role not in signers:
+            problems.refuse("exit.signOffs", sorted(signers) or "empty", f"a list with role {role} in tier {spec.tier}")
+    checks = spec.exit.verification if spec.exit else ()
+    if spec.tier is Tier.SYSTEM_TEST and all(check.ignores_failure for check in checks):
+        text = "a list of at least one check in tier SystemTest"
+        problems.refuse("exit.verification", "empty", f"{text} whose failure is not ignored" if checks else text)
+    for check in checks:
+        if check.ignores_failure and spec.tier.rank >= Tier.UAT.rank:
+            problems.refuse(f"exit.verification[{check.name}].ignoreFailure", "true", f"absent in tier {spec.tier}")
+
+
+def _check_minimum_of_entry(entry: Entry | None, tier: Tier, problems: _Problems) -> None:
+    if entry and entry.signed and entry.trust is None:
+        problems.refuse("entry.trust", "absent", "set, because entry.signed requires signatures")
+    images = entry.images.require if entry and entry.images else None
+    if tier.rank >= Tier.UAT.rank and images is not ImagePolicy.DIGEST:
+        problems.refuse("entry.images.require", images or "absent", f"Digest in tier {tier}")
+
+
+def _check_minimum_of_change_control(control: ChangeControl | None, tier: Tier, problems: _Problems) -> None:
+    if control is None:
+        if tier is Tier.PRODUCTION:
+            problems.refuse("changeControl", "absent", "set, with approvals for normal changes, in tier Production")
+        return
+    if control.normal is None:
+        problems.refuse("changeControl.normal", "absent", "set to the approvals that a normal change needs")
+    if tier is Tier.PRODUCTION and control.emergency:
+        severities = control.emergency.severities or DEFAULT_SEVERITIES
+        if set(severities) - set(DEFAULT_SEVERITIES):
+            problems.refuse("changeControl.emergency.severities", ", ".join(severities), "Sev1 in tier Production")
+
+
+def _check_upstream(
+    environment: Environment,
+    upstream: tuple[str, ...],
+    stack: Sequence[Environment],
+    problems: _Problems,
+    new_tiers: _Problems,
+) -> None:
+    by_name = {e.metadata.name: e for e in stack}
+    for name in upstream:
+        upstream_environment = by_name.get(name)
+        if upstream_environment is None:
+            problems.refuse(
+                "promotesFrom", name, f"an environment of this stack: {', '.join(sorted(by_name)) or 'none yet'}"
+            )
+        elif upstream_environment.spec.tier.rank > environment.spec.tier.rank:
+            problems.refuse(
+                "promotesFrom",
+                f"{name} of tier {upstream_environment.spec.tier}",
+                f"tier {environment.spec.tier} or lower",
+            )
+    cycle = _find_cycle(environment.metadata.name, by_name, stack)
+    if cycle:
+        problems.refuse("promotesFrom", f"a cycle, {' → '.join(cycle)}", "free of cycles")
+        return
+    bypassed = _bypassed(environment, stack)
+    if bypassed:
+        names = ", ".join(e.metadata.name for e in bypassed)
+        tiers = " and ".join(dict.fromkeys(e.spec.tier for e in bypassed))
+        is_approved = environment.status.in_force is not None and environment.status.in_force.approvals
+        are_new = is_approved and lower_at_approval(environment, stack).isdisjoint(e.metadata.name for e in bypassed)
+        (new_tiers if are_new else problems).refuse(
+            "promotesFrom",
+            ", ".join(upstream) or "[]",
+            f"a path through tier {tiers}, which this stack has: name {names}, or retire it (spec.retired)",
+        )
+
+
+def _find_cycle(start: str, by_name: Mapping[str, Environment], stack: Sequence[Environment]) -> tuple[str, ...]:
+    """The upstream path from ``start`` back to itself; empty if there is none."""
+    ways: list[tuple[str, ...]] = [(start,)]
+    visited: set[str] = set()
+    while ways:
+        path = ways.pop()
+        environment = by_name.get(path[-1])
+        for name in upstream_environments(environment, stack) if environment else ():
+            if name == start:
+                return (*path, name)
+            if name not in visited:
+                visited.add(name)
+                ways.append((*path, name))
+    return ()
+
+
+def _merge_lists(first: Sequence[str], second: Sequence[str]) -> tuple[str, ...]:
+    return tuple(dict.fromkeys((*first, *second)))

@@ -1,0 +1,73 @@
+"""Seals the complete approval of a rule, and counts the approvals of the version that is in force."""
+
+from collections.abc import Sequence
+from dataclasses import replace
+
+from lockflight.api.changerequest import Approval
+from lockflight.api.environment import Environment
+from lockflight.api.governance import MAX_EARLIER_GOVERNANCE, Governance
+from lockflight.api.in_force import InForce
+from lockflight.policy.approvals.counting import Ballot
+from lockflight.policy.approvals.required import Count
+from lockflight.policy.approvals.rights import Rights
+
+
+def with_seal(ballot: Ballot[Approval], in_force: InForce | None) -> Ballot[Approval]:
+    """The ballot of the version in force, if ``ballot`` is about the same content; otherwise ``ballot``.
+
+    Decisions on an edit leave it alone. A withdrawal or a rejection of this very content still counts.
+    """
+    if in_force is None or in_force.plan_digest != ballot.plan_digest:
+        return ballot
+    entries, unrelated = list(ballot.entries), set[int]()
+    for index, entry in enumerate(ballot.entries):
+        if (entry.generation or 0) < in_force.generation:
+            continue
+        if entry.plan_digest == in_force.plan_digest:
+            # After an edit was undone, a later generation has the same content.
+            entries[index] = entry.with_fields(generation=in_force.generation)
+        elif entry.plan_digest is not None or entry.generation != in_force.generation:
+            unrelated.add(index)
+    were_checked = in_force.independent or not ballot.authority.not_releasing_in
+    sealed = in_force.approvals if were_checked else ()
+    return replace(ballot, entries=entries, generation=in_force.generation, sealed=sealed, unrelated=unrelated)
+
+
+def count_as_sealed(ballot: Ballot[Approval], baseline: Environment | None, rights: Rights) -> Count:
+    """Count for a repair: a version in force may meet what its baseline required before more was asked for.
+
+    That never makes up for an approval that was withdrawn.
+    """
+    count = ballot.count(rights)
+    if count.complete or not ballot.sealed or baseline is None:
+        return count
+    sealed = (ballot.entries[index] for index in ballot.sealed)
+    if any(entry.by not in count.by_role.get(entry.role, ()) for entry in sealed):
+        return count
+    required = filter(None, (baseline.status.governance, *(baseline.status.earlier_governance or ())))
+    counts = (replace(ballot, needs=each.approvals).count(rights) for each in required)
+    return next((each for each in counts if each.complete), count)
+
+
+def earlier_governance(baseline: Environment, governance: Governance | None) -> tuple[Governance, ...] | None:
+    """What a baseline has required before, once ``governance`` is in effect."""
+    known = filter(None, (*(baseline.status.earlier_governance or ()), baseline.status.governance))
+    earlier = tuple(each for each in known if each != governance) if governance is not None else ()
+    return earlier[-MAX_EARLIER_GOVERNANCE:] or None
+
+
+def seal(
+    ballot: Ballot[Approval], counted: Sequence[int], before: InForce | None, promotes_from: tuple[str, ...] | None
+) -> InForce:
+    """Put the version that ``ballot`` is about in force, with the approvals ``counted``."""
+    replaces = None
+    if before is not None:
+        replaces = before.replaces if before.generation == ballot.generation else before.generation
+    return InForce(
+        generation=ballot.generation,
+        plan_digest=ballot.plan_digest or "",
+        approvals=tuple(sorted({*ballot.sealed, *counted})),
+        independent=bool(ballot.authority.not_releasing_in),
+        promotes_from=promotes_from,
+        replaces=replaces,
+    )

@@ -1,0 +1,469 @@
+"""Merges the settings for drift, Helm, emergencies, and sources with the baseline, which a stack can only tighten."""
+
+from collections.abc import Callable, Collection, Iterable, Mapping, Sequence
+from dataclasses import dataclass
+from datetime import timedelta
+from typing import Any, Final
+
+from lockflight.api.canaries import CanaryRules
+from lockflight.api.change_records import Bypass, IncidentSeverity
+from lockflight.api.common import RoleCount, Tier, parse_duration
+from lockflight.api.environment import ChangeControl, Entry, Environment, EnvironmentSpec, Require
+from lockflight.api.environment_rules import DriftMode, DriftRules, EmergencyControl, HelmRules, Ratify
+from lockflight.api.profiles import PodAdditions
+from lockflight.api.promotion import Phase, Promotion
+from lockflight.api.release import Release
+from lockflight.api.reviews import DEFAULT_REVIEW_BRANCHES, Reviews
+from lockflight.policy.approvals.required import merge_role_counts
+from lockflight.policy.promotions.gate_input import EffectiveEnvironment
+from lockflight.policy.supply_chain.git import is_among_repositories, is_covered, listed_branches
+from lockflight.policy.targets.access.profiles import WORKLOAD_IDENTITY
+
+DEFAULT_DRIFT_INTERVAL: Final = "5m"
+"""How often to check for drift if the environment does not set it."""
+
+
+def merge_drift_rules(
+    own: DriftRules | None, base: DriftRules | None, refuse: Callable[[str, object, str], None]
+) -> DriftRules | None:
+    """Merge an environment's drift rules with its baseline's. Calls ``refuse`` for anything less strict."""
+    if own is None or base is None:
+        return own or base
+    order = list(DriftMode)
+    if own.mode and base.mode and order.index(own.mode) < order.index(base.mode):
+        refuse("drift.mode", own.mode, f"{base.mode} or stricter")
+    if own.interval and base.interval and parse_duration(own.interval) > parse_duration(base.interval):
+        refuse("drift.interval", own.interval, f"at most {base.interval}")
+    if own.ignore and base.ignore is not None and not set(own.ignore) <= set(base.ignore):
+        allowed = f"a subset of {list(base.ignore)}" if base.ignore else "none, as the baseline says"
+        refuse("drift.ignore", list(own.ignore), allowed)
+    _refuse_more_additions(own, base, refuse)
+    return DriftRules(
+        mode=max(filter(None, (own.mode, base.mode)), key=order.index, default=None),
+        interval=min(filter(None, (own.interval, base.interval)), key=parse_duration, default=None),
+        ignore=base.ignore if own.ignore is None else own.ignore,
+        additions=base.additions if own.additions is None else own.additions,
+    )
+
+
+def _refuse_more_additions(own: DriftRules, base: DriftRules, refuse: Callable[[str, object, str], None]) -> None:
+    # An accepted addition is an ignored difference, so a baseline that limits those limits additions, too.
+    is_limited = base.additions is not None or base.ignore is not None
+    if not own.additions or not is_limited:
+        return
+    limits = base.additions.dump() if base.additions else {}
+    for setting, names in own.additions.dump().items():
+        limit = limits.get(setting, [])
+        if not set(names) <= set(limit):
+            allowed = f"a subset of {limit}" if limit else "none, until the baseline names them in drift.additions"
+            refuse(f"drift.additions.{setting}", names, allowed)
+
+
+def drift_mode(spec: EnvironmentSpec) -> DriftMode:
+    """The drift mode of an environment."""
+    return (spec.drift.mode if spec.drift else None) or DriftMode.OFF
+
+
+def drift_interval(spec: EnvironmentSpec) -> timedelta:
+    """How often the environment is checked for drift."""
+    return parse_duration((spec.drift.interval if spec.drift else None) or DEFAULT_DRIFT_INTERVAL)
+
+
+def drift_ignored_fields(spec: EnvironmentSpec) -> tuple[str, ...]:
+    """The fields that are ignored when checking for drift."""
+    return (spec.drift.ignore if spec.drift else None) or ()
+
+
+def accepted_additions(spec: EnvironmentSpec | None, of_profiles: PodAdditions) -> PodAdditions:
+    """What may be added to the pods of an environment, given what the active profiles name."""
+    own = spec.drift.additions if spec and spec.drift else None
+    return WORKLOAD_IDENTITY.combined_with(of_profiles, own or PodAdditions())
+
+
+def drift_rules_in_plan(spec: EnvironmentSpec) -> Mapping[str, Any]:
+    """The drift rules to include in a plan's digest; empty if they are the tier's defaults."""
+    usual = DriftMode.DETECT if spec.tier is Tier.PRODUCTION else DriftMode.OFF
+    # Correct detects the same drift as Detect, so switching between them keeps approvals valid.
+    mode = DriftMode.DETECT if drift_mode(spec) is DriftMode.CORRECT else drift_mode(spec)
+    ignore = sorted(drift_ignored_fields(spec)) if mode is not DriftMode.OFF else []
+    named = spec.drift.additions.dump() if spec.drift and spec.drift.additions else {}
+    if additions := {setting: sorted(names) for setting, names in named.items() if names}:
+        return {"drift": {"mode": mode.value, "ignore": ignore, "additions": additions}}
+    return {"drift": {"mode": mode.value, "ignore": ignore}} if (mode, ignore) != (usual, []) else {}
+
+
+def merge_helm_rules(
+    own: HelmRules | None, base: HelmRules | None, refuse: Callable[[str, object, str], None]
+) -> HelmRules | None:
+    """Merge an environment's rules for applying with its baseline's. Calls ``refuse`` for anything less strict."""
+    if own is None or base is None:
+        return own or base
+    if (own.unknown_fields, base.unknown_fields) == ("Ignore", "Refuse"):
+        refuse("helm.unknownFields", own.unknown_fields, "Refuse")
+    if own.no_wait_for and base.no_wait_for is not None and not set(own.no_wait_for) <= set(base.no_wait_for):
+        allowed = f"a subset of {list(base.no_wait_for)}" if base.no_wait_for else "none, as the baseline says"
+        refuse("helm.noWaitFor", list(own.no_wait_for), allowed)
+    return HelmRules(
+        unknown_fields=own.unknown_fields or base.unknown_fields,
+        no_wait_for=base.no_wait_for if own.no_wait_for is None else own.no_wait_for,
+    )
+
+
+def merge_canary_rules(
+    own: CanaryRules | None, base: CanaryRules | None, refuse: Callable[[str, object, str], None]
+) -> CanaryRules | None:
+    """Merge an environment's rules for canaries with its baseline's. Calls ``refuse`` for anything less strict."""
+    if own is None or base is None:
+        return own or base
+    if own.role and base.role and own.role != base.role:
+        refuse("canary.role", own.role, f"{base.role}, as the baseline says")
+    shortest = min(filter(None, (own.resume_within, base.resume_within)), key=parse_duration, default=None)
+    if own.resume_within and shortest != own.resume_within:
+        refuse("canary.resumeWithin", own.resume_within, f"at most {shortest}, as the baseline says")
+    return CanaryRules(role=base.role or own.role, resume_within=shortest)
+
+
+# Emergencies.
+
+DEFAULT_SEVERITIES: Final = (IncidentSeverity.SEV1,)
+"""Incident severities that allow an emergency change by default; tier Production allows no others."""
+DEFAULT_RATIFY_WITHIN: Final = "72h"
+DEFAULT_REVIEW_WITHIN: Final = "120h"
+
+Refuse = Callable[[str, object, str], None]
+MergeRoleCounts = Callable[[str, tuple[RoleCount, ...], tuple[RoleCount, ...]], tuple[RoleCount, ...]]
+_EMERGENCY_FIELD: Final = "changeControl.emergency"
+
+
+@dataclass(frozen=True, slots=True)
+class EmergencyTerms:
+    """An environment's rules for emergency changes, with defaults applied."""
+
+    approvals: tuple[RoleCount, ...]
+    severities: tuple[IncidentSeverity, ...]
+    bypass: frozenset[Bypass]
+    order_down_to: Tier | None
+    ratify: tuple[RoleCount, ...]
+    ratify_within: timedelta
+    review_within: timedelta
+
+
+def emergency_terms(control: ChangeControl | None) -> EmergencyTerms | None:
+    """The environment's rules for emergency changes; None if it accepts none."""
+    rule = control.emergency if control else None
+    if control is None or rule is None:
+        return None
+    ratify = rule.ratify or Ratify()
+    return EmergencyTerms(
+        approvals=rule.approvals,
+        severities=rule.severities or DEFAULT_SEVERITIES,
+        bypass=frozenset(rule.bypass or ()),
+        order_down_to=rule.order_down_to,
+        ratify=ratify.approvals or (control.normal.approvals if control.normal else ()),
+        ratify_within=parse_duration(ratify.within or DEFAULT_RATIFY_WITHIN),
+        review_within=parse_duration(rule.review_within or DEFAULT_REVIEW_WITHIN),
+    )
+
+
+def merge_emergency_control(
+    own: EmergencyControl | None, base: EmergencyControl | None, refuse: Refuse, counts: MergeRoleCounts
+) -> EmergencyControl | None:
+    """Merge an environment's emergency rules with its baseline's. Calls ``refuse`` for anything less strict."""
+    if own is None:
+        return base
+    if base is None:
+        refuse(_EMERGENCY_FIELD, "given", "absent, because the baseline accepts no emergencies")
+        return None
+    severities = _merge_severities(own.severities or (), base.severities or DEFAULT_SEVERITIES, refuse)
+    bypass = _merge_bypass(own.bypass, base.bypass or (), refuse)
+    down_to = _merge_lowest_tier(own.order_down_to, base.order_down_to, refuse)
+    return EmergencyControl(
+        approvals=counts(f"{_EMERGENCY_FIELD}.approvals", own.approvals, base.approvals),
+        severities=severities,
+        bypass=bypass,
+        order_down_to=down_to if Bypass.ORDER in bypass else None,
+        ratify=_merge_ratification(own.ratify, base.ratify, refuse, counts),
+        review_within=_merge_period(
+            f"{_EMERGENCY_FIELD}.reviewWithin", own.review_within, base.review_within, DEFAULT_REVIEW_WITHIN, refuse
+        ),
+    )
+
+
+def _merge_severities(
+    own: Sequence[IncidentSeverity], base: Sequence[IncidentSeverity], refuse: Refuse
+) -> tuple[IncidentSeverity, ...]:
+    if additional := [each for each in own if each not in base]:
+        refuse(f"{_EMERGENCY_FIELD}.severities", ", ".join(additional), f"a subset of {', '.join(base)}")
+    return tuple(each for each in own if each in base) or tuple(base)
+
+
+def _merge_bypass(own: Sequence[Bypass] | None, base: Sequence[Bypass], refuse: Refuse) -> tuple[Bypass, ...]:
+    if own is None:
+        return tuple(base)
+    if additional := [each for each in own if each not in base]:
+        refuse(f"{_EMERGENCY_FIELD}.bypass", ", ".join(additional), f"a subset of {', '.join(base) or 'nothing'}")
+    return tuple(each for each in base if each in own)
+
+
+def _merge_lowest_tier(own: Tier | None, base: Tier | None, refuse: Refuse) -> Tier | None:
+    if own is None or base is None:
+        return own or base
+    if own.rank < base.rank:
+        refuse(f"{_EMERGENCY_FIELD}.orderDownTo", own, f"{base} or higher")
+        return base
+    return own
+
+
+def _merge_ratification(
+    own: Ratify | None, base: Ratify | None, refuse: Refuse, counts: MergeRoleCounts
+) -> Ratify | None:
+    own, base = own or Ratify(), base or Ratify()
+    field = f"{_EMERGENCY_FIELD}.ratify"
+    approvals = counts(f"{field}.approvals", own.approvals or (), base.approvals or ())
+    within = _merge_period(f"{field}.within", own.within, base.within, DEFAULT_RATIFY_WITHIN, refuse)
+    return Ratify(approvals=approvals or None, within=within)
+
+
+def _merge_period(field: str, own: str | None, base: str | None, default: str, refuse: Refuse) -> str | None:
+    """The shorter duration. If the baseline omits it, the default is the limit."""
+    if own is None:
+        return base
+    limit = base or default
+    if parse_duration(own) > parse_duration(limit):
+        refuse(field, own, f"at most {limit}")
+    return min((own, limit), key=parse_duration)
+
+
+def merge_emergency_terms(all_terms: Iterable[EmergencyTerms]) -> EmergencyTerms | None:
+    """The strictest combination of several environments' rules; None if there are none."""
+    terms = tuple(all_terms)
+    if not terms:
+        return None
+    return EmergencyTerms(
+        approvals=merge_role_counts(t.approvals for t in terms),
+        severities=tuple(s for s in terms[0].severities if all(s in t.severities for t in terms)),
+        bypass=frozenset.intersection(*(t.bypass for t in terms)),
+        order_down_to=max((t.order_down_to for t in terms if t.order_down_to), key=lambda t: t.rank, default=None),
+        ratify=merge_role_counts(t.ratify for t in terms),
+        ratify_within=min(t.ratify_within for t in terms),
+        review_within=min(t.review_within for t in terms),
+    )
+
+
+# Holds.
+
+
+@dataclass(frozen=True, slots=True)
+class HoldInForce:
+    """A hold on an environment or, if ``application`` is set, on one application in it."""
+
+    reason: str
+    application: str = ""
+    baseline: bool = False
+    """Whether the hold is in the tier's baseline, and so applies to every environment of the tier."""
+
+
+def image_registries(spec: EnvironmentSpec) -> tuple[str, ...]:
+    """The registries in which the digest alone identifies an image."""
+    return (spec.entry.images.registries if spec.entry and spec.entry.images else None) or ()
+
+
+def hold_in_force(effective: EffectiveEnvironment, application: Release | str) -> HoldInForce | None:
+    """The hold that applies to a service under any of its names; of several, the one with the widest scope."""
+    base = effective.baseline.spec if effective.baseline is not None else None
+    if base is not None and base.hold is not None:
+        return HoldInForce(base.hold.reason, baseline=True)
+    if effective.spec.hold is not None:
+        return HoldInForce(effective.spec.hold.reason)
+    for spec in (each for each in (base, effective.spec) if each is not None):
+        held = {name: settings.hold for name, settings in (spec.applications or {}).items() if settings.hold}
+        if held and (name := next((each for each in effective.names_of(application) if each in held), None)):
+            return HoldInForce(held[name].reason, name, baseline=spec is base)
+    return None
+
+
+Upstream = Callable[[Environment], Sequence[str]]
+"""Returns the upstream environments of an environment."""
+
+_STRICT: Final = (Tier.UAT, Tier.PRODUCTION)
+_STARTED: Final = (Phase.DEPLOYING, Phase.VERIFYING, Phase.AWAITING_VERIFICATION, Phase.AWAITING_SIGN_OFF)
+
+
+def bypassed_environments(
+    environment: Environment, stack: Iterable[Environment], upstream: Upstream
+) -> tuple[Environment, ...]:
+    """Environments of lower tiers that a release could bypass on its way into ``environment``.
+
+    One environment of each tier on every path is enough, because regions can have environments of their own.
+    """
+    if environment.spec.tier not in _STRICT:
+        return ()
+    by_name = {e.metadata.name: e for e in stack}
+    passed = _tiers_on_every_path(environment, by_name, upstream, frozenset())
+    lower_environments = (
+        e for e in by_name.values() if Tier.LOCAL.rank < e.spec.tier.rank < environment.spec.tier.rank
+    )
+    missing = (e for e in lower_environments if not e.spec.retired and e.spec.tier not in passed)
+    return tuple(sorted(missing, key=lambda e: (-e.spec.tier.rank, e.metadata.name)))
+
+
+def lower_environments_not_passed(
+    release: Release | None, target_environments: Collection[str], stack: Sequence[Environment]
+) -> tuple[str, ...]:
+    """Environments in tiers below ``target_environments`` where ``release`` was not verified and signed off."""
+    highest = max((e.spec.tier.rank for e in stack if e.metadata.name in target_environments), default=0)
+    lower_environments = [
+        e for e in stack if Tier.LOCAL.rank < e.spec.tier.rank < highest and e.metadata.name not in target_environments
+    ]
+    rows = release.status.environments if release is not None else ()
+    passed = {row.environment_uid for row in rows if row.signed and release and row.digest == release.status.digest}
+    missing = (e for e in lower_environments if e.metadata.uid not in passed)
+    return tuple(
+        f"{e.metadata.name} (retired)" if e.spec.retired else e.metadata.name
+        for e in sorted(missing, key=lambda e: (e.spec.tier.rank, e.metadata.name))
+    )
+
+
+def environment_dependents(
+    environment: Environment, stack: Sequence[Environment], promotions: Iterable[Promotion], upstream: Upstream
+) -> tuple[str, ...]:
+    """Environments and running promotions that would break if ``environment`` were deleted, as phrases."""
+    name, tier = environment.metadata.name, environment.spec.tier
+    other_environments = [e for e in stack if e.metadata.name != name and not e.spec.retired]
+    dependents = {e.metadata.name: "promotes from it" for e in other_environments if name in upstream(e)}
+    is_last_of_tier = all(e.spec.tier is not tier for e in other_environments)
+    if is_last_of_tier and not environment.spec.retired and tier is not Tier.LOCAL:
+        higher_environments = (e for e in other_environments if e.spec.tier in _STRICT and e.spec.tier.rank > tier.rank)
+        dependents = {
+            e.metadata.name: f"accepts only releases that passed tier {tier}" for e in higher_environments
+        } | dependents
+    phrases = [f"environment {other} {reason}" for other, reason in sorted(dependents.items())]
+    running = (p for p in promotions if p.spec.environment_ref.name == name and p.status.phase in _STARTED)
+    return (*phrases, *sorted(f"promotion {p.metadata.name} is {p.status.phase}" for p in running))
+
+
+def _tiers_on_every_path(
+    environment: Environment, by_name: Mapping[str, Environment], upstream: Upstream, visited: frozenset[str]
+) -> frozenset[Tier]:
+    """The tiers that every path into ``environment`` passes through."""
+    ways = [
+        _tiers_on_every_path(previous, by_name, upstream, visited | {previous.metadata.name}) | {previous.spec.tier}
+        for previous in (by_name.get(name) for name in upstream(environment))
+        if previous is not None and previous.metadata.name not in visited
+    ]
+    if environment.spec.require is Require.ANY and ways:
+        return frozenset.intersection(*ways)
+    return frozenset().union(*ways)
+
+
+def unreachable_because(
+    name: str,
+    effective_by_name: Callable[[str], EffectiveEnvironment | None],
+    reached: Collection[str],
+    *,
+    in_order: bool,
+) -> str | None:
+    """Why no release can reach the environment ``name`` in the stack's current state; None if one can.
+
+    ``reached`` are environments that the release already reached; those before them are not checked. With ``in_order``
+    False, only the environment itself is checked, for releases that may skip upstream environments.
+    """
+    return _closed_because(name, effective_by_name, frozenset(reached) if in_order else None, frozenset())
+
+
+def _closed_because(
+    name: str,
+    effective_by_name: Callable[[str], EffectiveEnvironment | None],
+    reached: frozenset[str] | None,
+    visited: frozenset[str],
+) -> str | None:
+    environment = effective_by_name(name)
+    if environment is None:
+        return f"environment {name} does not exist"
+    if environment.problems:
+        return f"environment {name} is closed: {'; '.join(environment.problems)}"
+    if reached is None or name in reached:
+        return None
+    # Cycles are reported by the environments on them.
+    before = [each for each in environment.promotes_from if each not in visited and each not in reached]
+    closed = [
+        reason
+        for each in before
+        if (reason := _closed_because(each, effective_by_name, reached, visited | {name})) is not None
+    ]
+    if not closed or (environment.spec.require is Require.ANY and len(closed) < len(environment.promotes_from)):
+        return None
+    return closed[0]
+
+
+# Branches, ``entry.repositories``, and ``entry.reviews``: a stack can only tighten those of its baseline.
+
+
+def check_branches(own: Entry, base: Entry, refuse: Refuse) -> None:
+    """An environment may admit no branch that its baseline does not, and those for fixes only for fixes."""
+    if not base.branches:
+        return
+    # An empty list allows every branch.
+    is_narrower = bool(own.branches) and all(is_covered(each, base.branches) for each in own.branches or ())
+    if own.branches is not None and not is_narrower:
+        refuse("entry.branches", list(own.branches), f"a subset of {list(base.branches)}")
+    if others := [each for each in own.fix_branches or () if not is_covered(each, listed_branches(base))]:
+        refuse("entry.fixBranches", others, f"a subset of {list(listed_branches(base))}")
+
+
+def merge_repositories(own: Entry, base: Entry, refuse: Refuse) -> tuple[str, ...] | None:
+    """The repositories of an environment, which must be among those of its baseline."""
+    if own.repositories is None or base.repositories is None:
+        return own.repositories or base.repositories
+    if others := [each for each in own.repositories if not is_among_repositories(each, base.repositories)]:
+        refuse("entry.repositories", ", ".join(others), "repositories of the baseline")
+        return base.repositories
+    return own.repositories
+
+
+def merge_reviews(own: Reviews | None, base: Reviews | None, refuse: Refuse) -> Reviews | None:
+    """Return the stricter of an environment's and its baseline's rules for reviews.
+
+    Each attempt to loosen the baseline is passed to ``refuse``, and the baseline's value then applies, so the result is
+    never weaker than that. A stack can name the starting commits that its baseline does not.
+    """
+    if own is None or base is None:
+        return own or base
+    if own.count and base.count and own.count < base.count:
+        refuse("entry.reviews.count", own.count, f"at least {base.count}")
+    inherited = {name.casefold() for name in base.exempt or ()}
+    if others := [name for name in own.exempt or () if name.casefold() not in inherited]:
+        refuse("entry.reviews.exempt", ", ".join(others), "accounts that the baseline exempts")
+    # Fewer branches are no stricter: a direct push to a branch that is left out needs only a later pull request.
+    branches = DEFAULT_REVIEW_BRANCHES if base.branches is None else base.branches
+    if own.branches is not None and set(own.branches) != set(branches):
+        refuse("entry.reviews.branches", list(own.branches), f"{list(branches)}, as the baseline says")
+    if own.accept_suggestions and not base.accept_suggestions:
+        refuse("entry.reviews.acceptSuggestions", "true", "false, as the baseline says")
+    if files := [path for path in own.version_files or () if path not in (base.version_files or ())]:
+        refuse("entry.reviews.versionFiles", ", ".join(files), "files that the baseline lists")
+    # The baseline's entries come last, so they win where both name an application.
+    starts = {each.application: each for each in (*(own.starting_commits or ()), *(base.starting_commits or ()))}
+    for each in own.starting_commits or ():
+        if each != starts[each.application]:
+            name = f"entry.reviews.startingCommits[{each.application}]"
+            refuse(name, each.commit, f"{starts[each.application].commit}, as the baseline says")
+    return Reviews(
+        count=max(filter(None, (own.count, base.count)), default=None),
+        # A stack's own list only counts if it is a part of the baseline's. The same goes for the version files.
+        exempt=base.exempt if own.exempt is None or others else own.exempt,
+        branches=base.branches,
+        # A stack can turn this off, but not on.
+        accept_suggestions=None if own.accept_suggestions is False else base.accept_suggestions,
+        version_files=base.version_files if own.version_files is None or files else own.version_files,
+        starting_commits=tuple(starts.values()) or None,
+    )
+
+
+def check_review_rules(entry: Entry | None, refuse: Refuse) -> None:
+    """Reviews prove nothing unless it is known where they count: anybody can merge into a fork or a branch."""
+    if entry is None or entry.reviews is None:
+        return
+    for name, allowed in (("repositories", entry.repositories), ("branches", entry.branches)):
+        if not allowed:
+            refuse(f"entry.{name}", "absent", "set, because entry.reviews counts only pull requests into those")

@@ -1,1 +1,0 @@
-"""Who is a trusted signer, and what signed statements say."""

@@ -1,0 +1,1 @@
+"""The clusters that Lockflight talks to: their kubeconfigs, tokens, answers, and outages."""

@@ -1,0 +1,1 @@
+"""How live objects differ from what was deployed, and which differences count."""

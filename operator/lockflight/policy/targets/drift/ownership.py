@@ -1,0 +1,105 @@
+"""Which Helm release an object belongs to, which may be taken over, and which must never be uninstalled."""
+
+from collections.abc import Iterable, Mapping, Sequence
+from datetime import datetime
+from typing import Any, Final
+
+from lockflight.api.common import GROUP
+from lockflight.policy.common.digests import IgnoredFields
+from lockflight.policy.targets.drift.facts import HELM, Path, hand_over_to_helm, keep_from_deployer
+from lockflight.policy.targets.drift.ignored import ABSENT, changes_what_runs, is_ignored
+
+SPARED: Final = f"{GROUP}/spared"
+"""On an object that only Lockflight may delete: the other annotations that were added for that."""
+
+_RELEASE_NAME: Final = "meta.helm.sh/release-name"
+_RELEASE_NAMESPACE: Final = "meta.helm.sh/release-namespace"
+_MANAGED_BY: Final = "app.kubernetes.io/managed-by"
+_APPLIERS: Final = frozenset(
+    {
+        HELM,
+        "kubectl",
+        "kubectl-client-side-apply",
+        "kubectl-create",
+        "kubectl-last-applied",
+        "kubectl-replace",
+        "argocd-controller",
+        "argocd-application-controller",
+        "kustomize-controller",
+        "helm-controller",
+    }
+)
+"""Field managers that apply whole manifests. While they own a field, no later release could remove it."""
+
+
+def metadata_to_take_over(live: Mapping[str, Any], namespace: str, helm_release: str) -> Mapping[str, Any] | None:
+    """What to merge into the object's metadata, so that it belongs to the Helm release.
+
+    None if it is outside of the namespace, or belongs to a controller or to another Helm release.
+    """
+    metadata = live["metadata"]
+    owner = {_RELEASE_NAME: helm_release, _RELEASE_NAMESPACE: namespace}
+    annotations = metadata.get("annotations") or {}
+    if (
+        metadata.get("namespace") != namespace
+        or any(reference.get("controller") for reference in metadata.get("ownerReferences") or ())
+        or any(annotations.get(key, value) != value for key, value in owner.items())
+    ):
+        return None
+    return {"labels": {_MANAGED_BY: "Helm"}, "annotations": owner, "managedFields": hand_over_to_helm(live, _APPLIERS)}
+
+
+def keeping_ignored_fields(
+    edit: Mapping[str, Any] | None, desired: Mapping[str, Any], live: Mapping[str, Any], ignored: IgnoredFields
+) -> Mapping[str, Any] | None:
+    """An ``edit`` that gives Helm the old deployer's fields, except for those in ``drift.ignore`` that are not
+    ``desired``.
+    """
+    if edit is None:
+        return None
+
+    def is_kept(path: Path, value: Any) -> bool:
+        return is_ignored((path, ABSENT, value), ignored) and not changes_what_runs((path, ABSENT, value))
+
+    taken = {**live, "metadata": {**live["metadata"], "managedFields": edit["managedFields"]}}
+    return {**edit, "managedFields": keep_from_deployer(desired, taken, is_kept)}
+
+
+def owner_of(live: Mapping[str, Any], namespace: str) -> str:
+    """The Helm release that applied the object last, as ``namespace/name`` if it is elsewhere; empty if none did."""
+    annotations = live["metadata"].get("annotations") or {}
+    name, place = annotations.get(_RELEASE_NAME, ""), annotations.get(_RELEASE_NAMESPACE, "")
+    return f"{place}/{name}" if name and place != namespace else str(name)
+
+
+def is_owned_by(live: Mapping[str, Any], namespace: str, helm_release: str) -> bool:
+    """Whether Helm would let the Helm release have the object."""
+    is_managed = (live["metadata"].get("labels") or {}).get(_MANAGED_BY) == "Helm"
+    return is_managed and owner_of(live, namespace) == helm_release
+
+
+def metadata_to_hand_over(helm_release: str) -> dict[str, Any]:
+    """What gives an object to another Helm release in the same namespace."""
+    return {"labels": {_MANAGED_BY: "Helm"}, "annotations": {_RELEASE_NAME: helm_release}}
+
+
+def metadata_to_adopt(namespace: str, helm_release: str) -> dict[str, Any]:
+    """What gives an object to a Helm release, even if none has had it."""
+    owner = {_RELEASE_NAME: helm_release, _RELEASE_NAMESPACE: namespace}
+    return {**metadata_to_hand_over(helm_release), "annotations": owner}
+
+
+def metadata_to_leave_behind() -> dict[str, Any]:
+    """What keeps Helm from uninstalling an object. Its annotations still say whose it was."""
+    return {"labels": {_MANAGED_BY: None}}
+
+
+def created_before(objects: Iterable[Mapping[str, Any]], time: datetime) -> Sequence[str]:
+    """Kind and name of the objects that are older than ``time`` and that uninstalling would delete."""
+    return sorted(
+        f"{obj['kind']} {metadata['name']}"
+        for obj in objects
+        if (created := (metadata := obj["metadata"]).get("creationTimestamp"))
+        and datetime.fromisoformat(created) < time
+        and (metadata.get("annotations") or {}).get("helm.sh/resource-policy") != "keep"
+    )

@@ -1,0 +1,1 @@
+"""Whether what runs is ready and healthy, and why not."""

@@ -1,1 +1,0 @@
-"""Basic types for all other packages: digests, versions, plans, verdicts."""

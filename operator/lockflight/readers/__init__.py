@@ -1,0 +1,1 @@
+"""Reads what people and pipelines hand to a command. None of it is trusted."""

@@ -1,0 +1,1 @@
+"""Gathers what approvals cover and rely on, and the rejections that stand."""

@@ -1,0 +1,1 @@
+"""Looks up trains, and the names in freezes and holds."""

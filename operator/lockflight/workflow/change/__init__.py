@@ -1,1 +1,0 @@
-"""Changes, from assessment to review."""

@@ -1,0 +1,1 @@
+"""Changes, from their assessment to their review."""

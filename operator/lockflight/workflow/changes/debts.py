@@ -1,0 +1,228 @@
+"""Obligations ("debts") of a change, such as skipped gates or a later approval."""
+
+from collections import defaultdict
+from collections.abc import Mapping, Sequence
+from dataclasses import dataclass, field
+from datetime import datetime
+
+from lockflight.api import reasons
+from lockflight.api.change_records import Bypass
+from lockflight.api.changerequest import Approval, ChangeRequest
+from lockflight.api.environment_rules import Debt
+from lockflight.api.promotion import Action, Promotion
+from lockflight.api.release import Release
+from lockflight.api.scans import MAX_OWED_IMAGES
+from lockflight.policy.approvals.counting import Ballot
+from lockflight.policy.approvals.rights import Rights
+from lockflight.policy.changes import emergency, lapsed_debts
+from lockflight.policy.changes.debts import lost_release_digest, open_debts
+from lockflight.policy.changes.emergency import Key, Ratification, emergency_terms_of, replacing_promotion
+from lockflight.policy.changes.review import reviewing_role
+from lockflight.policy.changes.settling_debts import (
+    how_successor_settles,
+    how_to_decide,
+    how_to_make_up,
+    how_to_replace_lost_release,
+)
+from lockflight.policy.common.request import Request
+from lockflight.policy.common.verdicts import Verdict, format_utc, passed
+from lockflight.policy.gates import GATES, evaluate_one, provenance
+from lockflight.policy.gates.evidence import with_reviews
+from lockflight.policy.history.passed_environments import check_passage
+from lockflight.policy.promotions.gate_input import (
+    EffectiveEnvironment,
+    PartialInput,
+    is_complete,
+    with_objects,
+    with_owed,
+)
+from lockflight.policy.promotions.urgency import is_emergency
+from lockflight.policy.supply_chain.artifacts.listing import artifacts_of_promotions, started_here
+from lockflight.policy.supply_chain.reviews.judgment import joined_entries
+from lockflight.policy.supply_chain.reviews.origin import commit_of
+from lockflight.workflow.gates import gatherer
+from lockflight.workflow.runtime.deps import Deps
+from lockflight.workflow.runtime.keys import Index
+from lockflight.workflow.runtime.status import write_status
+from lockflight.workflow.steps.objects import step_for_debt
+from lockflight.workflow.supply_chain.artifacts import with_artifact_facts
+
+
+async def settle_debts(
+    deps: Deps,
+    change: ChangeRequest,
+    effective_environments: Mapping[str, EffectiveEnvironment],
+    release: Release | None,
+    approvals: Ballot[Approval],
+    rights: Rights,
+) -> tuple[tuple[Debt, ...], Ratification | None, datetime | None]:
+    """Its debts, the state of the ratification, and when the next debt may be settled by time."""
+    now, rules = deps.clock.now(), emergency_terms_of(change, effective_environments)
+    change_with_debts = change.with_fields(
+        status=change.status.with_fields(debts=emergency.unauthorized_change_debts(change, rules, now))
+    )
+    if not open_debts(change_with_debts):
+        return change_with_debts.status.debts, None, None
+    ratification = emergency.ratification_state(
+        change_with_debts, rules if change.spec.unauthorized is None else (), approvals, rights, release
+    )
+    progress = await _read_progress(deps, change_with_debts, now)
+    debts = emergency.settle_debts(
+        change_with_debts, rules, release, ratification, progress.lapsed | progress.passed, now, rights.persons
+    )
+    ratifying = ratification.count.needs[0].role if ratification is not None else None
+    role = ratifying or reviewing_role(effective_environments.values()) or "ROLE"
+
+    def explained(debt: Debt) -> Debt:
+        if debt.settled_by is not None:
+            return debt.with_fields(how_to_settle=None, lapsed=debt.key in progress.lapsed or debt.lapsed)
+        step = progress.steps.get(debt.key) or how_to_decide(debt, change, ratification, role)
+        return debt.with_fields(how_to_settle=step[:1024])
+
+    return tuple(map(explained, debts)), ratification, min(progress.next_checks, default=None)
+
+
+def debts_of_rollback(deps: Deps, change: ChangeRequest, promotion: Promotion) -> tuple[Debt, ...]:
+    """The lapsed tests that an emergency owes again, if the promotion rolls back to their release."""
+    if promotion.spec.action is not Action.ROLLBACK or not is_emergency(change):
+        return ()
+    earlier = _changes_of(deps, change.metadata.namespace, promotion.spec.release_ref.name)
+    return lapsed_debts.revived_debts(change, promotion, earlier, deps.clock.now())
+
+
+def debts_owed_again(deps: Deps, change: ChangeRequest, promotion: Promotion) -> tuple[Debt, ...]:
+    """Those of a rollback, or the change's own tests that had lapsed because an earlier attempt was backed out."""
+    if promotion.spec.action is Action.DEPLOY:
+        revived = lapsed_debts.revived_debts(change, promotion, (change,), deps.clock.now())
+        # This attempt is measured anew, and owes the metrics only if it skips them, too.
+        return tuple(debt for debt in revived if debt.gate != Bypass.METRICS)
+    return debts_of_rollback(deps, change, promotion)
+
+
+def _changes_of(deps: Deps, stack: str, release: str) -> Sequence[ChangeRequest]:
+    return deps.store.by_index(ChangeRequest, Index.CHANGES_OF_RELEASE, stack, release)
+
+
+async def owe_metrics(deps: Deps, promotion: Promotion, message: str) -> None:
+    """Add the debt to the promotion's emergency, before it skips metrics. Can be repeated. Raises PortError."""
+    change = await deps.hub.get("ChangeRequest", promotion.metadata.namespace, promotion.status.change or "")
+    if isinstance(change, ChangeRequest):
+        debt = emergency.metrics_debt(change, promotion.spec.environment_ref.name, message, deps.clock.now())
+        status = change.status.with_fields(debts=emergency.add_debts(change.status.debts, [debt]))
+        await write_status(deps, change, status, guarded=True)
+
+
+@dataclass(slots=True)
+class _Progress:
+    """How far the skipped gates are: why debts have ended, and what comes next for the others."""
+
+    passed: dict[Key, str] = field(default_factory=dict)
+    lapsed: dict[Key, str] = field(default_factory=dict)
+    steps: dict[Key, str | None] = field(default_factory=dict)
+    next_checks: list[datetime] = field(default_factory=list)
+
+
+async def _read_progress(deps: Deps, change: ChangeRequest, now: datetime) -> _Progress:
+    places, progress = defaultdict[tuple[str, str], list[Debt]](list), _Progress()
+    for debt in open_debts(change):
+        if debt.environment is not None and (release := debt.release or change.spec.release):
+            places[release, debt.environment].append(debt)
+    for (release, environment), debts in places.items():
+        s = await gatherer.snapshot_without_helm(deps, Request.under(change, release, environment))
+        if digest := lost_release_digest(change, release, s.release):
+            tests = (each for each in debts if each.gate in lapsed_debts.TESTS)
+            progress.steps |= {each.key: how_to_replace_lost_release(each, change, digest) for each in tests}
+            continue
+        if any(debt.gate == Bypass.PROVENANCE for debt in debts):
+            s = await with_artifact_facts(deps, s, artifacts_of_promotions(started_here(s)))
+        await _add_progress(deps, progress, change, debts, s, now)
+    return progress
+
+
+async def _add_progress(
+    deps: Deps, progress: _Progress, change: ChangeRequest, debts: Sequence[Debt], s: PartialInput, now: datetime
+) -> None:
+    """Judge the debts of one release in one environment, and note in ``progress`` what has become of each.
+
+    A debt has passed once its gate is open, has lapsed if the release has left without the test, or else gets the step
+    that makes up for it. One that no later verdict can settle is left to people's decisions.
+    """
+    departure = lapsed_debts.departure_of(s, change)
+    successor = departure.successor if departure is not None else None
+    promotion = await _read_successor(deps, s.request.release, s) if successor else None
+    later = _changes_of(deps, s.stack, successor) if successor else ()
+    for debt in debts:
+        verdict, lapse = _evaluate_debt(debt, s, now), None
+        # A test is only owed for what runs, or else it would stop the tested release that replaces this one.
+        if departure is not None and debt.gate in lapsed_debts.TESTS and not (verdict is not None and verdict.open):
+            # The reviews of its commits stay owed, unless the next release will be asked for them.
+            owes_reviews = debt.replaced_commits is not None and not departure.is_undone
+            verdict = _evaluate_debt(debt, s, now, only_reviews=True) if owes_reviews else None
+            if verdict is None or verdict.open:
+                lapse = lapsed_debts.why_lapsed(debt, departure, promotion, later)
+                # It does not lapse yet, for example because the successor owes the same test.
+                if lapse is None:
+                    progress.steps[debt.key] = how_successor_settles(debt, departure, later)
+                    continue
+        # The readings of the reviews that settle the debt have to be on record.
+        if verdict is not None and verdict.open and debt.replaced_commits is not None:
+            for entry in joined_entries(_as_owed(debt, s)):
+                await deps.audit.seal(s.stack, entry)
+        if lapse is not None:
+            progress.lapsed[debt.key] = lapse
+        elif verdict is not None and verdict.open:
+            progress.passed[debt.key] = f"{debt.gate}: {verdict.message}" if verdict.message else f"{debt.gate} is open"
+        elif verdict is not None:
+            progress.steps[debt.key] = _how_to_make_up(deps, change, debt, verdict, s)
+            progress.next_checks += filter(None, [verdict.retry_at])
+
+
+def _how_to_make_up(deps: Deps, change: ChangeRequest, debt: Debt, verdict: Verdict, s: PartialInput) -> str | None:
+    """What takes the release through an environment may affect other releases, so that is left to the next steps."""
+    if debt.upstream is None and debt.gate != Bypass.SOAK:
+        return how_to_make_up(verdict, s)
+    if (found := step_for_debt(deps, change, debt)) is None:
+        return None
+    if found.action.needs_people:
+        return f"{found.what}: {found.command}" if found.command else found.what
+    return f"wait {f'until {format_utc(found.at)} ' if found.at else ''}for {found.what}"
+
+
+async def _read_successor(deps: Deps, release: str, s: PartialInput) -> Promotion | None:
+    """The promotion that replaced it, read from the API server: the store does not keep gates. Raises PortError."""
+    successor = replacing_promotion(release, s.objects.other_promotions)
+    if successor is None:
+        return None
+    read = await deps.hub.get("Promotion", successor.metadata.namespace, successor.metadata.name)
+    return read if isinstance(read, Promotion) and read.metadata.uid == successor.metadata.uid else None
+
+
+def _evaluate_debt(row: Debt, s: PartialInput, now: datetime, *, only_reviews: bool = False) -> Verdict | None:
+    """The verdict of the skipped gate now; None if nothing that happens later can settle the debt."""
+    if not is_complete(s):
+        return None
+    if row.gate in (Bypass.ORDER, Bypass.SIGN_OFFS) and row.upstream is not None:
+        # Without its emergency, the release has to have the check that ran, too.
+        as_planned = with_objects(s, changes=())
+        verdict = check_passage(as_planned if row.gate == Bypass.ORDER else s, row.upstream)
+        return Verdict(verdict.outcome, verdict.reason, verdict.message or f"passed {row.upstream}")
+    if row.gate == Bypass.PROVENANCE:
+        return provenance.evaluate_debt(s, now)
+    s = _as_owed(row, s)
+    if row.replaced_commits is not None and not (source := evaluate_one(reasons.SOURCE, s, now)).open:
+        return source
+    if only_reviews:
+        return with_reviews(passed(), s, now)
+    gate = GATES.get(row.gate)
+    return evaluate_one(gate.name, s, now) if gate and gate.skip and gate.skip.is_settled_once_open else None
+
+
+def _as_owed[Input: PartialInput](debt: Debt, s: Input) -> Input:
+    """The snapshot with the commits and images that the debt is about, if any, whatever runs by now."""
+    images = debt.images or ()
+    # A full list may lack some, so their scans cannot settle the debt.
+    s = with_owed(s, images=images if len(images) < MAX_OWED_IMAGES else None)
+    if debt.replaced_commits is not None:
+        return with_owed(s, replaced_commits=debt.replaced_commits)
+    commit = commit_of(s.release, s.objects.releases_by_name) if s.release else None
+    return with_owed(s, replaced_commits=(commit,)) if commit else s

@@ -1,0 +1,108 @@
+"""Find out what would still hold an emergency after its approval, so that everybody learns about all of it at once."""
+
+from collections.abc import Iterable
+from dataclasses import replace
+from datetime import datetime, timedelta
+from typing import Final
+
+from lockflight.api import reasons
+from lockflight.api.change_records import Bypass
+from lockflight.api.changerequest import ChangePhase, ChangeRequest
+from lockflight.api.environment import Environment
+from lockflight.api.obstacles import ClosedGate
+from lockflight.api.promotion import Action, Promotion
+from lockflight.api.release import Release
+from lockflight.policy.changes.risk import used_environments
+from lockflight.policy.common.request import Request
+from lockflight.policy.gates.in_advance.obstacles import closed_after_approval
+from lockflight.policy.promotions.gate_input import with_objects
+from lockflight.policy.promotions.urgency import is_emergency
+from lockflight.policy.releases.versions import runs_higher_version
+from lockflight.policy.rules.tightening import emergency_terms
+from lockflight.ports.errors import PortError
+from lockflight.workflow.gates import gatherer
+from lockflight.workflow.gates.stored_input import candidate_changes
+from lockflight.workflow.runtime.deps import Deps
+from lockflight.workflow.runtime.keys import Index
+from lockflight.workflow.runtime.store import is_open
+
+RECHECK_INTERVAL: Final = timedelta(minutes=1)
+"""No event tells a change about drift, a lock of Helm, a ConfigMap, or the start of a freeze."""
+
+
+async def set_obstacles(deps: Deps, change: ChangeRequest) -> tuple[ChangeRequest, datetime | None]:
+    """The change with ``status.obstacles`` and ``status.maySkip``, and when to check again.
+
+    An emergency has all of its closed gates, until it begins, and again while another attempt waits. Other changes
+    keep those that ``with_undone_fixes`` has found for their values.
+    """
+    release = deps.store.get(Release, change.metadata.namespace, change.spec.release) if is_emergency(change) else None
+    phase = change.status.phase
+    ended = phase is not None and (phase.ended or phase is ChangePhase.REVIEW)
+    names = _still_to_start(deps, change, release) if release is not None and not ended else []
+    if release is None or not names:
+        of_values = () if ended or is_emergency(change) else change.status.obstacles
+        status = change.status.with_fields(obstacles=of_values, may_skip=None)
+        return change.with_fields(status=status), deps.clock.now() + RECHECK_INTERVAL if of_values else None
+    obstacles, may_skip = list[ClosedGate](), set[Bypass]()
+    for name in names:
+        closed, skippable = await _after_approval(deps, change, release, name)
+        obstacles += closed
+        may_skip.update(skippable)
+    in_order = tuple(gate for gate in Bypass if gate in may_skip)
+    status = change.status.with_fields(obstacles=tuple(obstacles), may_skip=in_order or None)
+    return change.with_fields(status=status), deps.clock.now() + RECHECK_INTERVAL
+
+
+def _still_to_start(deps: Deps, change: ChangeRequest, release: Release) -> list[str]:
+    """The environments in which it has not begun, or in which a promotion waits after an attempt that has failed."""
+    used, finished = used_environments(change), {use.environment for use in change.status.used_by if use.finished}
+    return [
+        name
+        for name in change.spec.environments
+        if name not in used or (name not in finished and _waiting_promotion(deps, change, release, name))
+    ]
+
+
+async def _after_approval(
+    deps: Deps, change: ChangeRequest, release: Release, name: str
+) -> tuple[Iterable[ClosedGate], Iterable[Bypass]]:
+    """The gates of one environment that stay closed, and those that its rules let an emergency skip."""
+    environment = deps.store.get(Environment, change.metadata.namespace, name)
+    if environment is None:
+        # The change reports that as a problem of its plan.
+        return (), ()
+    try:
+        s = (await gatherer.gather_cached(deps, _request(deps, change, release, environment))).snapshot
+    except PortError as error:
+        message = f"the gates cannot be evaluated: {error}"[:1024]
+        closed = ClosedGate(environment=name, gate=reasons.BINDING, reason=reasons.CANNOT_EVALUATE, message=message)
+        return (closed,), change.status.may_skip or ()
+    # The store does not have the new plan of the change yet.
+    clusters = tuple(with_objects(each, changes=(change,)) for each in s.other_clusters)
+    terms = emergency_terms(s.effective.spec.change_control) if s.effective else None
+    planned = with_objects(replace(s, other_clusters=clusters), changes=(change,))
+    return closed_after_approval(planned, deps.clock.now()), terms.bypass if terms else ()
+
+
+def _waiting_promotion(deps: Deps, change: ChangeRequest, release: Release, name: str) -> Promotion | None:
+    """The promotion to that environment that waits for the change."""
+    stack = change.metadata.namespace
+    for promotion in deps.store.by_index(Promotion, Index.PROMOTIONS_OF_RELEASE, stack, release.metadata.name):
+        waits = is_open(promotion) and promotion.status.execution is None
+        if (waits and promotion.spec.environment_ref.name == name) and any(
+            each.metadata.uid == change.metadata.uid for each in candidate_changes(deps, Request.of(promotion))
+        ):
+            return promotion
+    return None
+
+
+def _request(deps: Deps, change: ChangeRequest, release: Release, environment: Environment) -> Request:
+    """That of the promotion that waits for the change; without one, that of the change."""
+    name = environment.metadata.name
+    if (waiting := _waiting_promotion(deps, change, release, name)) is not None:
+        return Request.of(waiting)
+    request = Request.under(change, release.metadata.name, name)
+    if runs_higher_version(environment, release) and not change.spec.removes:
+        return replace(request, action=Action.ROLLBACK)
+    return request

@@ -1,0 +1,75 @@
+"""A stack in the store, as the consequences of an order ask for it. Does no I/O."""
+
+from collections.abc import Callable, Iterator, Mapping, Sequence
+from dataclasses import dataclass
+
+from lockflight.api.changerequest import ChangeRequest
+from lockflight.api.environment import Environment, TargetStatus
+from lockflight.api.promotion import Promotion
+from lockflight.api.release import Release
+from lockflight.policy.changes.bulk import part_for_stack
+from lockflight.policy.history.outcomes import Outcomes
+from lockflight.policy.promotions.gate_input import EffectiveEnvironment
+from lockflight.workflow.audit.adverse_events import outcomes_of
+from lockflight.workflow.gates.stored_input import effective_environment
+from lockflight.workflow.releases.related_applications import running_targets
+from lockflight.workflow.runtime.context import ReadContext
+from lockflight.workflow.runtime.keys import Index
+
+
+@dataclass(frozen=True, slots=True)
+class StoredSurroundings:
+    """Its readers are woken by the applications that they have asked about, not by all in an environment."""
+
+    context: ReadContext
+    stack: str
+    write_command: Callable[[str], str] | None = None
+    """For a session that has more to say than the namespace."""
+
+    def environments(self) -> Mapping[str, EffectiveEnvironment]:
+        """By name."""
+        environments = self.context.store.list(Environment, self.stack)
+        return {each.metadata.name: effective_environment(self.context, each) for each in environments}
+
+    def running(self, environment: str, application: str) -> Sequence[TargetStatus]:
+        """What runs of an application there, the latest deployment first."""
+        store = self.context.store
+        store.promotions_of(self.stack, application)
+        found = store.get(Environment, self.stack, environment)
+        # Only the promotions that were read above change these rows.
+        with store.without_tracking():
+            rows = running_targets(self.context, found) if found else ()
+        own = (each for each in rows if each.application == application)
+        return sorted(own, key=lambda each: each.deployed_at, reverse=True)
+
+    def release(self, name: str) -> Release | None:
+        """That of any application."""
+        return self.context.store.get(Release, self.stack, name)
+
+    def releases(self, application: str) -> Mapping[str, Release]:
+        """By name."""
+        # They explain what promotions have done, and those are tracked.
+        with self.context.store.without_tracking():
+            return self.context.store.siblings(self.stack, application)
+
+    def dependents(self, application: str) -> list[str]:
+        """The other applications of which some release requires it."""
+        requiring = self.context.store.by_index(Release, Index.RELEASES_REQUIRING, self.stack, application)
+        return sorted({each.spec.application for each in requiring} - {application})
+
+    def outcomes(self, application: str) -> Outcomes:
+        """What became of its deployments."""
+        self.context.store.by_index(Promotion, Index.ROLLBACKS_OF_APPLICATION, self.stack, application)
+        return outcomes_of(self.context.store, self.stack, application)
+
+    def open_changes(self) -> Iterator[ChangeRequest]:
+        """Those that deploy a release of the stack. Of a bulk change, the part for the stack."""
+        for change in self.context.store.list_cached(ChangeRequest, self.stack, self.context.options.root_namespace):
+            part, phase = part_for_stack(change, self.stack), change.status.phase
+            is_of_stack = change.metadata.namespace == self.stack or change.spec.releases is not None
+            if part is not None and is_of_stack and not (change.spec.removes or (phase and phase.ended)):
+                yield part
+
+    def command(self, rest: str) -> str:
+        """A command for this stack."""
+        return self.write_command(rest) if self.write_command else f"lockflight -n {self.stack} {rest}"

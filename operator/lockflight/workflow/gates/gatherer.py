@@ -1,0 +1,667 @@
+"""Collect the input of the gates.
+
+Cached reads are good enough to show status and to wait. Before anything irreversible, read from the API server again.
+Those reads form one step, which shares what it has in common with other steps: see runtime/shared_reads.py.
+"""
+
+import asyncio
+from collections.abc import Iterable, Mapping
+from dataclasses import dataclass, replace
+from functools import partial
+
+from lockflight.api import reasons
+from lockflight.api.address import cluster_of
+from lockflight.api.common import STACK_LABEL, StoredDigest
+from lockflight.api.environment import Environment
+from lockflight.api.environment_rules import DATA_CLASS_LABEL, DriftMode
+from lockflight.api.models import Living
+from lockflight.api.next_steps import PLATFORM_TEAM
+from lockflight.api.promotion import Action, Promotion, WaveStatus
+from lockflight.api.release import Release, ReleaseType
+from lockflight.policy.approvals.context import context_digest, known_failures
+from lockflight.policy.approvals.decisions import questions
+from lockflight.policy.approvals.rights import Signature
+from lockflight.policy.audit.facts import UnreadableRecordError
+from lockflight.policy.changes.adverse_events import was_deployed_since, with_voiding_events
+from lockflight.policy.changes.risk import running_digest
+from lockflight.policy.common.request import Request
+from lockflight.policy.gates import applies, may_read_secrets
+from lockflight.policy.history.running_revisions import replaced_revisions, running_revisions
+from lockflight.policy.history.starting_point import lost_starting_point
+from lockflight.policy.plans.model import Advice, Plan, PlanProblem, Ref, Revision, deployer_user
+from lockflight.policy.promotions.gate_input import (
+    ApplicationReleases,
+    EffectiveEnvironment,
+    PartialInput,
+    with_objects,
+    with_observed,
+)
+from lockflight.policy.promotions.rollback import RollbackOrder, follows_history, order_of_promotion
+from lockflight.policy.promotions.waves import (
+    as_recorded,
+    changed_plan,
+    common_digest,
+    common_plan_digest,
+    current_cluster,
+    is_between_clusters,
+    planned_waves,
+    unlisted_cluster,
+)
+from lockflight.policy.releases.evidence import attestations_to_verify
+from lockflight.policy.releases.lasting_record import rejected_change, rejection_subject, rejects_other_build
+from lockflight.policy.rules.tightening import drift_mode
+from lockflight.policy.supply_chain.scans.judgment import scan_questions, scan_rule
+from lockflight.policy.targets.access.selftest import AdmissionStatus
+from lockflight.policy.targets.drift.manifest_comparison import Drift
+from lockflight.policy.targets.handovers import is_unwatched
+from lockflight.ports.errors import PortError, RefusedError, UnreachableError
+from lockflight.workflow.approvals.recorded_rejections import rejected_tests, with_rejections
+from lockflight.workflow.audit.release_record import adverse_events, names_of, recorded_in_target, used_versions
+from lockflight.workflow.gates.confirm import confirm_objects, relies_on_delegations
+from lockflight.workflow.gates.stored_input import (
+    build_snapshot,
+    effective_environment,
+    helm_releases_of_others,
+    in_cluster,
+    releases_in_production,
+)
+from lockflight.workflow.history.passed_environments import current_passages, current_targets
+from lockflight.workflow.plans.adoption import find_adoption_problem
+from lockflight.workflow.plans.definitions import running_with_definitions
+from lockflight.workflow.plans.gone_kinds import check_way_back
+from lockflight.workflow.plans.immutable import find_immutable_changes
+from lockflight.workflow.plans.kept_digest import with_kept_digest
+from lockflight.workflow.plans.lost_values import find_lost_values
+from lockflight.workflow.plans.planning import plan_for
+from lockflight.workflow.plans.removal_plan import plan_removal
+from lockflight.workflow.plans.removals import find_removals
+from lockflight.workflow.plans.returning_values import find_returning_values
+from lockflight.workflow.plans.rollback import plan_rollback
+from lockflight.workflow.plans.running_charts import with_running_charts
+from lockflight.workflow.plans.taking_over import find_claimed_objects
+from lockflight.workflow.plans.value_layers import as_accepted
+from lockflight.workflow.releases.related_applications import read_neighbors
+from lockflight.workflow.rules.approvals import ask_rights
+from lockflight.workflow.runtime.caches import Planned
+from lockflight.workflow.runtime.deps import Deps
+from lockflight.workflow.supply_chain.artifacts import with_artifact_facts
+from lockflight.workflow.supply_chain.recorded_scans import with_recorded_scans
+from lockflight.workflow.targets.access import selftest
+from lockflight.workflow.targets.access.ladder import read_access_ladder
+from lockflight.workflow.targets.claims import own_revisions
+from lockflight.workflow.targets.clusters import readiness
+from lockflight.workflow.targets.clusters.readiness import problem_with_cluster
+from lockflight.workflow.targets.deployers.tool_checks import find_tool_problem, judge_before_start
+from lockflight.workflow.targets.drift import live_objects
+
+_Labels = dict[Ref, Mapping[str, str]]
+
+
+async def read_data_classes(
+    deps: Deps, target: str, plan: Plan, *, fresh: bool, known: _Labels | None
+) -> Mapping[Ref, str] | PlanProblem:
+    """The data class labels of the objects that the plan uses, cached for 30 seconds unless ``fresh``.
+
+    ``known``: the labels of objects that were just read.
+    """
+    refs = tuple(dict.fromkeys(use.ref for use in plan.data))
+    if not refs:
+        return {}
+    now = deps.clock.now()
+    labels = None if fresh else deps.last_seen.data_classes(target, refs, now)
+    if labels is None:
+        labels = await _read_data_class_labels(deps, target, refs, known or {})
+        deps.last_seen.record_data_classes(target, refs, labels, now)
+    return labels
+
+
+async def _read_data_class_labels(
+    deps: Deps, target: str, refs: tuple[Ref, ...], known: _Labels
+) -> Mapping[Ref, str] | PlanProblem:
+    rows = {ref: known[ref] for ref in refs if ref in known}
+    try:
+        if unread := tuple(ref for ref in refs if ref not in known):
+            rows |= await deps.target.labels(target, unread)
+    except RefusedError as refusal:
+        kinds = ", ".join(sorted({f"{ref.kind}s" for ref in refs}))
+        required_access = f"{deployer_user(target)} get and list on {kinds}"
+        advice = Advice(PLATFORM_TEAM, f"grant {required_access} (deployer.extraRules of the chart lockflight-stack)")
+        return PlanProblem.advising(reasons.CANNOT_EVALUATE, str(refusal), advice)
+    except PortError as error:
+        return PlanProblem(reasons.CANNOT_EVALUATE, str(error))
+    return {ref: labels[DATA_CLASS_LABEL] for ref, labels in rows.items() if DATA_CLASS_LABEL in labels}
+
+
+async def verify_signatures(deps: Deps, snapshot: PartialInput) -> Mapping[str, Signature]:
+    """Who signed each attestation of the release; empty if the environment does not require signatures."""
+    release, effective = snapshot.release, snapshot.effective
+    trust = effective.spec.entry.trust if effective is not None and effective.spec.entry else None
+    if release is None or effective is None or trust is None or snapshot.request.action is Action.ROLLBACK:
+        return {}
+    attestations = tuple(dict.fromkeys(attestations_to_verify(release, effective.spec)))
+    signatures = await asyncio.gather(*(deps.signatures.verified(each, trust) for each in attestations))
+    return dict(zip(attestations, signatures, strict=True))
+
+
+@dataclass(frozen=True, slots=True)
+class Gathered:
+    """A snapshot, and the plan with everything that is needed to execute it."""
+
+    snapshot: PartialInput
+    planned: Planned | None = None
+    rules: tuple[Living, ...] = ()
+    """All rule objects that were read for the snapshot: environments, freezes, calendar, and so on."""
+
+
+async def gather_cached(deps: Deps, request: Request) -> Gathered:
+    """The input of the gates, with our own objects from the store. Use it to show status and to wait."""
+    return await _add_target_state(deps, build_snapshot(deps, request), read_again=False)
+
+
+async def gather_fresh(deps: Deps, promotion: Promotion, cluster: str | None = None) -> Gathered:
+    """The input of the gates, as the API server has it now. Raises PortError; GoneError if the promotion was deleted.
+
+    ``cluster``: one that the promotion has already changed, if the environment has several.
+    """
+    with deps.shared_reads.step():
+        return await gather_in_step(deps, promotion, cluster)
+
+
+async def gather_in_step(deps: Deps, promotion: Promotion, cluster: str | None = None) -> Gathered:
+    """The same within the caller's step of shared reads, so that several promotions cost little more than one."""
+    s = await _confirmed_input(deps, promotion)
+    own, baselines = s.objects, deps.store.list(Environment, deps.options.root_namespace)
+    rules: tuple[Living | None, ...] = (*own.environments, *baselines, *own.freezes, *own.delegations)
+    rules += (own.calendar, *own.tier_calendars, own.standard_change, own.change_system)
+    gathered = await _add_target_state(deps, s, read_again=True, cluster=cluster)
+    return replace(gathered, rules=tuple({rule.metadata.uid: rule for rule in rules if rule is not None}.values()))
+
+
+async def snapshot_without_helm(deps: Deps, request: Request) -> PartialInput:
+    """What is needed to count approvals and sign-offs, from the store, without asking Helm or the registry."""
+    return await _add_rights(deps, build_snapshot(deps, request), fresh=False)
+
+
+async def fresh_snapshot_without_helm(deps: Deps, promotion: Promotion) -> PartialInput:
+    """The same, as the API server has it now. Raises PortError; GoneError if the promotion was deleted."""
+    with deps.shared_reads.step():
+        return await _add_rights(deps, await _confirmed_input(deps, promotion), fresh=True)
+
+
+async def _confirmed_input(deps: Deps, promotion: Promotion) -> PartialInput:
+    """The status of a release or an environment may be behind the promotions, so what it says of them is renewed."""
+    request = await confirm_objects(deps, promotion)
+    release = deps.store.get(Release, request.stack, request.release)
+    environments = tuple(deps.store.list(Environment, request.stack))
+    if release is not None:
+        release = _with_current_passages(deps, release, environments)
+        if release.spec.type is ReleaseType.HOTFIX:
+            environments = tuple(_with_current_targets(deps, each) for each in environments)
+    s = build_snapshot(deps, request, release, environments)
+    return s if relies_on_delegations(deps, request) else with_objects(s, delegations=())
+
+
+def _with_current_targets(deps: Deps, environment: Environment) -> Environment:
+    """With several clusters, the targets prove the base of a hotfix."""
+    if not environment.clusters:
+        return environment
+    return environment.with_fields(status=environment.status.with_fields(targets=current_targets(deps, environment)))
+
+
+def _with_current_passages(deps: Deps, release: Release, environments: Iterable[Environment]) -> Release:
+    """The release, also with what ended its soak time or revoked a sign-off since it was last reconciled."""
+    if not release.status.environments:
+        return release
+    by_name = {each.metadata.name: each for each in environments}
+    effective = {name: effective_environment(deps, each) for name, each in by_name.items()}
+    passages = current_passages(deps, release, by_name, effective)
+    if passages == release.status.environments:
+        return release
+    return release.with_fields(status=release.status.with_fields(environments=passages))
+
+
+async def _add_rights(deps: Deps, snapshot: PartialInput, *, fresh: bool) -> PartialInput:
+    """The snapshot with the permissions of everybody whose decision counts, signatures, and what is on record."""
+    rights, signatures = await asyncio.gather(
+        ask_rights(deps, (*questions(snapshot), *scan_questions(snapshot)), fresh=fresh),
+        verify_signatures(deps, snapshot),
+    )
+    rights = replace(rights, persons=snapshot.observed.rights.persons)
+    return with_observed(await _with_record(deps, snapshot), rights=rights, signatures=signatures)
+
+
+async def _with_record(deps: Deps, s: PartialInput) -> PartialInput:
+    """The snapshot with the lasting record of the release and of its target."""
+    if s.release is None or s.environment is None or s.effective is None:
+        return s
+    people_decide = s.change is not None or (s.effective.spec.exit is not None and s.effective.spec.exit.sign_offs)
+    return with_observed(
+        replace(s, release=with_rejections(deps, s.release, await rejected_tests(deps, s.release))),
+        recorded_promotions=await recorded_in_target(deps, s.environment, s.release),
+        used_versions=await used_versions(deps, s.release),
+        adverse_events=await adverse_events(deps, s.release, s.change) if people_decide else (),
+        rejected_changes=await _recorded_rejections(deps, s, s.release),
+    )
+
+
+async def _recorded_rejections(deps: Deps, s: PartialInput, release: Release) -> tuple[str, ...]:
+    """For a standard change: a rejected change for the same content. Version 0.2.0 has left no other record of it."""
+    if s.objects.standard_change is None:
+        return ()
+    environment = s.request.environment
+    for name in names_of(deps, release):
+        subject = rejection_subject(release, environment, name)
+        record = await deps.audit.rule(subject.kind, subject.namespace, subject.name)
+        if record is None or rejects_other_build(record.spec, release):
+            continue
+        if not was_deployed_since(release, environment, record.spec.instant):
+            return (rejected_change(record.spec),)
+    return ()
+
+
+async def _add_target_state(deps: Deps, s: PartialInput, *, read_again: bool, cluster: str | None = None) -> Gathered:
+    """The snapshot with the target namespace, Helm's storage, and the plan.
+
+    If the environment has several clusters, all of them are read before the first deployment, and the current one
+    (or ``cluster``) afterwards.
+    """
+    snapshot = _with_context(deps, await _add_rights(deps, s, fresh=read_again))
+    environment, status = snapshot.environment, snapshot.request.status
+    if environment is None or not (environment.clusters or status.waves):
+        return await _read_target(deps, snapshot, read_again=read_again)
+    if status.execution is None:
+        return await _read_clusters(deps, snapshot, environment, read_again=read_again)
+    current = current_cluster(snapshot.request) if cluster is None else cluster
+    unlisted = unlisted_cluster(environment, current)
+    if unlisted is not None:
+        return Gathered(with_observed(snapshot, plan=unlisted))
+    read = await _read_target(deps, in_cluster(snapshot, current), read_again=read_again)
+    if not status.waves or not isinstance(read.snapshot.observed.plan, Plan):
+        return replace(read, snapshot=with_observed(read.snapshot, waves=status.waves))
+    own_digest = read.snapshot.observed.plan.digest
+    changed = changed_plan(snapshot.request.actual_promotion, current, own_digest)
+    if changed is not None:
+        return Gathered(with_observed(read.snapshot, plan=changed, waves=status.waves))
+    return _with_common_plan(
+        read, tuple(w.with_fields(plan_digest=own_digest) if w.cluster == current else w for w in status.waves)
+    )
+
+
+def _with_context(deps: Deps, s: PartialInput) -> PartialInput:
+    if s.change is None or s.release is None or s.effective is None:
+        return s
+    change = with_voiding_events(s.change, {s.stack: s.observed.adverse_events})
+    failures = known_failures(change, [s.release], s.objects.upstream_promotions)
+    return with_observed(s, context=context_digest(s.effective.spec, s.stack, deps.options.metrics_servers, failures))
+
+
+async def _read_clusters(deps: Deps, snapshot: PartialInput, environment: Environment, *, read_again: bool) -> Gathered:
+    """The first cluster to deploy to, with those that follow in ``other_clusters``."""
+    names = environment.clusters
+    reads = await asyncio.gather(*(_read_target(deps, in_cluster(snapshot, c), read_again=read_again) for c in names))
+    of_cluster = dict(zip(names, reads, strict=True))
+    waves = planned_waves({cluster: read.snapshot for cluster, read in of_cluster.items()})
+    if not isinstance(waves, tuple):
+        first, *others = (with_observed(read.snapshot, plan=waves) for read in reads)
+        return Gathered(replace(first, other_clusters=tuple(others)))
+    running = common_digest(
+        {c: running_digest(as_recorded(r.snapshot).observed.revisions) for c, r in of_cluster.items()}
+    )
+    left = [_with_common_plan(of_cluster[w.cluster], waves, running) for w in waves if w.state == "Pending"]
+    return replace(left[0], snapshot=replace(left[0].snapshot, other_clusters=tuple(r.snapshot for r in left[1:])))
+
+
+def _with_common_plan(read: Gathered, waves: tuple[WaveStatus, ...], running: str = "") -> Gathered:
+    """What was read of one cluster, with the digest that its plan has in common with the others."""
+    if read.planned is None:
+        return read
+    plan = replace(read.planned.plan, digest=common_plan_digest(waves))
+    return replace(
+        read,
+        snapshot=with_observed(read.snapshot, plan=plan, waves=waves, running=running),
+        planned=replace(read.planned, plan=plan),
+    )
+
+
+async def _read_target(deps: Deps, snapshot: PartialInput, *, read_again: bool) -> Gathered:
+    """The snapshot with the state of one target."""
+    stack, release, environment, effective = snapshot.stack, snapshot.release, snapshot.environment, snapshot.effective
+    if environment is None or effective is None or release is None:
+        return Gathered(snapshot)
+    problem = problem_with_cluster(deps, environment)
+    if problem is not None:
+        return Gathered(with_observed(snapshot, plan=problem))
+    target = environment.target_namespace(release.spec.application)
+    namespace = None if read_again else deps.store.namespace(target)
+    if namespace is None:
+        try:
+            namespace = await deps.shared_reads.of(deps.target.namespace)(target)
+        except UnreachableError as lost:
+            if not environment.cluster:
+                raise
+            return Gathered(with_observed(snapshot, plan=PlanProblem(reasons.CLUSTER_NOT_READY, str(lost))))
+    snapshot = with_observed(snapshot, namespace=namespace)
+    is_bound = namespace is not None and not namespace.terminating and namespace.labels.get(STACK_LABEL) == stack
+    if not (is_bound or snapshot.removes_without_namespace):
+        # The namespace does not belong to this stack, so nothing in it is read. Gate Binding reports it.
+        return Gathered(snapshot)
+    return await _read_bound_target(deps, snapshot, release, environment, effective, read_again=read_again)
+
+
+async def _read_bound_target(
+    deps: Deps,
+    snapshot: PartialInput,
+    release: Release,
+    environment: Environment,
+    effective: EffectiveEnvironment,
+    *,
+    read_again: bool,
+) -> Gathered:
+    """Add to the gates' input what runs in a namespace that belongs to the stack, and the plan for it.
+
+    Whatever cannot be read or planned becomes a problem in the input, which closes a gate. What only some promotions
+    need is only read for those, because it takes requests or renderings.
+    """
+    stack, target = snapshot.stack, environment.target_namespace(release.spec.application)
+    # Neither the access ladder nor the classes of data stop what has begun.
+    is_starting = read_again and not ((phase := snapshot.request.status.phase) is not None and phase.executing)
+    may, revisions, plan, admission, related, ladder = await asyncio.gather(
+        _deployer_may(deps, target),
+        _read_revisions(deps, snapshot, release, target, fresh=read_again),
+        _make_plan(deps, snapshot, release, environment, effective, fresh=read_again),
+        _admission_self_test(deps, snapshot, effective, fresh=read_again),
+        read_neighbors(deps, snapshot, fresh=read_again),
+        read_access_ladder(deps, stack, release.spec.application, target, effective, fresh=is_starting),
+    )
+    snapshot = with_observed(
+        snapshot, deployer_has_access=may, admission=admission, related_applications=related, ladder=ladder
+    )
+    if isinstance(revisions, PlanProblem):
+        # Without Helm's storage it is unknown what is running, so no plan may be executed.
+        return Gathered(with_observed(snapshot, plan=revisions))
+    replaced = replaced_revisions(environment, release.spec.application, revisions)
+    snapshot = with_observed(
+        snapshot,
+        revisions=revisions,
+        running_releases=releases_in_production(snapshot, replaced, effective),
+        helm_release_owners=helm_releases_of_others(deps, release, environment, revisions),
+    )
+    # A rollback from Helm's history can only be planned now that the revisions have been read.
+    if (order := order_of_promotion(snapshot)) is not None:
+        allowed = _may_read_secrets(deps, snapshot, release, effective)
+        order = with_recorded_contents(deps, order, environment, target)
+        plan = await plan_rollback(deps, order, release, environment, effective, secrets=allowed)
+    # The objects that run are needed to compare them with the plan: for a change's risk and pattern, and for the images
+    # in custom resources.
+    is_under_change = effective.spec.change_control is not None and snapshot.change is not None
+    if is_under_change or (isinstance(plan, Planned) and plan.plan.other_images):
+        async with deps.working_on(target):
+            running = await deps.revision_cache.running(deps.helm, deps.store, target, revisions)
+        if isinstance(plan, Planned):
+            is_rollback = snapshot.request.action is Action.ROLLBACK
+            running = await running_with_definitions(deps, running, plan.plan, rollback=is_rollback)
+            is_standard = snapshot.change is not None and snapshot.change.spec.standard_change_ref is not None
+            # A pattern limits what a new chart changes, so the running chart is rendered with the new values.
+            if is_standard and not is_rollback and not isinstance(running, PlanProblem):
+                releases = snapshot.objects.releases_by_name
+                running = await with_running_charts(deps, running, revisions, plan, releases, effective.name)
+        snapshot = with_observed(snapshot, running_footprints=running)
+    labels: _Labels = {}
+    drift = await _compare_with_live(deps, snapshot, release, revisions, labels, fresh=read_again)
+    snapshot = with_observed(snapshot, drift=drift)
+    # A removal renders no chart. Its plan follows from the revisions.
+    if plan is None:
+        plan = plan_removal(deps, release, environment, effective, revisions, snapshot.request.removal)
+    # An upgrade of Lockflight must not void approvals (ADR 0189). The plan of a rollback has seen to that.
+    if isinstance(plan, Planned) and order is None and not environment.cluster:
+        stored = _stored_digest(snapshot)
+        plan = await with_kept_digest(deps, plan, release, effective, stored)
+    # An adoption, or a rollback to an adopted release, also depends on what is installed in the target.
+    if isinstance(plan, Planned) and release.spec.adopts is not None:
+        plan = await _starting_point_problem(deps, snapshot, release, effective, plan) or plan
+    if isinstance(plan, PlanProblem):
+        return Gathered(with_observed(snapshot, plan=plan))
+    data_labels = await read_data_classes(deps, target, plan.plan, fresh=is_starting, known=labels)
+    snapshot = with_observed(snapshot, plan=plan.plan, data_labels=data_labels)
+    # An adoption applies nothing, and a deployment that has begun has passed these checks.
+    if snapshot.adopts or snapshot.request.has_begun:
+        snapshot = replace(snapshot, observed=snapshot.observed.with_nothing_in_the_way())
+    if not snapshot.adopts:
+        snapshot = await _with_facts_for_applying(deps, snapshot, release, effective, plan, read_again=read_again)
+    return Gathered(snapshot, plan)
+
+
+def _stored_digest(s: PartialInput) -> StoredDigest | None:
+    if s.request.promotion is not None:
+        return s.request.promotion.stored_digest(s.change)
+    return s.change.stored_digest(s.request.environment) if s.change else None
+
+
+async def _with_facts_for_applying(
+    deps: Deps,
+    snapshot: PartialInput,
+    release: Release,
+    effective: EffectiveEnvironment,
+    plan: Planned,
+    *,
+    read_again: bool,
+) -> PartialInput:
+    if not snapshot.request.has_begun:
+        snapshot = await _with_obstacles(deps, snapshot, release, plan, snapshot.observed.revisions, fresh=read_again)
+        snapshot = await _with_lost_values(deps, snapshot, release, effective)
+        snapshot = with_observed(
+            snapshot,
+            cannot_return=await check_way_back(deps, snapshot, plan),
+            returning_values=await find_returning_values(deps, snapshot, release, effective, plan.plan.namespace),
+        )
+    elif is_between_clusters(snapshot.request):
+        snapshot = with_observed(snapshot, tool_problem=await find_tool_problem(deps, snapshot, plan))
+    tool_settings = await judge_before_start(deps, snapshot, plan, fresh=read_again)
+    snapshot = with_observed(snapshot, tool_settings=tool_settings)
+    snapshot = await with_artifact_facts(deps, snapshot, may_ask=not read_again)
+    return await _with_recorded_scans(deps, snapshot, plan.plan, effective)
+
+
+async def _with_lost_values(
+    deps: Deps, s: PartialInput, release: Release, effective: EffectiveEnvironment
+) -> PartialInput:
+    """Nothing about values stops a rollback or a removal."""
+    if s.environment is None or s.request.action is not Action.DEPLOY:
+        return with_observed(s, lost_values=())
+    releases = ApplicationReleases.of(s.objects.releases_by_name)
+    running = (releases.behind(each) for each in running_revisions(s.replaced_revisions))
+    found = await find_lost_values(deps, release, s.environment, effective, running=filter(None, running))
+    if not isinstance(found, PlanProblem) and effective.spec.change_control is None:
+        found = tuple(as_accepted(deps, release, effective.name, found))
+    return with_observed(s, lost_values=found)
+
+
+async def _starting_point_problem(
+    deps: Deps, s: PartialInput, release: Release, effective: EffectiveEnvironment, plan: Planned
+) -> PlanProblem | None:
+    """Why an adoption, or a rollback to an adopted release, cannot start."""
+    if s.request.status.phase is not None and s.request.status.phase.executing:
+        return None
+    return (
+        await find_adoption_problem(deps, release, effective, plan, s.observed.revisions)
+        if s.adopts
+        else lost_starting_point(s)
+    )
+
+
+async def _with_recorded_scans(
+    deps: Deps, s: PartialInput, plan: Plan, effective: EffectiveEnvironment
+) -> PartialInput:
+    is_judged = applies(reasons.EVIDENCE, s.request.action, effective.spec.tier)
+    if s.release is None or not is_judged or scan_rule(effective.spec) is None:
+        return s
+    try:
+        return replace(s, release=await with_recorded_scans(deps, s.release, plan.images, s.objects.releases_by_name))
+    except UnreadableRecordError as error:
+        return with_objects(s, unreadable={**s.objects.unreadable, "AuditRecord": str(error)})
+
+
+async def _with_obstacles(
+    deps: Deps, snapshot: PartialInput, release: Release, plan: Planned, revisions: tuple[Revision, ...], *, fresh: bool
+) -> PartialInput:
+    """The snapshot with what may keep the plan from starting: immutable fields, the tool, and deleted data."""
+    request = snapshot.request
+    immutable = await find_immutable_changes(
+        deps, release, plan, revisions, fresh=fresh, rollback=request.action is Action.ROLLBACK
+    )
+    tool_problem = await find_tool_problem(deps, snapshot, plan)
+    removals = await find_removals(
+        deps, release, plan, revisions, request.action, fresh=fresh, own_promotions=request.own_uids
+    )
+    claimed = await find_claimed_objects(deps, release, request.environment, plan, revisions)
+    return with_observed(
+        snapshot, immutable=immutable, tool_problem=tool_problem, removals=removals, claimed_objects=claimed
+    )
+
+
+async def _compare_with_live(
+    deps: Deps,
+    snapshot: PartialInput,
+    release: Release,
+    revisions: tuple[Revision, ...],
+    labels: _Labels,
+    *,
+    fresh: bool,
+) -> Drift | PlanProblem | None:
+    """The drift of the target, if gate Drift applies. If ``fresh``, live objects are read, and ``labels`` filled."""
+    environment, effective, phase = snapshot.environment, snapshot.effective, snapshot.request.status.phase
+    if environment is None or effective is None or drift_mode(effective.spec) is DriftMode.OFF:
+        return None
+    if not applies(reasons.DRIFT, snapshot.request.action, effective.spec.tier):
+        return None
+    if phase is not None and phase.executing:
+        # The promotion is changing the target right now.
+        return None
+    application = release.spec.application
+    if is_unwatched(snapshot):
+        # Nothing is watched there, so a difference would have no record that people could accept.
+        return Drift()
+    if not fresh:
+        return live_objects.last_reported_drift(environment, application, revisions)
+    drift = await live_objects.compare_target(deps, environment, effective, application, revisions, labels=labels)
+    if not isinstance(drift, Drift) or drift.digest:
+        # The next drift check then updates the status of the environment.
+        deps.drift.invalidate(environment.target_key(application))
+    return drift
+
+
+async def _read_revisions(
+    deps: Deps, snapshot: PartialInput, release: Release, target: str, *, fresh: bool
+) -> tuple[Revision, ...] | PlanProblem:
+    """The Helm revisions in ``target`` that belong to the application of the release."""
+    if snapshot.observed.namespace is None:
+        return ()
+    environment = snapshot.request.environment
+    try:
+        adopted = deps.store.siblings(release.metadata.namespace, release.spec.application).adopted_helm_releases
+        # The store may not contain this release yet.
+        names = adopted | release.spec.adopted_helm_releases()
+        stack, application = release.metadata.namespace, release.spec.application
+        revisions = await live_objects.read_revisions(
+            deps, stack, environment, target, application, fresh=fresh, adopted=names
+        )
+    except PortError as error:
+        # Its Cluster object notices an outage only at the next contact.
+        is_lost = isinstance(error, UnreachableError) and cluster_of(target)
+        reason = reasons.CLUSTER_NOT_READY if is_lost else reasons.HELM_STORAGE_UNREADABLE
+        return PlanProblem(reason, f"Helm's storage in {target}: {error}")
+    return own_revisions(deps, release, environment, target, revisions)
+
+
+async def _make_plan(
+    deps: Deps,
+    snapshot: PartialInput,
+    release: Release,
+    environment: Environment,
+    effective: EffectiveEnvironment,
+    *,
+    fresh: bool,
+) -> Planned | PlanProblem | None:
+    """What would be applied; None for a removal or a rollback that is planned from Helm's storage.
+
+    ``fresh``: whether to look for new APIs in the cluster, with which charts may render something else.
+    """
+    if snapshot.request.action is Action.REMOVE:
+        return None
+    target = environment.target_namespace(release.spec.application)
+    approved_plan = snapshot.request.status.plan if snapshot.request.has_begun else None
+    kept_images = (
+        {image for component in approved_plan.components for image in component.images}
+        if approved_plan is not None
+        else ()
+    )
+    phase = snapshot.request.status.phase
+    try:
+        if fresh and (phase is None or not phase.executing):
+            key = (deps.helm.read_capabilities, cluster_of(target))
+            await deps.shared_reads.share(key, partial(deps.helm.read_capabilities, target))
+        if follows_history(snapshot.request):
+            return None
+        return await plan_for(
+            deps,
+            environment.metadata.namespace,
+            release,
+            environment,
+            effective,
+            target,
+            secrets=_may_read_secrets(deps, snapshot, release, effective),
+            kept_images=kept_images,
+        )
+    except PortError as error:
+        return PlanProblem(reasons.CANNOT_EVALUATE, str(error))
+
+
+def with_recorded_contents(deps: Deps, order: RollbackOrder, environment: Environment, target: str) -> RollbackOrder:
+    """The rollback with what tells whether Helm's records are still those that Lockflight has stored."""
+    meta, names = environment.metadata, (each.helm_release for each in order.history.revisions)
+    ledger = live_objects.recorded_revisions(deps, meta.namespace, meta.name, environment.cluster, names, target)
+    return replace(order, contents=ledger.contents)
+
+
+def _may_read_secrets(deps: Deps, s: PartialInput, release: Release, effective: EffectiveEnvironment) -> bool:
+    return not uses_secrets(effective, release.spec.application) or may_read_secrets(s, deps.clock.now())
+
+
+def uses_secrets(effective: EffectiveEnvironment, application: str | None) -> bool:
+    """Whether the environment takes values from Secrets for this application; without a name, for any."""
+    return bool(effective.spec.secrets(application))
+
+
+async def secrets_allowed(
+    deps: Deps, release: Release, environment: Environment, effective: EffectiveEnvironment
+) -> bool:
+    """Whether the environment's Secrets may be read to plan ``release``, as if a promotion asked."""
+    if not uses_secrets(effective, release.spec.application):
+        return True
+    meta = environment.metadata
+    asking = Request(stack=meta.namespace, release=release.metadata.name, environment=meta.name)
+    return may_read_secrets(await snapshot_without_helm(deps, asking), deps.clock.now())
+
+
+async def _admission_self_test(
+    deps: Deps, snapshot: PartialInput, effective: EffectiveEnvironment, *, fresh: bool
+) -> AdmissionStatus | None:
+    """The result of the self-test, if gate Admission applies."""
+    if not applies(reasons.ADMISSION, snapshot.request.action, effective.spec.tier):
+        return None
+    result = await (
+        selftest.check_promotion(deps, snapshot) if fresh else selftest.last_or_first_result(deps, snapshot.stack)
+    )
+    if snapshot.observed.namespace is None:
+        return result
+    others = await readiness.check_other_clusters(deps, snapshot.observed.namespace, effective.spec, fresh=fresh)
+    if others is None:
+        return None
+    return readiness.joined(result, *others) if others else result
+
+
+async def _deployer_may(deps: Deps, namespace: str) -> bool | None:
+    try:
+        return await deps.target.deployer_may(namespace)
+    except PortError:
+        return None

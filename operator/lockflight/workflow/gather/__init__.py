@@ -1,1 +1,0 @@
-"""Collects the input of the gates."""

@@ -1,1 +1,0 @@
-"""Helm actions on a target, each one recorded before it starts."""

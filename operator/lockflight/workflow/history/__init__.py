@@ -1,0 +1,1 @@
+"""Gathers what ran: in each environment, and of each release."""

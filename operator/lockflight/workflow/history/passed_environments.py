@@ -1,0 +1,73 @@
+"""Which environments a release has passed, and what runs in an environment, from the promotions in the store.
+
+The status of these objects shows the same, but only after they were reconciled. On a busy operator, promotions come
+first.
+
+So what gates need is computed again before a start. Waiting for the other reconciliations would delay every promotion,
+and could not tell when they are complete. A new gate that reads such status needs a case in
+tests/workflow/test_outdated_status.py.
+"""
+
+from collections.abc import Mapping
+
+from lockflight.api.environment import Environment, TargetStatus
+from lockflight.api.promotion import Promotion
+from lockflight.api.release import Passage, Release
+from lockflight.policy.history.passed_environments import updated_passages
+from lockflight.policy.promotions.gate_input import EffectiveEnvironment
+from lockflight.policy.promotions.waves import targets_and_copies
+from lockflight.policy.releases.relevant_builds import ApplicationHistory
+from lockflight.workflow.runtime.deps import Deps
+from lockflight.workflow.runtime.keys import Index
+
+
+def current_passages(
+    deps: Deps,
+    release: Release,
+    environments: Mapping[str, Environment],
+    effective_environments: Mapping[str, EffectiveEnvironment],
+) -> tuple[Passage, ...]:
+    """The proofs in the release's status, updated with everything that its application's promotions have done since."""
+    needs = {name: tuple(e.spec.exit.sign_offs) if e.spec.exit else () for name, e in effective_environments.items()}
+    promotions = _relevant_promotions(deps, release)
+    return updated_passages(
+        release.status.environments, release, promotions, environments, deps.clock.now(), needs, deps.options.persons
+    )
+
+
+def current_targets(deps: Deps, environment: Environment) -> tuple[TargetStatus, ...]:
+    """The targets in the environment's status, updated with everything that its promotions have done since."""
+    return current_targets_and_copies(deps, environment)[0]
+
+
+def current_targets_and_copies(
+    deps: Deps, environment: Environment
+) -> tuple[tuple[TargetStatus, ...], tuple[TargetStatus, ...]]:
+    """The same, and the copies that were left behind."""
+    stack = environment.metadata.namespace
+    promotions = deps.store.by_index(Promotion, Index.PROMOTIONS_INTO, stack, environment.metadata.name)
+    # Only immutable fields are used: application and version.
+    with deps.store.without_tracking():
+        releases = [deps.store.get(Release, stack, name) for name in {p.spec.release_ref.name for p in promotions}]
+    return targets_and_copies(environment, promotions, {r.metadata.name: r for r in releases if r is not None})
+
+
+def application_history(deps: Deps, release: Release) -> ApplicationHistory:
+    """The history of the release's application. Changes of it do not trigger a reconciliation."""
+    store, stack, application = deps.store, release.metadata.namespace, release.spec.application
+    indexes = (Index.PROMOTIONS_OF_APPLICATION, Index.RELEASES_OF_APPLICATION)
+    with store.without_tracking():
+        return store.cached(
+            ("history", stack, application),
+            [(index, stack, application) for index in indexes],
+            lambda: ApplicationHistory(store.promotions_of(stack, application), store.siblings(stack, application)),
+        )
+
+
+def _relevant_promotions(deps: Deps, release: Release) -> tuple[Promotion, ...]:
+    """Its own promotions, and those of other releases that can replace this one, or restore it when they fail."""
+    history = application_history(deps, release)
+    if history.is_deploying or any(row.running_since is not None for row in release.status.environments):
+        # This read only subscribes to changes. Old releases do not, because there may be thousands.
+        deps.store.promotions_of(release.metadata.namespace, release.spec.application)
+    return history.promotions_for(release)

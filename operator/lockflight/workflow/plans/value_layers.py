@@ -1,0 +1,129 @@
+"""Collects the input of ``lost_values`` from the store, for the operator and for commands. Does no I/O."""
+
+from collections.abc import Collection, Iterable, Iterator
+from dataclasses import replace
+from functools import cache, partial
+
+from lockflight.api.changerequest import ChangeRequest
+from lockflight.api.common import ENVIRONMENT_LABEL, Tier
+from lockflight.api.environment import Environment
+from lockflight.api.release import Release
+from lockflight.policy.common.request import Request
+from lockflight.policy.plans.values.lost import Layers, Names
+from lockflight.policy.plans.values.lost_model import LostValues
+from lockflight.policy.promotions.gate_input import EffectiveEnvironment
+from lockflight.policy.promotions.rollback import follows_history
+from lockflight.policy.releases.groups import is_open
+from lockflight.policy.releases.services import names_ever_in, service_of
+from lockflight.policy.rules.unknown_names import applications_in
+from lockflight.workflow.calendar.unplaced import had_environment
+from lockflight.workflow.gates.stored_input import bulk_changes, effective_environment
+from lockflight.workflow.runtime.context import ReadContext, applications_of
+from lockflight.workflow.runtime.keys import Index
+
+
+def layers_of(
+    context: ReadContext,
+    release: Release,
+    environment: Environment,
+    effective: EffectiveEnvironment,
+    running: Iterable[Release] = (),
+) -> Layers:
+    """Without the content of ``valuesFrom``. ``running``: what Helm's storage shows, which the status may lack yet."""
+    store, stack = context.store, environment.metadata.namespace
+    rows = [row for name in effective.names_of(release) for row in environment.targets_of(name)]
+    # Specs and the plans of past deployments never change, and the environment tells when something else runs.
+    with store.without_tracking():
+        releases = store.siblings(stack, release.spec.application)
+        recorded = (store.get(Release, stack, row.release) for row in rows)
+        found = {each.metadata.name: each for each in tuple(running) or recorded if each is not None}
+        promotions = [store.promotion(row.promotion_uid) for row in rows]
+        productions = (each for each in store.list(Environment, stack) if each.spec.tier is Tier.PRODUCTION)
+        others = [
+            effective_environment(context, each)
+            for each in (productions if release.spec.based_on else ())
+            if each.metadata.name != effective.name and not each.spec.retired
+        ]
+    # The plan of a rollback names Helm's history instead of the sources.
+    plans = [
+        each.status.plan for each in promotions if each and each.status.plan and not follows_history(Request.of(each))
+    ]
+    return Layers(
+        release=release,
+        environment=environment,
+        effective=effective,
+        names=Names(
+            environments=partial(_tiers_elsewhere, context, stack, releases.values()),
+            is_application=partial(_is_application, context, stack),
+            services=cache(partial(_services, context, environment)),
+        ),
+        running=tuple(found.values()),
+        running_sources={name for plan in plans for part in plan.components for name in part.values_from}
+        if plans
+        else None,
+        releases=releases,
+        other_productions=others,
+    )
+
+
+def _tiers_elsewhere(context: ReadContext, stack: str, releases: Iterable[Release], name: str) -> set[Tier] | None:
+    store = context.store
+    if store.get(Environment, stack, name) is not None or had_environment(context, stack, name):
+        return None
+    if any(passage.name == name for each in releases for passage in each.status.environments):
+        return None
+    # No stack is woken by another. Whatever waits for this is checked regularly.
+    with store.without_tracking():
+        return {each.spec.tier for each in _environments(context, None) if each.metadata.name == name}
+
+
+def _environments(context: ReadContext, stack: str | None) -> list[Environment]:
+    root = context.options.root_namespace
+    return [each for each in context.store.list(Environment, stack) if each.metadata.namespace != root]
+
+
+def _is_application(context: ReadContext, stack: str, name: str, anywhere: bool) -> bool:  # noqa: FBT001
+    # An application seldom stops being known, and whatever waits for one is checked regularly.
+    with context.store.without_tracking():
+        if name in context.store.applications(stack):
+            return True
+        environments = _environments(context, None if anywhere else stack)
+        has_run = any(name in names_ever_in(each) for each in environments)
+        return has_run or any(each == name for _, each in applications_of(context, environments))
+
+
+def _services(context: ReadContext, environment: Environment) -> Collection[str]:
+    """Those with a release, an entry, or a namespace there, unless they have left."""
+    store, meta = context.store, environment.metadata
+    namespaces = (n.name for n in store.namespaces_of(meta.namespace) if n.labels.get(ENVIRONMENT_LABEL) == meta.name)
+    names = {
+        *store.applications(meta.namespace),
+        *(environment.spec.applications or ()),
+        *applications_in(environment, namespaces),
+    }
+    return [name for name in names if service_of(environment, name).absence is None]
+
+
+def open_changes_of(context: ReadContext, release: Release) -> Iterator[ChangeRequest]:
+    """Those that deploy it, including bulk changes."""
+    store, stack, name = context.store, release.metadata.namespace, release.metadata.name
+    own = store.by_index(ChangeRequest, Index.CHANGES_OF_RELEASE, stack, name)
+    for listed in (*own, *(each for each, part in bulk_changes(context, stack) if part.spec.release == name)):
+        # Read it by name, too: the index alone does not track its status.
+        change = store.get(ChangeRequest, listed.metadata.namespace, listed.metadata.name) or listed
+        if is_open(change) and not change.spec.removes:
+            yield change
+
+
+def as_accepted(
+    context: ReadContext, release: Release, environment: str, found: Iterable[LostValues]
+) -> Iterator[LostValues]:
+    """The losses, each with who has accepted it according to the status of an open change."""
+    stack = release.metadata.namespace
+    for lost in found:
+        keys = {(environment, lost.name), (f"{stack}/{environment}", f"{stack}/{lost.name}")}
+        rows = (
+            row for each in (open_changes_of(context, release) if lost.name else ()) for row in each.status.undoes or ()
+        )
+        people = (row.accepted_by for row in rows if row.accepted_by and (row.environment, row.fix) in keys)
+        yield replace(lost, accepted_by=next(people, ""))

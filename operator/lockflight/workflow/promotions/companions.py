@@ -1,0 +1,54 @@
+"""Before a release of a group starts, the gates of the others are evaluated again: their status may be out of date."""
+
+from collections.abc import Mapping
+from contextlib import suppress
+from dataclasses import replace
+
+from lockflight.api.promotion import GateStatus
+from lockflight.policy.common.request import Request
+from lockflight.policy.common.verdicts import without_rechecks
+from lockflight.policy.gates import evaluate_all
+from lockflight.policy.promotions.gate_input import PartialInput, with_objects
+from lockflight.policy.releases.groups import Progress
+from lockflight.ports.errors import GoneError
+from lockflight.workflow.gates import gatherer
+from lockflight.workflow.gates.gatherer import Gathered
+from lockflight.workflow.promotions.phases import status_with_gates
+from lockflight.workflow.runtime.deps import Deps
+
+CheckedGates = Mapping[str, tuple[GateStatus, ...]]
+"""By the UID of the promotion."""
+
+
+async def check_companions(deps: Deps, snapshot: PartialInput) -> CheckedGates:
+    """The gates of those that still wait. Raises PortError.
+
+    For the first release of the group, all is read from the API server. Later, that would take quadratic time.
+    """
+    others = snapshot.objects.companions.others if snapshot.objects.companions else ()
+    has_begun = any(each.progress is Progress.DONE for each in others)
+    checked = {}
+    with deps.shared_reads.step():
+        for promotion in (each.promotion for each in others if each.promotion and each.progress is Progress.WAITING):
+            with suppress(GoneError):
+                read = (
+                    gatherer.gather_cached(deps, Request.of(promotion))
+                    if has_begun
+                    else gatherer.gather_in_step(deps, promotion)
+                )
+                theirs, now = (await read).snapshot, deps.clock.now()
+                verdicts = without_rechecks(evaluate_all(theirs, now), now)
+                checked[promotion.metadata.uid] = status_with_gates(promotion.status, theirs, verdicts).gates
+    return checked
+
+
+def with_checked_gates(read: Gathered, checked: CheckedGates) -> Gathered:
+    """What was read for a start. Whoever was not checked has no gates, and so keeps the group waiting."""
+    group = read.snapshot.objects.companions
+    if group is None:
+        return read
+    others = tuple(
+        replace(each, checked_gates=checked.get(each.promotion.metadata.uid, ())) if each.promotion else each
+        for each in group.others
+    )
+    return replace(read, snapshot=with_objects(read.snapshot, companions=replace(group, others=others)))

@@ -1,0 +1,78 @@
+"""Keep the logs of checks, and the log that explains a failure, before the rollback deletes its pod.
+
+Whatever a container has printed gets into a status only through ``keep_log``.
+"""
+
+import base64
+from contextlib import suppress
+from typing import Final
+
+from lockflight.api.address import namespace_in
+from lockflight.api.failure_log import FAILURE_LOGS, FailureLog, StoredLog
+from lockflight.api.promotion import Action
+from lockflight.policy.plans.adoption import withholds_secrets
+from lockflight.policy.plans.model import Ref
+from lockflight.policy.targets.health.failure_logs import stays_in_target
+from lockflight.ports.errors import PortError
+from lockflight.ports.kubernetes import ReadsLogs
+from lockflight.workflow.targets.deployers.failure_log import ContainerLog, read_failure_log
+from lockflight.workflow.targets.deployers.run import PlannedRun, Run, apply_options
+from lockflight.workflow.targets.deployers.start_problems import Awaited, read_start_problems
+
+LOG_LIMIT: Final = 4096
+"""Number of characters of a log that are kept."""
+
+
+async def keep_log(run: Run, log: str, *, key: str, title: str) -> tuple[str, StoredLog | None]:
+    """The masked end of a log for the status or, in a guarded namespace, where it is now. It is lost if that fails."""
+    text = log_tail(run.shown(log))
+    if not text or not stays_in_target(run.effective.spec.tier if run.effective else None, run.deps.options.guarded):
+        return text, None
+    with suppress(PortError):
+        await _store_in_target(run, key, f"{run.promotion.metadata.name}: {title}\n{text}\n")
+        return "", StoredLog(target=run.namespace, secret_key=key)
+    return "", None
+
+
+def log_tail(log: str) -> str:
+    """The end of a log, as much as status can hold, from the beginning of a line if possible."""
+    if len(log) <= LOG_LIMIT:
+        return log
+    end = log[-LOG_LIMIT + 2 :]
+    first, newline, complete_lines = end.partition("\n")
+    return f"…\n{complete_lines if newline and complete_lines else first}"
+
+
+async def keep_failure_log(run: Run) -> None:
+    """Put the log into the new status, or say there where it is. No error of this holds up the rollback."""
+    knows_secret_values = not (withholds_secrets(run.release) if isinstance(run, PlannedRun) else run.may_quote_secrets)
+    if not knows_secret_values or not isinstance(run.deps.target, ReadsLogs):
+        return
+    found = await _read(run) or run.log_of_job
+    if found is None:
+        return
+    log = FailureLog(pod=found.container.pod_name, container=found.container.name)
+    text, stored = await keep_log(run, found.text, key=run.application, title=f"container {log.container} of {log.pod}")
+    if text or stored:
+        log = log.with_fields(target=stored.target, secret_key=stored.secret_key) if stored else log
+        run.status = run.status.with_fields(failure_log=log.with_fields(text=text or None))
+
+
+async def _read(run: Run) -> ContainerLog | None:
+    action = "rollback" if run.promotion.spec.action is Action.ROLLBACK else "upgrade"
+    for component in (each for each in run.status.components if each.numbers):
+        unawaited = apply_options(run.effective).no_wait_for
+        awaited = Awaited(run.namespace, component.helm_release, action, no_wait_for=unawaited)
+        with suppress(PortError):
+            if found := await read_failure_log(run.deps, awaited, await read_start_problems(run.deps, awaited)):
+                return found
+    return None
+
+
+async def _store_in_target(run: Run, key: str, text: str) -> None:
+    """Each application and each of its checks has its own key, so that their logs do not replace each other."""
+    metadata = {"name": FAILURE_LOGS, "namespace": namespace_in(run.namespace)}
+    data = {key: base64.b64encode(text.encode()).decode()}
+    await run.fence()
+    await run.deps.target.apply_object(run.namespace, {"apiVersion": "v1", "kind": "Secret", "metadata": metadata})
+    await run.deps.target.patch_object(run.namespace, Ref("v1", "Secret", FAILURE_LOGS), {"data": data})

@@ -1,0 +1,277 @@
+"""Enter and end the phases of a promotion, build its status, and find out whether people revoked its permission."""
+
+from contextlib import suppress
+from datetime import datetime
+from typing import Any, Final
+
+from lockflight.api import reasons
+from lockflight.api.ballots import MAX_ROLES
+from lockflight.api.common import Condition, condition, merge
+from lockflight.api.configuration import ReturningValues
+from lockflight.api.next_steps import MAX_STEPS, Meaning
+from lockflight.api.promotion import (
+    Action,
+    ComponentStatus,
+    GateStatus,
+    HistoryEntry,
+    Phase,
+    PlannedComponentStatus,
+    PlanStatus,
+    Promotion,
+    PromotionStatus,
+    RemovedStatus,
+)
+from lockflight.api.rollbacks import MAX_SECRET_PATHS
+from lockflight.policy.audit.retention.in_use import is_active
+from lockflight.policy.calendar.freeze_overrides import aborting_freeze
+from lockflight.policy.changes.bulk import change_name_in_stack
+from lockflight.policy.common.verdicts import NamedVerdict, Verdict
+from lockflight.policy.gates import GATES, evaluate_all, gates_where
+from lockflight.policy.history.revisions import next_revision, rollback_revisions
+from lockflight.policy.plans.model import Plan, PlanProblem
+from lockflight.policy.plans.values.generated import generated_status
+from lockflight.policy.promotions.external_steps import cancel_verifications
+from lockflight.policy.promotions.gate_input import PartialInput
+from lockflight.policy.promotions.waves import end_waves
+from lockflight.policy.releases.routes.two_lines import route_of_promotion
+from lockflight.policy.steps.order import for_status
+from lockflight.policy.targets.clusters.outage import CLUSTER_PROBLEMS
+from lockflight.ports.errors import UnreachableError
+from lockflight.ports.operator import Severity
+from lockflight.workflow.audit import trail
+from lockflight.workflow.gates import gatherer
+from lockflight.workflow.runtime.deps import Deps
+from lockflight.workflow.runtime.status import truncate, write_status
+
+_GATES_DECIDED_BY_PEOPLE: Final = gates_where(lambda gate: gate.stops_deployment)
+_REVOCATION_REASONS: Final = frozenset(reason for gate in GATES.values() for reason in gate.revocations)
+_NOT_A_REVOCATION: Final = (
+    reasons.CANNOT_EVALUATE,
+    reasons.PLAN_MISSING,
+    reasons.PLAN_CHANGED,
+    reasons.APPROVAL_EXPIRED,
+    reasons.SCHEDULE_ENDED,
+)
+
+
+async def end_promotion(
+    deps: Deps, promotion: Promotion, phase: Phase, reason: str, message: str, *, status: PromotionStatus | None
+) -> None:
+    """Write the final status, and report it as event, metric and audit record.
+
+    Raises ConflictError if the promotion changed since this was decided.
+    """
+    now, generation = deps.clock.now(), promotion.metadata.generation
+    final = finished_status(status or promotion.status, phase, reason, message, now, generation=generation)
+    written = await write_status(deps, promotion, final, guarded=True)
+    severity = Severity.NORMAL if phase is Phase.SUCCEEDED else Severity.WARNING
+    deps.events.emit(promotion, severity, phase.value, message)
+    deps.metrics.count(
+        "promotion_transitions_total",
+        stack=promotion.metadata.namespace,
+        environment=promotion.spec.environment_ref.name,
+        phase=phase.value,
+    )
+    await trail.seal_promotion(deps, written)
+
+
+async def permission_revoked(deps: Deps, promotion: Promotion) -> str | None:
+    """Evaluate the gates again after a Helm action. Returns what people revoked, or None to continue.
+
+    Time does not stop what has begun: neither the end of a schedule does, nor a freeze unless it says Abort. A
+    rollback is never stopped halfway. Raises PortError.
+    """
+    if promotion.rolls_back:
+        return None
+    read = await gatherer.gather_fresh(deps, promotion)
+    plan, now = read.snapshot.observed.plan, deps.clock.now()
+    if isinstance(plan, PlanProblem) and plan.reason in CLUSTER_PROBLEMS:
+        # Nothing is known about the target, so nothing was revoked either. The promotion is resumed later.
+        raise UnreachableError(plan.message)
+    freeze = aborting_freeze(read.snapshot, now)
+    if freeze is not None:
+        return freeze
+    skipped = promotion.status.authorization.skipped if promotion.status.authorization else ()
+    for row in evaluate_all(read.snapshot, now):
+        verdict = row.verdict
+        revoked = (
+            row.gate in _GATES_DECIDED_BY_PEOPLE and verdict.reason not in _NOT_A_REVOCATION
+        ) or verdict.reason in _REVOCATION_REASONS
+        # An emergency skips nothing while its plan is in doubt, but what it lacked at its start was not taken back.
+        skip = GATES[row.gate].skip
+        was_skipped = skip is not None and skip.owed_as in skipped and verdict.reason in skip.reasons
+        if revoked and not verdict.open and not was_skipped:
+            return f"gate {row.gate} closed: {verdict.with_command}"
+    return None
+
+
+def enter_phase(status: PromotionStatus, phase: Phase, now: datetime, message: str) -> PromotionStatus:
+    """The status in ``phase``, with a new entry in its history; unchanged if it is in that phase already."""
+    if status.phase is phase:
+        return status
+    entry = HistoryEntry(phase=phase, at=now, message=truncate(message, 512))
+    entered = status.with_fields(phase=phase, history=(*status.history, entry))
+    # Once it has started, each phase is news for its environment and its release. ``protect`` frees it afterward.
+    return entered.with_fields(in_use=status.execution is not None or is_active(entered))
+
+
+def finished_status(
+    status: PromotionStatus, phase: Phase, reason: str, message: str, now: datetime, *, generation: int
+) -> PromotionStatus:
+    """The status of a promotion that has ended in ``phase``."""
+    ended = enter_phase(status, phase, now, message)
+    execution = ended.execution.with_fields(finished_at=now) if ended.execution else None
+    taken_back = execution is not None and execution.remediation in ("Rollback", "Uninstall", "None")
+    return ended.with_fields(
+        waves=end_waves(ended.waves, taken_back=taken_back),
+        observed_generation=generation,
+        conditions=progress_conditions(
+            ended,
+            phase is Phase.SUCCEEDED,
+            reason,
+            message,
+            # kstatus has no other way to say that whatever waits for it must not continue.
+            stalled=phase is not Phase.SUCCEEDED,
+            generation=generation,
+            now=now,
+        ),
+        execution=execution,
+        verification=cancel_verifications(ended.verification, now),
+        finished_at=now,
+        waits_for=None,
+        forecast=None,
+    )
+
+
+def progress_conditions(  # noqa: PLR0913
+    status: PromotionStatus,
+    succeeded: bool | None,  # noqa: FBT001
+    reason: str,
+    message: str,
+    *,
+    stalled: bool = False,
+    generation: int,
+    now: datetime,
+) -> tuple[Condition, ...]:
+    """The conditions Succeeded, Reconciling, and Stalled. ``stalled``: it will never succeed; waiting does not
+    count."""
+    parts = [
+        condition(reasons.SUCCEEDED, succeeded, reason, message, generation=generation, now=now),
+        condition(reasons.RECONCILING, succeeded is None, reason, message, generation=generation, now=now),
+        condition(reasons.STALLED, stalled, reason, message, generation=generation, now=now),
+    ]
+    return merge(status.conditions, parts)
+
+
+def status_with_gates(
+    status: PromotionStatus, snapshot: PartialInput, verdicts: tuple[NamedVerdict, ...], now: datetime | None = None
+) -> PromotionStatus:
+    """The status with the verdict of every gate and the plan. With ``now``, also with the route."""
+    if now is not None:
+        # A label in Helm's storage may be no version. Gate Version is closed then, and says so.
+        with suppress(ValueError):
+            status = status.with_fields(route=route_of_promotion(snapshot, verdicts, now))
+    if snapshot.release is not None:
+        is_adoption = snapshot.release.spec.adopts is not None and snapshot.request.action is Action.DEPLOY
+        status = status.with_fields(adoption=is_adoption or None)
+    if status.execution is None and not snapshot.request.current_values:
+        found = (each.observed.returning_values for each in snapshot.in_each_cluster)
+        returning = next((each for each in found if isinstance(each, ReturningValues)), None)
+        way = snapshot.observed.plan.rollback if isinstance(snapshot.observed.plan, Plan) else None
+        if returning is not None and not (way is not None and way.drops_secrets):
+            returning = returning.without_secrets()
+        status = status.with_fields(returning_values=returning)
+    gates = tuple(
+        GateStatus(
+            name=v.gate,
+            outcome=v.verdict.outcome,
+            reason=v.verdict.reason,
+            meaning=Meaning.to_store(v.verdict.reason),
+            message=truncate(v.verdict.message, 4096),
+            retry_at=v.verdict.retry_at,
+            polled=v.verdict.polled or None,
+            evidence=v.verdict.evidence[:64] or None,
+            blockers=v.verdict.blockers[:MAX_STEPS] or None,
+            behind_blockers=v.verdict.is_behind_blockers or None,
+            steps=for_status(v.verdict.steps),
+            **_missing_approvals(snapshot, v.verdict),
+        ).with_fields(freezes=v.verdict.freezes)
+        for v in verdicts
+    )
+    if isinstance(snapshot.observed.plan, Plan):
+        removals = snapshot.observed.removals if isinstance(snapshot.observed.removals, tuple) else None
+        return status.with_fields(
+            gates=gates, plan=plan_status(snapshot.observed.plan).with_fields(removals=removals or None)
+        )
+    # Between two clusters, the plan says what was deployed to the first one.
+    return status.with_fields(gates=gates, plan=status.plan if status.waves else None)
+
+
+def _missing_approvals(snapshot: PartialInput, verdict: Verdict) -> dict[str, Any]:
+    """The fields of a gate's status that say which change waits for whom."""
+    if snapshot.change is None or verdict.reason not in (reasons.APPROVALS_MISSING, reasons.PLAN_CHANGED):
+        return {}
+    roles = verdict.roles[:MAX_ROLES]
+    return {"change": change_name_in_stack(snapshot.change, snapshot.stack), "roles": roles}
+
+
+def plan_status(plan: Plan) -> PlanStatus:
+    """The plan in the form in which status shows it."""
+    return PlanStatus(
+        digest=plan.digest,
+        digest_version=plan.digest_version,
+        secrets_digest=plan.secrets_digest or None,
+        namespace=plan.namespace,
+        rollback=plan.rollback,
+        components=tuple(
+            PlannedComponentStatus(
+                name=c.name,
+                chart_digest=c.chart_digest,
+                values_digest=c.values_digest,
+                manifest_digest=c.manifest_digest,
+                values_from=c.values_from[:40],
+                unstable=c.unstable,
+                generated=generated_status(c),
+                secret_paths=c.secret_paths if 0 < len(c.secret_paths) <= MAX_SECRET_PATHS else None,
+            ).with_fields(images=c.images, other_images=c.other_images or None)
+            for c in plan.components
+        ),
+        removes=tuple(
+            RemovedStatus(
+                helm_release=r.helm_release,
+                revision=r.revision,
+                release=r.release or None,
+                version=r.version or None,
+                release_digest=r.release_digest or None,
+                plan=r.plan or None,
+                gone=r.is_gone or None,
+            )
+            for r in plan.removes
+        ),
+    )
+
+
+def initial_components(snapshot: PartialInput, plan: Plan) -> tuple[ComponentStatus, ...]:
+    """The components before anything is applied, each with the verified revision to return to."""
+    if plan.removes and snapshot.release is not None:
+        prefix = f"{snapshot.release.spec.application}-"
+        return tuple(
+            ComponentStatus(
+                name=r.helm_release.removeprefix(prefix),
+                helm_release=r.helm_release,
+                previous_revision=r.revision,
+                state="Pending",
+            )
+            for r in plan.removes
+        )
+    return_to = {} if snapshot.request.action is Action.ROLLBACK else rollback_revisions(snapshot)
+    return tuple(
+        ComponentStatus(
+            name=c.name,
+            helm_release=c.helm_release,
+            previous_revision=return_to.get(c.helm_release, 0),
+            made=(next_revision(snapshot.observed.revisions, c.helm_release),),
+            state="Pending",
+        )
+        for c in plan.components
+    )

@@ -1,0 +1,1 @@
+"""Releases: their status, their route, and the releases that they depend on."""

@@ -1,0 +1,88 @@
+"""Find the releases that a promotion has to wait for, in the store. Does no I/O."""
+
+from collections.abc import Mapping
+from dataclasses import replace
+from functools import partial
+
+from lockflight.api.changerequest import ChangeRequest
+from lockflight.api.environment import Environment
+from lockflight.api.promotion import Action
+from lockflight.api.release import Release
+from lockflight.policy.promotions.gate_input import PartialInput
+from lockflight.policy.promotions.waves import environment_targets
+from lockflight.policy.releases.fixes.undoing import stands_in_for
+from lockflight.policy.releases.groups import (
+    Companion,
+    Companions,
+    Progress,
+    can_wait_for_others,
+    find_companion,
+    group_of,
+    own_names,
+)
+from lockflight.policy.releases.versions import version_order
+from lockflight.workflow.runtime.keys import Index
+from lockflight.workflow.runtime.store import Store
+
+
+def companions_of(store: Store, s: PartialInput) -> Companions | None:
+    """None if the promotion waits for nobody: it is in no group, has begun, or its release runs there already."""
+    change, release, environment = s.change, s.release, s.environment
+    if change is None or release is None or environment is None or not can_wait_for_others(change):
+        return None
+    if s.request.action is not Action.DEPLOY or s.request.has_begun:
+        return None
+    listed = store.by_index(ChangeRequest, Index.CHANGES_TOGETHER, s.stack, environment.metadata.name)
+    changes = [change, *(each for each in listed if each.metadata.uid != change.metadata.uid)]
+    # The release's status may not say yet whose place it takes.
+    replaced = [change.spec.replaces.release] if change.spec.replaces else []
+    own = {*own_names(release, s.objects.releases_by_name), *replaced}
+    names = group_of(own, change.spec.together or (), changes)
+    if names <= own:
+        return None
+    releases = {name: store.get(Release, s.stack, name) for name in sorted(names)}
+    unknown = {
+        name: next((each for each in changes if name in (each.spec.together or ())), change).metadata.name
+        for name, found in releases.items()
+        if found is None and name not in own
+    }
+    by_version = sorted(filter(None, releases.values()), key=lambda each: version_order(each.spec.version))
+    # An older list may still name a version that is live, which must not stand in for the one that waits.
+    highest = {each.spec.application: each for each in by_version}
+    return _with_progress(store, environment, release.spec.application, highest, unknown)
+
+
+def _with_progress(
+    store: Store, environment: Environment, application: str, named: Mapping[str, Release], unknown: Mapping[str, str]
+) -> Companions | None:
+    stack, name = environment.metadata.namespace, environment.metadata.name
+    promotions = {
+        each: [p for p in store.promotions_of(stack, each) if p.spec.environment_ref.name == name] for each in named
+    }
+    # Only what never changes is used: application, version, and requirements.
+    with store.without_tracking():
+        releases = {each.metadata.name: each for each in store.list(Release, stack)}
+    targets = environment_targets(environment, [p for own in promotions.values() for p in own], releases)
+    stands_in = partial(stands_in_for, environment=name)
+    found = {
+        each: find_companion(
+            release, releases, promotions[each], [row for row in targets if row.application == each], stands_in
+        )
+        for each, release in sorted(named.items())
+    }
+    own = found.pop(application, None)
+    if own is not None and own.progress is Progress.DONE:
+        return None
+    return Companions(
+        others=tuple(_with_current_release(store, each) for each in found.values()),
+        unknown=unknown,
+        is_retry=own is not None and own.is_retry,
+        running={row.application: releases[row.release] for row in targets if row.release in releases},
+        unverified=frozenset(row.application for row in targets if row.verified_at is None),
+    )
+
+
+def _with_current_release(store: Store, companion: Companion) -> Companion:
+    """Read with tracking, so that a hold on it, or the end of one, is noticed at once."""
+    meta = companion.release.metadata
+    return replace(companion, release=store.get(Release, meta.namespace, meta.name) or companion.release)

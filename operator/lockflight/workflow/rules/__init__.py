@@ -1,0 +1,1 @@
+"""Environments, freezes, calendars, standard changes, and change systems: their approval and their status."""

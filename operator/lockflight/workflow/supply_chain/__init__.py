@@ -1,0 +1,1 @@
+"""Signatures, scans, and what the connector reads on Git servers."""

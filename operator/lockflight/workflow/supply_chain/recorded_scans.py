@@ -1,0 +1,23 @@
+"""Adds what the audit trail knows about images whose scans went away with a Release."""
+
+from collections.abc import Iterable, Mapping
+
+from lockflight.api.release import Release
+from lockflight.policy.supply_chain.scans.judgment import digests_without_scans
+from lockflight.policy.supply_chain.scans.keeping import image_subject, recorded_scans
+from lockflight.workflow.runtime.deps import Deps
+
+
+async def with_recorded_scans(
+    deps: Deps, release: Release, images: Iterable[str], siblings: Mapping[str, Release]
+) -> Release:
+    """A copy to judge. Without it, an emergency would skip known findings as a missing scan.
+
+    Raises PortError and UnreadableRecordError.
+    """
+    scans = list(release.status.scans or ())
+    for digest in digests_without_scans(images, release, siblings):
+        subject = image_subject(release.metadata.namespace, digest)
+        if record := await deps.audit.rule(subject.kind, subject.namespace, subject.name):
+            scans += recorded_scans(record.spec)
+    return release.with_fields(status=release.status.with_fields(scans=tuple(scans) or None))

@@ -1,0 +1,1 @@
+"""Targets: their access, their clusters, their deployers, and what runs there."""

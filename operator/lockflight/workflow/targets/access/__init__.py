@@ -1,0 +1,1 @@
+"""Who may write in a target, whether the guard works, and what was written past it."""

@@ -1,0 +1,67 @@
+"""Read the log of the container that explains a failure."""
+
+from collections.abc import Sequence
+from contextlib import suppress
+from dataclasses import dataclass
+
+from lockflight.api.common import Manifest
+from lockflight.policy.history.revisions import newest_revision
+from lockflight.policy.plans.model import Ref
+from lockflight.policy.targets.drift.facts import PodProblem
+from lockflight.policy.targets.health.failure_logs import (
+    FailingContainer,
+    first_failing_container,
+    secrets_named_by,
+    values_of,
+)
+from lockflight.ports.errors import PortError
+from lockflight.ports.kubernetes import ReadsLogs
+from lockflight.workflow.plans.rendering import redact
+from lockflight.workflow.runtime.deps import Deps
+from lockflight.workflow.targets.deployers.start_problems import Awaited
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class ContainerLog:
+    """``text`` is without the values of the Secrets of the pod and of its revision."""
+
+    container: FailingContainer
+    text: str
+
+
+async def read_failure_log(
+    deps: Deps,
+    awaited: Awaited,
+    problems: Sequence[PodProblem],
+    *,
+    only_failed_jobs: bool = False,
+    only_jobs: bool = False,
+) -> ContainerLog | None:
+    """None if no container explains the problems, or if its log cannot be read or masked."""
+    target, namespace = deps.target, awaited.namespace
+    if not isinstance(target, ReadsLogs):
+        return None
+    with suppress(PortError):
+        pods = (await target.live(namespace, (), pods=True)).pods
+        failing = first_failing_container(problems, pods, awaited.refs or ())
+        if failing is None or (only_failed_jobs and not (failing.has_failed and failing.belongs_to_job)):
+            return None
+        # In a pod that is being deleted, only the sidecars may still run.
+        if only_jobs and (not failing.belongs_to_job or failing.pod["metadata"].get("deletionTimestamp")):
+            return None
+        text = await target.container_log(namespace, failing.pod_name, failing.name, previous=failing.has_restarted)
+        secrets = [{"values": values_of(each)} for each in await _secrets(deps, awaited, failing.pod)]
+        return ContainerLog(container=failing, text=redact(text, secrets)) if text else None
+    return None
+
+
+async def _secrets(deps: Deps, awaited: Awaited, pod: Manifest) -> list[Manifest]:
+    """Those of hooks may be deleted by now, so the revision is read, too."""
+    namespace, names = awaited.namespace, dict.fromkeys(secrets_named_by(pod.get("spec")))
+    secrets: list[Manifest] = []
+    for name in names:
+        # One at a time: a list would have all of Helm's storage.
+        secrets += (await deps.target.live(namespace, [Ref("v1", "Secret", name)], pods=False)).objects.values()
+    revision = newest_revision(await deps.helm.revisions(namespace, None), awaited.helm_release)
+    recorded = revision and await deps.helm.recorded(namespace, awaited.helm_release, revision.revision)
+    return secrets + [obj for obj in (recorded.objects if recorded else ()) if obj.get("kind") == "Secret"]

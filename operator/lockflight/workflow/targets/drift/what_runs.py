@@ -1,0 +1,57 @@
+"""Tell what runs of each component after an action has stopped halfway."""
+
+from collections.abc import Mapping, Sequence
+
+from lockflight.api.common import Manifest
+from lockflight.api.running import MAX_RUNNING, RunningComponent
+from lockflight.policy.history.running_revisions import settled_revision
+from lockflight.policy.plans.model import Ref, Revision
+from lockflight.policy.plans.versions import describe_versions, live_versions
+from lockflight.policy.targets.drift.facts import is_temporary, ref_of
+from lockflight.ports.errors import RefusedError
+from lockflight.workflow.targets.deployers.run import Run
+
+
+async def describe_what_runs(run: Run) -> str:
+    """The version of each component. Where Helm did not finish, the live objects tell. Raises PortError."""
+    history, parts = run.target_history, []
+    planned = (each.helm_release for each in run.status.components)
+    unverified = (each.helm_release for each in run.status.left or ())
+    for name in sorted({*planned, *unverified}):
+        revisions = history.in_place(name)
+        if not revisions:
+            parts.append(f"{name} is not installed")
+        elif settled := settled_revision(revisions, name):
+            parts.append(f"{name} {_version(settled)}")
+        else:
+            parts.append(f"{name} is incomplete ({describe_versions(*await _read(run, revisions), run.namespace)})")
+    return ", ".join(parts)
+
+
+async def with_live_versions(run: Run, component: RunningComponent) -> RunningComponent:
+    """The component with the versions of its objects, if an unfinished action left another one. Raises PortError."""
+    revisions = [each for each in run.target_history.in_place(component.helm_release) if each.version]
+    if len({each.version for each in revisions}) <= 1:
+        return component
+    found = live_versions(*await _read(run, revisions), run.namespace)
+    return component if set(found) <= {component.version} else component.with_fields(live_versions=found[:MAX_RUNNING])
+
+
+async def _read(
+    run: Run, revisions: Sequence[Revision]
+) -> tuple[Sequence[tuple[str, Sequence[Manifest]]], Mapping[Ref, Manifest]]:
+    """The version and the manifests of each revision, and the live objects."""
+    deps, namespace = run.deps, run.namespace
+    try:
+        records = [(each, await deps.revision_cache.recorded(deps.helm, namespace, each)) for each in revisions]
+        versions = [(_version(each), recorded.objects if recorded else ()) for each, recorded in records]
+        refs = {ref_of(obj, namespace): None for _, objects in versions for obj in objects if not is_temporary(obj)}
+        live = await deps.target.live(namespace, tuple(refs), pods=False)
+    except RefusedError:
+        # That the deployer must not touch a kind may be why it has failed.
+        return [(_version(each), ()) for each in revisions], {}
+    return versions, live.objects
+
+
+def _version(revision: Revision) -> str:
+    return revision.version.replace("_", "+") or f"at revision {revision.revision}, which no promotion made"
