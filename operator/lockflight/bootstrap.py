@@ -54,7 +54,7 @@ from lockflight.handlers.watch import Intake, Resync
 from lockflight.memory import files
 from lockflight.policy.approvals.persons import Persons
 from lockflight.policy.audit.backup.format import DIGEST_KEY
-from lockflight.policy.audit.backup.schedule import Schedule
+from lockflight.policy.audit.backup.schedule import BackupSchedule
 from lockflight.policy.audit.limits.usage import Capacity
 from lockflight.policy.audit.retention.plan import Periods
 from lockflight.policy.common.digests import canonical_digest
@@ -282,7 +282,7 @@ async def operator(settings: Settings, lost: Callable[[], None], judged_by: Cloc
             archiver,
             _backup_key(settings, deps.options.secrets_key),
             settings.restoring,
-            Schedule(timedelta(seconds=settings.backup_seconds)),
+            BackupSchedule(timedelta(seconds=settings.backup_seconds)),
             partial(_chart_values, settings, deps.options.secrets_key),
             old_backups=_old_backups(settings, archive),
         )

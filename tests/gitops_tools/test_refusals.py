@@ -19,7 +19,7 @@ from lockflight.devcluster.state import CommandFailedError
 from lockflight.policy.plans.model import PlanProblem, pin_user
 from lockflight.policy.targets.deployers import argocd, flux
 from lockflight.policy.targets.deployers.artifact import build_artifact
-from lockflight.policy.targets.deployers.objects import Failed, Patch, Request, Site
+from lockflight.policy.targets.deployers.objects import ApplyRequest, Failed, Patch, Site
 from tests.integration.admission.attacks_pins import OTHER, SERVER
 from tests.unit.charts.helm import template
 from tests.waiting import eventually
@@ -80,10 +80,10 @@ class Pinned:
         artifact, clock = build_artifact(self._site, [obj], {}), SystemClock()
         client = RegistryClient(clock, Logins(clock, self._folder / "no-logins.json"), [self.cluster.registry])
         asyncio.run(push_artifact(client, self._repository, artifact))
-        eventually(lambda: self._step(Request(self._repository, artifact.digest, version)), f"version {version}")
+        eventually(lambda: self._step(ApplyRequest(self._repository, artifact.digest, version)), f"version {version}")
         return artifact.digest
 
-    def _step(self, request: Request) -> bool:
+    def _step(self, request: ApplyRequest) -> bool:
         user = f"--as={pin_user(self.target)}"
         listed = {
             kind: [json.loads(self.kubectl("get", kind.plural, self.name, "-o", "json", user))]

@@ -3,7 +3,7 @@
 from datetime import timedelta
 
 from lockflight.connector.importer import IMPORT_INTERVAL
-from lockflight.policy.audit.backup.orders import State
+from lockflight.policy.audit.backup.orders import OrderState
 from lockflight.workflow.targets.access.selftest import check_everything
 from tests.fakes import FakeHelm
 from tests.simulation.judge.model import FINAL, PRODUCTION, UAT, Place, Release
@@ -169,7 +169,7 @@ class Events(People):
     async def back_up(self) -> str:
         await self.up_to_date()
         answer = await self.stage.back_up()
-        self.model.expect(11, "a backup", answer.state is State.DONE, f"the backup has failed: {answer.message}")
+        self.model.expect(11, "a backup", answer.state is OrderState.DONE, f"the backup has failed: {answer.message}")
         self._backup = {name: (c.edition, {*c.editors}, c.held_at) for name, c in self.model.changes.items()}
         self._releases_in_backup = {v: each for v, each in self.model.releases.items() if self._release(v)}
         return "petra makes a backup"
@@ -184,12 +184,12 @@ class Events(People):
         await self.install()
         self._apply_troubles()
         answer = await stage.restore()
-        if answer.state is not State.DONE:
+        if answer.state is not OrderState.DONE:
             # It asks for the last version of a freeze that was edited since the backup.
             for freeze in freezes:
                 await stage.create("FreezeWindow", freeze["metadata"]["name"], freeze["spec"], by="petra")
             answer = await stage.restore()
-        model.expect(11, "a restore", answer.state is State.DONE, f"the restore has failed: {answer.message}")
+        model.expect(11, "a restore", answer.state is OrderState.DONE, f"the restore has failed: {answer.message}")
         self._forget_what_was_lost()
         return "the hub is lost, and restored from the backup"
 

@@ -215,7 +215,7 @@ class MemoryStage(HubStage):
         return Archiver(self.world.process.deps, trail, self._archive)
 
     async def _order(self, order_key: str, answer_key: str, *, restoring: bool) -> orders.Answer:
-        order = orders.Order("petra", str(self.model.moment()), orders.LATEST)
+        order = orders.BackupOrder("petra", str(self.model.moment()), orders.LATEST)
         await self._manifests.annotate_namespace(ROOT, {order_key: str(order)})
         await BackupOrders(self.world.process.deps, self._manifests, self._archiver(), FakeKey(), restoring).round()
         return orders.parse_answer(self.cluster.annotations[ROOT][answer_key])

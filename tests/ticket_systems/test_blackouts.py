@@ -69,7 +69,7 @@ async def test_a_lifted_freeze_only_comes_back_with_the_next_failure(rig):
 
 async def test_upgrade_check_says_what_will_close(rig):
     def found():
-        installation = upgrade.Installation(
+        installation = upgrade.InstalledVersion(
             root=ROOT, stored=[(each.dump(), each) for each in rig.fake.cluster.everything()]
         )
         findings = upgrade.findings(installation, "1.0.0", START)

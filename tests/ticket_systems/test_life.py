@@ -5,7 +5,7 @@ from datetime import datetime, timedelta
 import pytest
 
 from lockflight.api.environment import Environment
-from lockflight.policy.changes.unauthorized import Finding
+from lockflight.policy.changes.unauthorized import UnauthorizedWrite
 from lockflight.ports.errors import ConflictError, RefusedError
 from lockflight.workflow.targets.access.unauthorized import record_findings
 from tests.ticket_stand_ins import for_standard_changes, is_jira
@@ -167,7 +167,9 @@ async def test_an_unauthorized_change_opens_a_ticket(rig):
     await rig.step()
     environment = rig.fake.process.store.get(Environment, "payments", "production")
     for what in ("image differs", "replicas differ"):
-        await record_findings(rig.fake.process.deps, environment, "payments", [Finding("Deployment/app", what, "eve")])
+        await record_findings(
+            rig.fake.process.deps, environment, "payments", [UnauthorizedWrite("Deployment/app", what, "eve")]
+        )
         await rig.run(20)
     (number,) = rig.people.numbers()
     assert "image differs" in rig.description(number)

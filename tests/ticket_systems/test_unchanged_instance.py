@@ -5,7 +5,7 @@ from datetime import timedelta
 import pytest
 
 from lockflight.api.environment import Environment
-from lockflight.policy.changes.unauthorized import Finding
+from lockflight.policy.changes.unauthorized import UnauthorizedWrite
 from lockflight.workflow.targets.access.unauthorized import record_findings
 from tests.ticket_systems.rig import CONTROL, approved
 from tests.ticket_systems.test_life import finished
@@ -129,7 +129,9 @@ async def test_an_open_task_is_named_once(rig, tells_conditions):
 async def test_the_ticket_of_an_unauthorized_change_is_approved_into_its_review(rig):
     await rig.step()
     environment = rig.fake.process.store.get(Environment, "payments", "production")
-    await record_findings(rig.fake.process.deps, environment, "payments", [Finding("Deployment/app", "image", "eve")])
+    await record_findings(
+        rig.fake.process.deps, environment, "payments", [UnauthorizedWrite("Deployment/app", "image", "eve")]
+    )
     await rig.run(10)
     (number,) = rig.people.numbers()
     rig.people.approve(number, "alice")

@@ -12,7 +12,7 @@ from lockflight.policy.audit.backup.orders import (
     RESTORE_ANSWER,
     RESTORE_ORDER,
     Answer,
-    Order,
+    BackupOrder,
     parse_answer,
 )
 from lockflight.policy.audit.record_comparison import ActualState, Deployed, compare
@@ -102,13 +102,13 @@ class Hub(FakeWorld):
         return BackupOrders(deps, self.manifests, self.archiver(), self.key, restoring, chart_values=values)
 
     async def back_up(self) -> Answer:
-        return await self._ask(BACKUP_ORDER, BACKUP_ANSWER, Order("cron", f"{next(_ids)}"), restoring=False)
+        return await self._ask(BACKUP_ORDER, BACKUP_ANSWER, BackupOrder("cron", f"{next(_ids)}"), restoring=False)
 
     async def restore(self, name: str = LATEST, *, dry_run: bool = False, restoring: bool = True) -> Answer:
-        order = Order("petra", f"{next(_ids)}", name, dry_run)
+        order = BackupOrder("petra", f"{next(_ids)}", name, dry_run)
         return await self._ask(RESTORE_ORDER, RESTORE_ANSWER, order, restoring=restoring)
 
-    async def _ask(self, order_key: str, answer_key: str, order: Order, *, restoring: bool) -> Answer:
+    async def _ask(self, order_key: str, answer_key: str, order: BackupOrder, *, restoring: bool) -> Answer:
         await self.manifests.annotate_namespace(ROOT, {order_key: str(order)})
         await self.orders(restoring=restoring).round()
         answer = parse_answer(self.cluster.annotations[ROOT][answer_key])

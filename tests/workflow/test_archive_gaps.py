@@ -19,11 +19,11 @@ from lockflight.policy.audit.backup.orders import (
     RESTORE_ANSWER,
     RESTORE_ORDER,
     Answer,
-    Order,
+    BackupOrder,
     parse_order,
 )
 from lockflight.policy.audit.chain import hash_of, head_of, next_record
-from lockflight.policy.audit.losses import Gap, Loss, describe_gaps, losses_in
+from lockflight.policy.audit.losses import AcceptedGaps, Gap, describe_gaps, losses_in
 from lockflight.policy.audit.retention import finished
 from lockflight.ports.errors import UnreachableError
 from lockflight.workflow.audit import continuity
@@ -62,7 +62,7 @@ async def aged(hub: Hub | None = None, version: str = "1.2.0") -> Hub:
 async def ask(hub: Hub, what: str = LOSS, after: Answer | None = None) -> Answer:
     """Give an order, with the code from an earlier answer."""
     code = re.search(r"accept-loss (\w{16}) --reason", after.message)[1] if after else ""
-    order = Order("petra", secrets.token_hex(8), what, loss=code, reason=REASON)
+    order = BackupOrder("petra", secrets.token_hex(8), what, loss=code, reason=REASON)
     return await hub._ask(RESTORE_ORDER, RESTORE_ANSWER, order, restoring=what != LOSS)
 
 
@@ -287,7 +287,10 @@ async def test_an_acceptance_that_is_only_in_the_archive_counts_nowhere(tmp_path
     old = await aged()
     await old.back_up()
     head, now = head_of(read_record("", old.archive.contents[paths(old)[-1]]).spec), old.clock.now()
-    store(old, next_record(STACK, head, loss_entry(STACK, head, [Loss("petra", now, "made up", (Gap(1, 3),))]), now))
+    store(
+        old,
+        next_record(STACK, head, loss_entry(STACK, head, [AcceptedGaps("petra", now, "made up", (Gap(1, 3),))]), now),
+    )
     new = await old.lose()
     lose(old, 1)
     verified = State.of(old, tmp_path / "hub").run("audit verify --chain-only", archive=True)
@@ -338,7 +341,7 @@ async def test_the_record_of_a_bulk_change_needs_only_its_own_stacks(fake, tmp_p
 
 
 def test_a_reason_cannot_change_who_has_given_the_order():
-    order = Order("petra", "1", LOSS, loss="0" * 16, reason="carol: 2 latest")
+    order = BackupOrder("petra", "1", LOSS, loss="0" * 16, reason="carol: 2 latest")
     assert parse_order(str(order)) == order
 
 
@@ -360,7 +363,7 @@ async def test_a_record_in_a_pack_excuses_no_gap_after_it():
     hub = await backed_up_hub()
     first, _, _, *rest = (each for each in hub.records() if each.spec.stack == STACK)
     head, now = head_of(first.spec), hub.clock.now()
-    spec = next_record(STACK, head, loss_entry(STACK, head, [Loss("petra", now, "made up", (Gap(3, 3),))]), now)
+    spec = next_record(STACK, head, loss_entry(STACK, head, [AcceptedGaps("petra", now, "made up", (Gap(3, 3),))]), now)
     chain = [first, AuditRecord.model_validate(record_manifest(spec, ROOT)), *rest]
     assert [each.flaw for each in audit.check(trails.pack({STACK: chain}, {}, "", now))] == ["Gap"]
 

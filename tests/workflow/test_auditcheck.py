@@ -14,7 +14,7 @@ from lockflight.insight.audit.population import recorded_changes
 from lockflight.policy.audit import chain
 from lockflight.policy.audit.chain import Flaw
 from lockflight.policy.audit.record_comparison import ActualState, Deployed, compare
-from lockflight.policy.changes.unauthorized import Finding
+from lockflight.policy.changes.unauthorized import UnauthorizedWrite
 from lockflight.policy.plans.model import HelmStatus, Revision
 from lockflight.workflow.targets.access.unauthorized import record_findings
 from tests.unit.policy.test_audit import changed
@@ -39,7 +39,7 @@ async def world() -> FakeWorld:
         await fake.settle()
         await fake.sign_off(promotion, "carol")
         await fake.settle()
-    by_hand = Finding("Deployment/app", "image differs", "eve", "7")
+    by_hand = UnauthorizedWrite("Deployment/app", "image differs", "eve", "7")
     environment = fake.process.store.get(Environment, "payments", "production")
     assert environment is not None
     await record_findings(fake.process.deps, environment, "payments", [by_hand])

@@ -13,7 +13,7 @@ from lockflight.api.common import API_VERSION
 from lockflight.insight.audit.packs import rules_on
 from lockflight.policy.audit.archive import LEGAL_HOLD_PREFIX, RESTORE_PREFIX, record_path, restore_order
 from lockflight.policy.audit.backup.format import backup_path
-from lockflight.policy.audit.backup.orders import SNAPSHOT, State
+from lockflight.policy.audit.backup.orders import SNAPSHOT, OrderState
 from lockflight.policy.audit.chain import head_of
 from lockflight.ports.errors import UnreachableError
 from tests.fakes.manifests import FakeKey
@@ -33,7 +33,7 @@ async def old() -> Hub:
 async def restored(old: Hub, **how) -> tuple[Hub, str]:
     new = await old.lose(**how)
     answer = await new.restore(SNAPSHOT if "snapshot" in how else "latest")
-    assert answer.state is State.DONE, answer.message
+    assert answer.state is OrderState.DONE, answer.message
     await new.resume()
     return new, "\n".join(answer.notes)
 
@@ -102,7 +102,7 @@ async def test_a_second_backup_in_the_same_second_is_not_taken_for_tampering(old
     await old.edit("ChangeRequest", CHANGE, title="second")
     assert "in the same second, so the name is taken: try again" in (await old.back_up()).message
     await old.advance(seconds=1)
-    assert (await old.back_up()).state is State.DONE
+    assert (await old.back_up()).state is OrderState.DONE
 
 
 async def test_a_restored_hub_can_be_lost_again(old: Hub) -> None:
@@ -188,7 +188,7 @@ async def test_a_rule_that_changed_later_has_to_be_applied_first(old: Hub) -> No
     assert "Environment payments/production changed after the backup" in (await new.restore()).message
 
     await new.edit("Environment", "production", soak="24h")
-    assert (await new.restore()).state is State.DONE
+    assert (await new.restore()).state is OrderState.DONE
     await new.resume()
     assert (await new.raw("Environment", "production"))["spec"]["soak"] == "24h"
     assert (await new.status("Environment", "production"))["targets"][0]["version"] == "1.0.0"
@@ -224,7 +224,7 @@ async def test_the_version_in_force_is_restored_unless_it_was_replaced(old: Hub,
 
     new = await old.lose()
     await new.edit("Environment", "production", soak=soak)
-    assert (await new.restore()).state is State.DONE
+    assert (await new.restore()).state is OrderState.DONE
     await new.resume()
     promotion = await new.promote(NEXT, "production")
     await new.settle()
@@ -263,7 +263,7 @@ async def test_bad_input_is_refused_before_anything_is_written(old: Hub) -> None
         spoil(new, path)
         before = new.cluster.all_raw()
         answer = await new.restore()
-        assert (answer.state, answer.unfinished) == (State.FAILED, "")
+        assert (answer.state, answer.unfinished) == (OrderState.FAILED, "")
         assert cause in answer.message
         assert new.cluster.all_raw() == before
 
@@ -282,14 +282,14 @@ async def test_a_legal_hold_is_not_lifted_by_a_restore(old: Hub) -> None:
     new = await old.lose()
     assert "lockflight audit hold payments" in (await new.restore()).message
     new.cluster.annotations[ROOT] |= hold
-    assert (await new.restore()).state is State.DONE
+    assert (await new.restore()).state is OrderState.DONE
 
 
 async def test_a_dry_run_writes_nothing(old: Hub) -> None:
     new = await old.lose()
     before = new.cluster.all_raw()
     answer = await new.restore(dry_run=True)
-    assert (answer.state, new.cluster.all_raw()) == (State.DONE, before)
+    assert (answer.state, new.cluster.all_raw()) == (OrderState.DONE, before)
     assert answer.notes == (await new.restore()).notes != ()
 
 
@@ -297,7 +297,7 @@ async def test_a_complete_restore_is_not_repeated(old: Hub) -> None:
     new, _ = await restored(old)
     await new.attest(NEXT, "unit-tests", "Failed")
     before = new.cluster.all_raw()
-    assert ((await new.restore()).state, new.cluster.all_raw()) == (State.DONE, before)
+    assert ((await new.restore()).state, new.cluster.all_raw()) == (OrderState.DONE, before)
 
 
 async def test_an_interrupted_restore_pauses_the_operator_and_can_be_run_again(old: Hub) -> None:
@@ -313,10 +313,10 @@ async def test_an_interrupted_restore_pauses_the_operator_and_can_be_run_again(o
                 raise UnreachableError("the API server is gone")
 
         new.manifests.before_write = write
-        if (await new.restore()).state is State.DONE:
+        if (await new.restore()).state is OrderState.DONE:
             break
         assert await new.orders().is_paused()
-        assert (await new.restore()).state is State.DONE
+        assert (await new.restore()).state is OrderState.DONE
         assert not await new.orders().is_paused()
         identities = [{(o.metadata.uid, o.metadata.generation) for o in hub.cluster.everything()} for hub in (old, new)]
         assert identities[0] == identities[1]
@@ -349,7 +349,7 @@ async def test_a_restore_lifts_no_freeze_whose_lift_waited(old: Hub) -> None:
 
     new = await old.lose()
     await new.create("FreezeWindow", "audit", edited)
-    assert (await new.restore()).state is State.DONE
+    assert (await new.restore()).state is OrderState.DONE
     await new.resume()
     promotion = await new.promote(NEXT, "production")
     await new.settle()

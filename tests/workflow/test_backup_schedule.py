@@ -17,8 +17,8 @@ from lockflight.handlers.watch import Intake
 from lockflight.insight.audit.queries import Observed
 from lockflight.policy.audit.archive import LEGAL_HOLD_PREFIX
 from lockflight.policy.audit.backup.format import DIGEST_KEY, FOLDER
-from lockflight.policy.audit.backup.orders import BACKUP_ANSWER, Answer, State, parse_answer
-from lockflight.policy.audit.backup.schedule import Schedule
+from lockflight.policy.audit.backup.orders import BACKUP_ANSWER, Answer, OrderState, parse_answer
+from lockflight.policy.audit.backup.schedule import BackupSchedule
 from lockflight.policy.audit.record_comparison import ActualState
 from lockflight.ports.errors import RefusedError, UnreachableError
 from lockflight.workflow.audit.backup.old_backups import OldBackups
@@ -36,7 +36,7 @@ async def hub() -> Hub:
 
 async def started(hub: Hub, **changes) -> BackupOrders:
     """Of a new process with hourly backups."""
-    orders = replace(hub.orders(), **{"schedule": Schedule(timedelta(hours=1))} | changes)
+    orders = replace(hub.orders(), **{"schedule": BackupSchedule(timedelta(hours=1))} | changes)
     await orders.round()
     return orders
 
@@ -111,7 +111,7 @@ async def test_expired_backups_except_the_newest_make_room_on_a_full_volume(hub:
 
 
 async def test_without_a_schedule_only_orders_count(hub: Hub) -> None:
-    orders = await started(hub, schedule=Schedule())
+    orders = await started(hub, schedule=BackupSchedule())
     assert await after(hub, orders, 600) == 0
     await hub.back_up()
     await orders.round()
@@ -129,7 +129,7 @@ async def test_the_age_grows_while_the_archive_is_down_also_after_a_restart(hub:
     assert await after(hub, await started(hub), 1) == 0
     orders = await started(hub)
     assert (await after(hub, orders, 1), age(orders)) == (0, pytest.approx(420, abs=1))
-    assert (last_attempt(hub).state, last_attempt(hub).message) == (State.FAILED, "the archive does not answer")
+    assert (last_attempt(hub).state, last_attempt(hub).message) == (OrderState.FAILED, "the archive does not answer")
     hub.archive.problem = None
     assert [await after(hub, orders, minutes) for minutes in (4, 1)] == [0, 1]
 
@@ -150,7 +150,7 @@ async def test_a_hub_that_lacks_the_archived_records_adds_no_backup(hub: Hub, ki
     await after(new, orders, 1)
     assert "payments that this hub lacks" in last_attempt(new).message
     assert snapshot or age(orders) == math.inf
-    assert (await new.back_up()).state is State.FAILED
+    assert (await new.back_up()).state is OrderState.FAILED
     assert new.archive.contents == before
 
 
@@ -168,7 +168,7 @@ async def test_an_unreadable_record_fails_the_backup_and_is_named(hub: Hub, dama
         "AuditRecord", hub.cluster.raw("AuditRecord", ROOT, name)
     )
     before, answer = backups(hub), await hub.back_up()
-    assert (answer.state, backups(hub)) == (State.FAILED, before)
+    assert (answer.state, backups(hub)) == (OrderState.FAILED, before)
     assert f"unreadable record (payments: {name} " in answer.message
 
 
@@ -216,7 +216,7 @@ async def test_a_dry_run_names_everything_that_is_lacking_at_once(hub: Hub) -> N
     hub.cluster.annotations[ROOT] |= hold
     await hub.archiver().round()
     hub.chart_values = {DIGEST_KEY: "a", "registryCredentials.secretName": "b", "identities": "c", "same": "d"}
-    assert (await hub.back_up()).state is State.DONE
+    assert (await hub.back_up()).state is OrderState.DONE
 
     new = await hub.lose()
     await new.edit("Environment", "uat", valuesFrom=sources)
@@ -242,7 +242,7 @@ async def test_a_dry_run_names_everything_that_is_lacking_at_once(hub: Hub) -> N
     new.cluster.annotations[ROOT] |= hold
     new.cluster.refused["get", "Secret"] = RefusedError("forbidden")
     answer = await new.restore(dry_run=True)
-    assert answer.state is State.DONE, "what can be added later stops no restore"
+    assert answer.state is OrderState.DONE, "what can be added later stops no restore"
     for advice in ("notifications.secretNames", "connector.secretNames", "clusters.secretNames", "lockflight-stack"):
         assert advice in "\n".join(answer.notes)
 
@@ -265,7 +265,7 @@ async def test_the_trail_verifies_right_after_a_restore_if_all_clusters_answered
     new = await hub.lose()
     await new.watch()
     new.clusters.clusters["prod"].problem = problem
-    assert (await new.restore()).state is State.DONE
+    assert (await new.restore()).state is OrderState.DONE
     chain = [record for record in new.records() if record.spec.stack == "payments"]
     findings = check_chain("payments", chain, Observed(ActualState())).findings
     assert [finding.message.partition(":")[0] for finding in findings] == (

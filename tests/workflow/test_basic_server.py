@@ -7,7 +7,7 @@ import pytest
 
 from lockflight.api.reviews import Reviews
 from lockflight.connector.source_reading import read_source
-from lockflight.policy.supply_chain.reviews.chain import History
+from lockflight.policy.supply_chain.reviews.chain import CommitHistory
 from lockflight.policy.supply_chain.reviews.commits import judge_commits
 from lockflight.ports.git_servers import GitServer, PullRequest
 from tests.real_git import RealServer
@@ -72,7 +72,7 @@ async def test_every_commit_is_listed_and_none_without_a_review_passes(tmp_path,
     work = Work(repository, seed)
     work.play(work.random.sample((*HONEST, *SLIPS), 6))
     request = request_for(repository).with_fields(branches=("main", "develop"))
-    chain = History(await read_source(basic(server), request)).chain(repository.first)
+    chain = CommitHistory(await read_source(basic(server), request)).chain(repository.first)
     judged = judge_commits(chain.added, Reviews(exempt=("bot",)), request.branches)
     assert judged.keys() == set(repository.added(repository.first, request.revision))
     with_changes = (judged[commit] for commit in work.unreviewed if not judged[commit].merge.clean)

@@ -9,7 +9,7 @@ from lockflight.api.reviews import Reviews, SourceRequest
 from lockflight.connector.source_reading import read_source
 from lockflight.connector.sources import PATIENCE
 from lockflight.policy.supply_chain.reviews.approval import is_exempt_author
-from lockflight.policy.supply_chain.reviews.chain import History
+from lockflight.policy.supply_chain.reviews.chain import CommitHistory
 from lockflight.policy.supply_chain.reviews.commits import judge_commits
 from lockflight.ports.errors import UnreachableError
 from lockflight.ports.git_servers import UnprocessableError
@@ -76,7 +76,7 @@ async def test_a_build_of_develop_does_not_hide_its_direct_push_from_a_later_ran
     build = await read_source(server, request)
     merged = merge(repository, "develop", approver="lee")
     request = SourceRequest(revision=merged, refs=("refs/heads/main",), since=(pushed, repository.first), **asked)
-    merges = History(await read_source(server, request, others=[build]), [build]).chain(repository.first).added
+    merges = CommitHistory(await read_source(server, request, others=[build]), [build]).chain(repository.first).added
     assert judge_commits(merges, Reviews(), asked["branches"])[pushed].verdict.state == "Unreviewed"
 
 
@@ -310,7 +310,7 @@ async def test_a_resumed_reading_knows_who_pushed_a_commit_first(tmp_path):
     whole = await read_source(server, request_for(repository))
     begun = whole.ranges[0].with_fields(merges=whole.ranges[0].merges[:1])
     resumed = await read_source(server, request_for(repository), whole.with_fields(ranges=(begun,), joins=()))
-    merges = History(resumed).chain(repository.first).added
+    merges = CommitHistory(resumed).chain(repository.first).added
     assert "rita is an author" in judge_commits(merges, Reviews(), ["main"])[pushed].verdict.problem
 
 

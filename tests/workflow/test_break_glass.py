@@ -6,7 +6,7 @@ import pytest
 
 from lockflight.api.changerequest import ChangeRequest
 from lockflight.api.environment import Environment
-from lockflight.policy.changes.unauthorized import MAX_FINDINGS, Finding
+from lockflight.policy.changes.unauthorized import MAX_FINDINGS, UnauthorizedWrite
 from lockflight.policy.targets.access.guard import BreakGlassSession, TargetNamespace
 from lockflight.workflow.targets.access import unauthorized
 from tests.workflow.world import PRODUCTION, FakeWorld
@@ -49,7 +49,7 @@ def records(world: FakeWorld) -> list[str]:
 async def test_findings_that_do_not_fit_into_one_record_continue_in_the_next_and_are_recorded_once(
     world: FakeWorld,
 ) -> None:
-    many = [Finding(f"ConfigMap c{number}", "data differs") for number in range(MAX_FINDINGS + 6)]
+    many = [UnauthorizedWrite(f"ConfigMap c{number}", "data differs") for number in range(MAX_FINDINGS + 6)]
     for step in ("found", "found again", "reviewed"):
         for name in records(world) if step == "reviewed" else ():
             await world.review(name)

@@ -13,7 +13,7 @@ from lockflight.api.identities import Identities
 from lockflight.connector import content
 from lockflight.insight.approvals import agenda, brief
 from lockflight.policy.audit.chain import IDENTITIES_KIND, IDENTITIES_NAME, chart_values_changed
-from lockflight.policy.changes.unauthorized import Finding
+from lockflight.policy.changes.unauthorized import UnauthorizedWrite
 from lockflight.ports.errors import UnreachableError
 from lockflight.workflow.targets.access.unauthorized import record_findings
 from tests.workflow import hubs
@@ -307,7 +307,7 @@ async def test_a_modification_by_hand_and_an_image_that_an_emergency_left_unsign
     world.artifact_signatures.sign(await provenance.chart_of(world, release), pem=provenance.KEY)
     await emergency(bank, release)
     environment = Environment.model_validate(await world.raw("Environment", "production"))
-    by_hand = Finding("Deployment/payments-app", "replicas is 5", "hank")
+    by_hand = UnauthorizedWrite("Deployment/payments-app", "replicas is 5", "hank")
     await record_findings(world.process.deps, environment, "payments", [by_hand])
 
     assert exceptions(await bank.report()) == [

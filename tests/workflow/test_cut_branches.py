@@ -4,7 +4,7 @@ import pytest
 
 from lockflight.api.reviews import Reviews
 from lockflight.connector.source_reading import read_source
-from lockflight.policy.supply_chain.reviews.chain import History
+from lockflight.policy.supply_chain.reviews.chain import CommitHistory
 from lockflight.policy.supply_chain.reviews.commits import judge_commits
 from tests.real_git import RealServer
 from tests.workflow.test_branching import merge, request_for
@@ -21,7 +21,7 @@ async def unreviewed(server):
     """A second release of the commit, which relies on the reading of the first, has to find the same."""
     request = request_for(repository := server.create()).with_fields(branches=("main", "develop"))
     first, found = await read_source(server, request), []
-    for history in (History(first), History(await read_source(server, request, others=[first]), [first])):
+    for history in (CommitHistory(first), CommitHistory(await read_source(server, request, others=[first]), [first])):
         chain = history.chain(repository.first)
         judged = judge_commits(chain.added, Reviews(), request.branches, undoing=chain.undoing)
         assert judged.keys() == set(repository.added(repository.first, request.revision))
@@ -108,5 +108,5 @@ async def test_a_fast_forward_that_was_read_from_its_middle_hides_no_revert_from
     reverted = repository.merge(opened, "fast-forward")
     merge(repository, "develop")
     request = request_for(repository).with_fields(branches=("main", "develop"), since=(fixed, repository.first))
-    history = History(await read_source(server, request))
+    history = CommitHistory(await read_source(server, request))
     assert [history.chain(since).undoing for since in request.since] == [(reverted,)] * 2

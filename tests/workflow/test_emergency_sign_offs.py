@@ -7,7 +7,7 @@ import pytest
 from lockflight.api.environment import Environment
 from lockflight.insight.rules.process.conflicts import find_conflicts
 from lockflight.insight.rules.process.rules import Process
-from lockflight.insight.upgrade.findings import Installation, findings
+from lockflight.insight.upgrade.findings import InstalledVersion, findings
 from tests.workflow.played_once import played_once
 from tests.workflow.world import PRODUCTION, ROOT, SMOKE, UAT, FakeWorld
 
@@ -198,7 +198,7 @@ async def test_the_checks_say_where_it_skips_and_where_it_stops(
 ) -> None:
     world = await stack(uat, production)
     rules, now = [each for each in await world.objects() if isinstance(each, Environment)], world.clock.now()
-    installation = Installation(root=ROOT, stored=[(each.dump(), each) for each in rules])
+    installation = InstalledVersion(root=ROOT, stored=[(each.dump(), each) for each in rules])
     listed = [each.subject for each in findings(installation, "1.0.0", now) if each.reason == "SkipsEarlierSignOffs"]
     assert listed == ["Environment uat"] * changes
     notes = [each.rule for each in find_conflicts(Process(rules, ROOT, now), None) if "system-test" in each.message]

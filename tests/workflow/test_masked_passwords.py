@@ -3,7 +3,7 @@
 import pytest
 
 from lockflight.api.auditrecord import AuditAction
-from lockflight.policy.audit.backup.orders import State
+from lockflight.policy.audit.backup.orders import OrderState
 from lockflight.policy.audit.retention import finished
 from tests.workflow.hubs import Hub
 from tests.workflow.retention import as_folder, prune
@@ -40,7 +40,7 @@ async def test_a_restore_needs_the_real_password_of_a_rule_that_changed_after_th
         await new.edit("Environment", "uat", values=values)
         assert "with the real secrets in place of their masks" in (await new.restore()).message
     await new.edit("Environment", "uat", values={"password": "hunter2"})
-    assert (await new.restore()).state is State.DONE
+    assert (await new.restore()).state is OrderState.DONE
 
 
 async def test_an_archived_release_gets_its_password_from_one_that_stays(

@@ -4,7 +4,7 @@ import json
 import re
 
 from lockflight.api.environment import Environment
-from lockflight.policy.changes.unauthorized import Finding
+from lockflight.policy.changes.unauthorized import UnauthorizedWrite
 from lockflight.workflow.targets.access.unauthorized import record_findings
 from tests.workflow.bank import BOARD, Bank
 
@@ -71,7 +71,7 @@ async def test_minutes_list_the_reviews_of_the_day() -> None:
     await bank.approve_rules()
     environment = bank.process.store.get(Environment, "payments", "production")
     assert environment is not None
-    by_hand = Finding("Deployment/payments-app", "env QUEUE_LIMIT was added", "hank", "7")
+    by_hand = UnauthorizedWrite("Deployment/payments-app", "env QUEUE_LIMIT was added", "hank", "7")
     await record_findings(bank.process.deps, environment, "payments", [by_hand])
     await bank.until("2026-12-08", 15)
     await bank.review("unauthorized-production-payments", "rhea")

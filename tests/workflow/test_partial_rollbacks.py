@@ -2,7 +2,7 @@
 
 import pytest
 
-from lockflight.insight.upgrade.findings import Installation, findings
+from lockflight.insight.upgrade.findings import InstalledVersion, findings
 from tests.workflow.test_covered_releases import deploy
 from tests.workflow.world import PRODUCTION, ROOT, SMOKE, FakeWorld
 
@@ -70,7 +70,7 @@ async def test_an_upgrade_lists_an_approved_rollback_whose_plan_may_change(world
     await approved(world, "back", "payments-1.0.0", "Manual")
     await approved(world, "successor", await world.release("1.2.0"))
 
-    installation = Installation(root=ROOT, stored=[(each.dump(), each) for each in await world.objects()])
+    installation = InstalledVersion(root=ROOT, stored=[(each.dump(), each) for each in await world.objects()])
 
     found = findings(installation, "0.5.0", world.clock.now())
     assert [each.subject for each in found if each.reason == "PlanChanged"] == ["ChangeRequest back"]

@@ -8,7 +8,7 @@ from typing import Any
 
 import pytest
 
-from lockflight.insight.upgrade.findings import Installation, findings
+from lockflight.insight.upgrade.findings import InstalledVersion, findings
 from lockflight.ports.helm import HelmJob, Rendered, RenderError
 from tests.workflow.test_standard import CONTROLLED, OTHER_IMAGE, approve
 from tests.workflow.world import IMAGE, ROOT, FakeWorld
@@ -237,7 +237,7 @@ async def test_risk_and_approvers_see_a_change_beside_a_generated_password(fake:
 
 
 def upgrade_concerns(fake: FakeWorld) -> list[str]:
-    installed = Installation(root=ROOT, stored=[(each.dump(), each) for each in fake.cluster.everything()])
+    installed = InstalledVersion(root=ROOT, stored=[(each.dump(), each) for each in fake.cluster.everything()])
     return [each.message for each in findings(installed, "9.0.0", fake.clock.now()) if each.reason == "NotChecked"]
 
 

@@ -6,7 +6,7 @@ from typing import Final
 
 from lockflight.api.auditrecord import AuditAction
 from lockflight.api.environment import Environment
-from lockflight.policy.changes.unauthorized import Finding
+from lockflight.policy.changes.unauthorized import UnauthorizedWrite
 from lockflight.workflow.audit.helm_comparison import RecordComparer
 from lockflight.workflow.audit.trail import AuditTrail
 from lockflight.workflow.targets.access.unauthorized import record_findings
@@ -99,7 +99,7 @@ async def test_the_bank_example_plays_a_quarter() -> None:
     # Somebody changes production by hand, through emergency access.
     environment = bank.process.store.get(Environment, "payments", "production")
     assert environment is not None
-    by_hand = Finding("Deployment/payments-app", "env QUEUE_LIMIT was added", "hank", "7")
+    by_hand = UnauthorizedWrite("Deployment/payments-app", "env QUEUE_LIMIT was added", "hank", "7")
     await record_findings(bank.process.deps, environment, "payments", [by_hand])
     await bank.settle()
     assert "Found: Deployment/payments-app" in bank.read("cab", "agenda").stdout

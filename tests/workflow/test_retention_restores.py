@@ -7,7 +7,7 @@ import pytest
 from lockflight.api.auditrecord import AuditAction
 from lockflight.policy.audit import release_records
 from lockflight.policy.audit.archive import RESTORE_PREFIX, restore_order
-from lockflight.policy.audit.backup.orders import State
+from lockflight.policy.audit.backup.orders import OrderState
 from lockflight.policy.audit.chain import head_of
 from lockflight.policy.audit.retention import finished
 from lockflight.ports.errors import UnreachableError
@@ -49,7 +49,7 @@ async def test_a_restore_from_before_a_removal_opens_no_gate(monkeypatch) -> Non
     assert {*old, "payments-1.3.0"}.isdisjoint(hub.names("Release") | hub.names("Promotion"))
 
     hub = await hub.lose()
-    assert (await hub.restore()).state is State.DONE
+    assert (await hub.restore()).state is OrderState.DONE
     await hub.resume()
     assert old <= hub.names("Release") | hub.names("Promotion")
     assert "payments-1.3.0" not in hub.names("Release")

@@ -8,7 +8,7 @@ import pytest
 
 from lockflight.api.auditrecord import AuditAction
 from lockflight.api.reviews import ReviewedRange, SourceReading
-from lockflight.policy.supply_chain.reviews.chain import History
+from lockflight.policy.supply_chain.reviews.chain import CommitHistory
 from lockflight.ports.errors import UnreachableError
 from tests.workflow.played_once import played_once
 from tests.workflow.reviews import URL, GitWorld
@@ -77,7 +77,7 @@ async def test_ranges_are_joined_read_once_and_sealed_before_the_deployment(git:
     assert applied.spec.action is AuditAction.APPLIED
     sealed = {each.spec.facts.get("digest"): each.spec.facts.get("reading") for each in earlier}
     first, *others = (SourceReading.model_validate(sealed[digest]) for digest in recorded(git).readings)
-    assert list(History(first, others).chain(running).added_commits) == git.repository.with_own(*commits)
+    assert list(CommitHistory(first, others).chain(running).added_commits) == git.repository.with_own(*commits)
 
 
 async def test_the_claim_of_the_pipeline_is_not_enough(git: GitWorld) -> None:

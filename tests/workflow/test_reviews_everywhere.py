@@ -7,7 +7,7 @@ from datetime import timedelta
 import pytest
 
 from lockflight.api.auditrecord import AuditAction
-from lockflight.policy.audit.backup.orders import State
+from lockflight.policy.audit.backup.orders import OrderState
 from lockflight.ports.git_servers import RateLimitError, Repository
 from tests.fakes.git_server import FakeGitServer
 from tests.waiting import MAX_WAIT
@@ -152,7 +152,7 @@ async def test_a_restored_hub_keeps_its_readings() -> None:
 
     new = git.world = await old.lose()
     await new.create("Environment", "production", ENVIRONMENTS["production"] | {"entry": git.entry()})
-    assert (answer := await new.restore()).state is State.DONE, answer.message
+    assert (answer := await new.restore()).state is OrderState.DONE, answer.message
     await new.resume()
     git.sources, git.server.error = git.start(), DOWN
     assert await deploy(git, release, "Uninstall") == "Succeeded"

@@ -9,7 +9,7 @@ from lockflight.api.environment import Environment
 from lockflight.api.promotion import Promotion
 from lockflight.api.release import Release
 from lockflight.policy.audit.due_entries import hold_entry
-from lockflight.policy.changes.unauthorized import Finding
+from lockflight.policy.changes.unauthorized import UnauthorizedWrite
 from lockflight.ports.errors import RefusedError
 from lockflight.workflow.audit.trail import seal_promotion
 from lockflight.workflow.targets.access.unauthorized import record_findings
@@ -279,7 +279,7 @@ async def unauthorized(world: FakeWorld) -> None:
     environment = world.process.store.get(Environment, "payments", "production")
     assert environment is not None
     await record_findings(
-        world.process.deps, environment, "payments", [Finding("Deployment/app", "image differs", "eve", "7")]
+        world.process.deps, environment, "payments", [UnauthorizedWrite("Deployment/app", "image differs", "eve", "7")]
     )
     await world.settle()
 

@@ -13,9 +13,9 @@ from lockflight.api.environment import Environment
 from lockflight.insight.audit import queries as audit_view
 from lockflight.insight.audit.population import recorded_changes, unused_tickets
 from lockflight.insight.changes import view as change_view
-from lockflight.policy.audit.backup.orders import State
+from lockflight.policy.audit.backup.orders import OrderState
 from lockflight.policy.changes.tickets import checked_url
-from lockflight.policy.changes.unauthorized import Finding
+from lockflight.policy.changes.unauthorized import UnauthorizedWrite
 from lockflight.policy.notifications.news import news_item
 from lockflight.workflow.targets.access.unauthorized import record_findings
 from tests.asking import requests_of
@@ -355,12 +355,16 @@ async def test_an_unauthorized_change_has_one_ticket_whose_approval_does_not_end
     await fake.settle()
     environment = fake.process.store.get(Environment, fake.stack, "production")
     assert environment is not None
-    await record_findings(fake.process.deps, environment, "payments", [Finding("Deployment/app", "image", "eve")])
+    await record_findings(
+        fake.process.deps, environment, "payments", [UnauthorizedWrite("Deployment/app", "image", "eve")]
+    )
     await fake.settle()
     (change,) = (each for each in await fake.objects() if isinstance(each, ChangeRequest))
     connector = Connector(fake, change.metadata.name)
     await connector.open()
-    await record_findings(fake.process.deps, environment, "payments", [Finding("Deployment/app", "replicas", "eve")])
+    await record_findings(
+        fake.process.deps, environment, "payments", [UnauthorizedWrite("Deployment/app", "replicas", "eve")]
+    )
     await connector.read(**READY)
     assert (connector.status["phase"], len(connector.status["findings"])) == ("Review", 2)
     assert connector.status["tickets"][0]["generation"] == fake.cluster.raw(*connector.place)["metadata"]["generation"]
@@ -390,7 +394,7 @@ async def test_a_restored_change_keeps_its_ticket_and_needs_a_new_reading() -> N
     await old.back_up()
     new = await old.lose()
     await new.edit("Environment", "production", changeControl=CONTROL)
-    assert (await new.restore("latest")).state is State.DONE
+    assert (await new.restore("latest")).state is OrderState.DONE
     await new.resume()
     connector = Connector(new, "chg-1.1.0")
     await connector.report()

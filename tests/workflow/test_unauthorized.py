@@ -5,13 +5,13 @@ import pytest
 from lockflight.api.change_records import Review
 from lockflight.api.changerequest import ChangeRequest
 from lockflight.api.environment import Environment
-from lockflight.policy.changes.unauthorized import Finding
+from lockflight.policy.changes.unauthorized import UnauthorizedWrite
 from lockflight.workflow.targets.access.unauthorized import record_findings
 from tests.workflow.faults import Killed, Strike
 from tests.workflow.world import PRODUCTION, FakeWorld
 
-IMAGE = Finding("Deployment/payments-app", "image differs", "eve")
-SCALE = Finding("Deployment/payments-app", "replicas differ")
+IMAGE = UnauthorizedWrite("Deployment/payments-app", "image differs", "eve")
+SCALE = UnauthorizedWrite("Deployment/payments-app", "replicas differ")
 RECORD = "unauthorized-production-payments"
 
 
@@ -23,7 +23,7 @@ async def world() -> FakeWorld:
     return made
 
 
-async def found(world: FakeWorld, *findings: Finding) -> None:
+async def found(world: FakeWorld, *findings: UnauthorizedWrite) -> None:
     environment = world.process.store.get(Environment, "payments", "production")
     assert environment is not None
     await record_findings(world.process.deps, environment, "payments", findings)

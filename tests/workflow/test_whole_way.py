@@ -9,7 +9,7 @@ import pytest
 
 from lockflight.api.auditrecord import AuditAction
 from lockflight.api.deployer import Deployer, tool_in
-from lockflight.policy.audit.backup.orders import State
+from lockflight.policy.audit.backup.orders import OrderState
 from lockflight.policy.audit.record_comparison import ActualState, Deployed, compare
 from lockflight.policy.targets.deployers.objects import Site
 from lockflight.policy.targets.drift.facts import ref_of
@@ -289,7 +289,7 @@ async def test_a_restored_hub_deploys_nothing_and_can_roll_back_through_a_new_ar
     await world.back_up()
     new = await world.lose()
     answer = await new.restore()
-    assert answer.state is State.DONE, answer.message
+    assert answer.state is OrderState.DONE, answer.message
     await new.resume()
     assert (new.tools.pin_users, await new.said("board")) == (set(), "APPLICATION PRODUCTION payments 1.1.0 (drift)")
     await new.said("audit", "verify")

@@ -7,7 +7,7 @@ from yarl import URL
 
 from lockflight.adapters.answers import Answer
 from lockflight.adapters.logins import Login
-from lockflight.adapters.registry_client import REFUSALS, Connection, RegistryClient
+from lockflight.adapters.registry_client import REFUSALS, RegistryClient, RegistryConnection
 from lockflight.api.schema import at, read_json
 from lockflight.policy.targets.deployers.artifact import MANIFEST_TYPE, Artifact, blob_digest
 from lockflight.policy.targets.deployers.objects import one_line
@@ -28,7 +28,9 @@ async def push_artifact(client: RegistryClient, repository: str, artifact: Artif
 
 
 class _Upload:
-    def __init__(self, client: RegistryClient, connection: Connection, login: Login, host: str, path: str) -> None:
+    def __init__(
+        self, client: RegistryClient, connection: RegistryConnection, login: Login, host: str, path: str
+    ) -> None:
         self._client = client
         self._connection = connection
         self._login = login

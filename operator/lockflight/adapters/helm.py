@@ -34,13 +34,13 @@ from lockflight.adapters.process import Finished, finish_despite_cancellation
 from lockflight.adapters.target import PodLogs
 from lockflight.adapters.tool_revisions import ToolRevisions
 from lockflight.policy.history.revisions import changed_revision_message, helm_lock_message
-from lockflight.policy.plans.approved_objects import Difference
+from lockflight.policy.plans.approved_objects import DifferenceFromPlan
 from lockflight.policy.plans.cluster_scoped import ClusterKinds
 from lockflight.policy.plans.definitions import is_definition
 from lockflight.policy.plans.gone_kinds import without_kinds
 from lockflight.policy.plans.hooks import hook_events, runs_a_test, with_helm_hooks
 from lockflight.policy.plans.model import PROMOTION_LABEL, HelmStatus, Revision, deployer_user
-from lockflight.policy.plans.repair import Repair
+from lockflight.policy.plans.repair import DriftRepair
 from lockflight.ports.charts import CacheError, ChartError
 from lockflight.ports.errors import PortError, RefusedError
 from lockflight.ports.helm import DEFAULT_OPTIONS, ApplyOptions, HelmJob, HelmOutcome, HelmResult, Recorded, Rendered
@@ -593,7 +593,7 @@ class _Approval:
     """Compares what the Helm engine is about to apply with what was approved."""
 
     job: HelmJob
-    difference: Difference | None = None
+    difference: DifferenceFromPlan | None = None
     objects: Sequence[Mapping[str, Any]] = ()
 
     def refuse(self, objects: Sequence[Mapping[str, Any]]) -> str | None:
@@ -633,7 +633,7 @@ def _engine_args(options: ApplyOptions, apis: str) -> Sequence[str]:
     return (f"--apis={apis}", *ignore, *deletions, *kept, *hooks, *left_out, *unawaited, *_repair_args(options.repair))
 
 
-def _repair_args(repair: Repair | None) -> Sequence[str]:
+def _repair_args(repair: DriftRepair | None) -> Sequence[str]:
     if repair is None:
         return ()
     spared = (f"--spare={json.dumps(each.for_engine)}" for each in repair.spared)

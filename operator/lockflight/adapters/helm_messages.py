@@ -7,7 +7,7 @@ from pathlib import Path
 
 from lockflight.adapters.process import Finished
 from lockflight.api.common import format_duration, shown
-from lockflight.policy.plans.approved_objects import Difference
+from lockflight.policy.plans.approved_objects import DifferenceFromPlan
 from lockflight.policy.promotions.pruning import describe_kept
 from lockflight.ports.helm import HelmOutcome, HelmResult
 
@@ -81,7 +81,7 @@ def with_kept_definitions(result: HelmResult) -> HelmResult:
     return replace(result, message=result.message + note, summary=result.summary and result.summary + note)
 
 
-def unapproved_result(difference: Difference) -> HelmResult:
+def unapproved_result(difference: DifferenceFromPlan) -> HelmResult:
     """Nothing was applied. The difference may contain secret values, but its explanation does not."""
     advice = (
         "nothing was applied, because the chart renders this depending on what it finds in the cluster (lookup) or on "

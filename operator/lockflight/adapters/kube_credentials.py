@@ -10,7 +10,7 @@ from functools import partial
 from pathlib import Path
 
 from lockflight.adapters import network
-from lockflight.adapters.kube_logins import Login, RenewedLogin, gcp_login, oidc_login, run_plugin
+from lockflight.adapters.kube_logins import PluginLogin, RenewedLogin, gcp_login, oidc_login, run_plugin
 from lockflight.adapters.kubeconfig_files import MAX_BYTES, Kubeconfig
 from lockflight.api.text import NotTextError, text_of
 from lockflight.memory import files as bounded
@@ -98,7 +98,7 @@ class Credentials:
             _load_certificate(context, certificate, self._user)
         return context
 
-    def _way_to_log_in(self, kubeconfig: Kubeconfig, now: Callable[[], datetime]) -> Callable[[], Login] | None:
+    def _way_to_log_in(self, kubeconfig: Kubeconfig, now: Callable[[], datetime]) -> Callable[[], PluginLogin] | None:
         if self._user.provider == "oidc":
             return partial(oidc_login, kubeconfig, now)
         if self._user.provider == "gcp":

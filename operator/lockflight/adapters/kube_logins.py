@@ -31,7 +31,7 @@ _IMPORT_LOCK: Final = threading.Lock()
 
 
 @dataclass(frozen=True, slots=True)
-class Login:
+class PluginLogin:
     """What a plugin or a provider answered."""
 
     user: Mapping[str, str] = field(repr=False)
@@ -42,7 +42,7 @@ class Login:
 class RenewedLogin:
     """Keeps a login valid. Raises PortError if that fails and no valid one is left."""
 
-    def __init__(self, log_in: Callable[[], Login], now: Callable[[], datetime], *, is_session: bool) -> None:
+    def __init__(self, log_in: Callable[[], PluginLogin], now: Callable[[], datetime], *, is_session: bool) -> None:
         """Logs in. A command renews after half of the lifetime, which leaves time for further attempts.
 
         A session, such as that of the pages, renews late and pauses after failures: each attempt may open a browser.
@@ -86,7 +86,7 @@ class RenewedLogin:
         return self._paused_until is not None and self._now() < self._paused_until
 
 
-def run_plugin(plugin: Mapping[str, Any], cluster: Mapping[str, Any]) -> Login:
+def run_plugin(plugin: Mapping[str, Any], cluster: Mapping[str, Any]) -> PluginLogin:
     """Run it as kubectl does. The arguments are the kubeconfig's user.exec and cluster. Raises PortError."""
     command = str(plugin.get("command", ""))
     interactive = plugin.get("interactiveMode") != "Never" and sys.stdin is not None and sys.stdin.isatty()
@@ -127,16 +127,16 @@ def _about(cluster: Mapping[str, Any]) -> dict[str, Any]:
         raise PortError(msg) from error
 
 
-def _login(status: Mapping[str, str]) -> Login:
+def _login(status: Mapping[str, str]) -> PluginLogin:
     user = {"token": status["token"].strip()} if status.get("token") else {}
     if status.get("clientCertificateData") or not user:
         parts = {"client-certificate-data": status["clientCertificateData"], "client-key-data": status["clientKeyData"]}
         user |= {name: base64.b64encode(pem.encode()).decode() for name, pem in parts.items()}
     expires = status.get("expirationTimestamp")
-    return Login(user, datetime.fromisoformat(expires).astimezone() if expires else None)
+    return PluginLogin(user, datetime.fromisoformat(expires).astimezone() if expires else None)
 
 
-def oidc_login(kubeconfig: Kubeconfig, now: Callable[[], datetime]) -> Login:
+def oidc_login(kubeconfig: Kubeconfig, now: Callable[[], datetime]) -> PluginLogin:
     """The ID token of the auth-provider oidc. Raises PortError, or KubeconfigFileError.
 
     An expired one is left to kubectl, which locks the file and saves the new tokens in it. A refresh token may work
@@ -144,7 +144,7 @@ def oidc_login(kubeconfig: Kubeconfig, now: Callable[[], datetime]) -> Login:
     """
     context = kubeconfig.document.get("current-context", "")
 
-    def saved() -> Login | None:
+    def saved() -> PluginLogin | None:
         return _valid_id_token(load_kubeconfig(kubeconfig.files, context), now()) if kubeconfig.files else None
 
     if login := _valid_id_token(kubeconfig, now()) or saved():
@@ -174,16 +174,16 @@ def oidc_login(kubeconfig: Kubeconfig, now: Callable[[], datetime]) -> Login:
     raise PortError(msg)
 
 
-def _valid_id_token(kubeconfig: Kubeconfig, now: datetime) -> Login | None:
+def _valid_id_token(kubeconfig: Kubeconfig, now: datetime) -> PluginLogin | None:
     try:
         token = kubeconfig.user["auth-provider"]["config"]["id-token"].strip()
     except KeyError, TypeError, AttributeError:
         return None
     expires = token_time(token, "exp")
-    return Login({"token": token}, expires) if token and (expires is None or now < expires) else None
+    return PluginLogin({"token": token}, expires) if token and (expires is None or now < expires) else None
 
 
-def gcp_login(kubeconfig: Kubeconfig) -> Login:
+def gcp_login(kubeconfig: Kubeconfig) -> PluginLogin:
     """The auth-provider gcp, which kubectl no longer has, is left to the Kubernetes library. Raises PortError."""
     with _IMPORT_LOCK:
         from kubernetes.client import Configuration
@@ -196,4 +196,4 @@ def gcp_login(kubeconfig: Kubeconfig) -> Login:
         # The errors of gcloud and of Google's library have no common class.
         msg = f"auth-provider gcp gave no token ({type(error).__name__}): run gcloud container clusters get-credentials"
         raise PortError(msg) from error
-    return Login({"token": settings.api_key["BearerToken"].removeprefix("Bearer ")}, None)
+    return PluginLogin({"token": settings.api_key["BearerToken"].removeprefix("Bearer ")}, None)

@@ -40,7 +40,7 @@ class LoginRefusedError(RefusedError):
 
 
 @dataclass(frozen=True, slots=True)
-class Login:
+class MailLogin:
     """Without a user name, there is no login."""
 
     username: str
@@ -49,7 +49,7 @@ class Login:
 
 
 async def hand_over(
-    address: Address, resolver: AbstractResolver, mail: EmailMessage, recipients: Sequence[str], login: Login
+    address: Address, resolver: AbstractResolver, mail: EmailMessage, recipients: Sequence[str], login: MailLogin
 ) -> None:
     """See ports.Notify.mail. ``resolver`` raises RefusedError for an address to which nothing may be sent."""
     try:
@@ -105,7 +105,7 @@ def address_literal(ip: str) -> str:
     return f"[IPv6:{ip.partition('%')[0]}]" if ":" in ip else f"[{ip}]"
 
 
-async def _log_in(server: aiosmtplib.SMTP, address: Address, login: Login) -> None:
+async def _log_in(server: aiosmtplib.SMTP, address: Address, login: MailLogin) -> None:
     if server.get_transport_info("sslcontext") is None and (login.username or not address.is_allowed_host):
         msg = f"{address.host} does not offer STARTTLS, so credentials and messages could be read on the way"
         raise AddressError(msg)
@@ -122,7 +122,7 @@ async def _log_in(server: aiosmtplib.SMTP, address: Address, login: Login) -> No
         await server.login(login.username, login.secret)
 
 
-def _port_error(error: Exception, address: Address, login: Login) -> PortError:
+def _port_error(error: Exception, address: Address, login: MailLogin) -> PortError:
     """Without the text of a reply, which may quote what was sent."""
     server = f"mail server {address.host}"
     match error:

@@ -16,7 +16,7 @@ from lockflight.policy.notifications.addresses import Address, AddressError, Mai
 from lockflight.policy.notifications.payloads import Post
 from lockflight.ports.errors import BusyError, RefusedError, UnreachableError
 lazy from lockflight.adapters import oauth
-lazy from lockflight.adapters.mail import Login, LoginRefusedError, hand_over
+lazy from lockflight.adapters.mail import LoginRefusedError, MailLogin, hand_over
 
 _SECONDS: Final = 10.0
 _MAX_BYTES: Final = 65_536
@@ -51,9 +51,9 @@ class Messenger:
     ) -> None:
         """See ports.Notify."""
         login = (
-            Login(username, await self._token(password), is_token=True)
+            MailLogin(username, await self._token(password), is_token=True)
             if isinstance(password, MailOAuth)
-            else Login(username, password)
+            else MailLogin(username, password)
         )
         try:
             await hand_over(address, _checked_resolver(address), mail, recipients, login)

@@ -16,7 +16,7 @@ from typing import Any, Final
 
 import yaml
 
-from lockflight.policy.plans.approved_objects import ApprovedObjects, Difference
+from lockflight.policy.plans.approved_objects import ApprovedObjects, DifferenceFromPlan
 from lockflight.policy.plans.images import CUSTOM_RESOURCES, images_of
 from lockflight.policy.plans.manifests import ManifestError, expand_lists, read_manifest
 
@@ -68,13 +68,13 @@ def write_plan(
     file.write_text(json.dumps(plan))
 
 
-def refusal(file: Path) -> Difference | None:
+def refusal(file: Path) -> DifferenceFromPlan | None:
     """Why the post-renderer refused to apply something else than the plan; None if it did not."""
     reason = file.with_suffix(_REFUSED)
-    return Difference(*json.loads(reason.read_text())) if reason.exists() else None
+    return DifferenceFromPlan(*json.loads(reason.read_text())) if reason.exists() else None
 
 
-def _find_difference(plan: Mapping[str, Any], manifests: str) -> Difference | None:
+def _find_difference(plan: Mapping[str, Any], manifests: str) -> DifferenceFromPlan | None:
     if "approved" not in plan:
         return None
     planned, again, *others = (plan["approved"][key] for key in ("planned", "again", "allFields", "keptSecrets"))

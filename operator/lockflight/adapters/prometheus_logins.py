@@ -39,7 +39,7 @@ class Request(NamedTuple):
 
 
 @dataclass(frozen=True, slots=True)
-class Login:
+class PrometheusLogin:
     """The credentials of one request."""
 
     headers: Mapping[str, str] = field(default_factory=dict, repr=False)
@@ -89,7 +89,7 @@ class MetricsLogins:
             raise RefusedError(msg)
         return {"token": token, "ca.crt": authority}
 
-    async def login(self, server: MetricsServer, secret: Mapping[str, bytes], request: Request) -> Login:
+    async def login(self, server: MetricsServer, secret: Mapping[str, bytes], request: Request) -> PrometheusLogin:
         """The credentials for a request. ``secret`` is from ``read_secret``. Raises PortError."""
         if server.login in (None, MetricsLogin.OPENSHIFT):
             return _stored_login(server, secret)
@@ -106,7 +106,7 @@ class MetricsLogins:
             raise UnreachableError(msg) from None
         if server.login is not MetricsLogin.AWS:
             return _bearer(token)
-        return Login(aws_signature(token, "aps", _audience(server), request), (token.session_token,))
+        return PrometheusLogin(aws_signature(token, "aps", _audience(server), request), (token.session_token,))
 
     def refused(self, server: MetricsServer, status: int) -> RefusedError:
         """The error for status 401 or 403. It lacks the server's words, which may quote the credentials."""
@@ -151,7 +151,7 @@ def _request_token(login: MetricsLogin | None, audience: str) -> Token[Any]:
     return cloud_identity.aws_keys(audience)
 
 
-def _stored_login(server: MetricsServer, secret: Mapping[str, bytes]) -> Login:
+def _stored_login(server: MetricsServer, secret: Mapping[str, bytes]) -> PrometheusLogin:
     try:
         token, username, password = (
             text_of(secret.get(key, b""), key).rstrip("\r\n") for key in ("token", "username", "password")
@@ -162,10 +162,10 @@ def _stored_login(server: MetricsServer, secret: Mapping[str, bytes]) -> Login:
     if token:
         return _bearer(token.strip())
     if not username:
-        return Login()
+        return PrometheusLogin()
     encoded = base64.b64encode(f"{username}:{password}".encode()).decode()
-    return Login({"Authorization": f"Basic {encoded}"}, (encoded, password))
+    return PrometheusLogin({"Authorization": f"Basic {encoded}"}, (encoded, password))
 
 
-def _bearer(token: str) -> Login:
-    return Login({"Authorization": f"Bearer {token}"}, (token,))
+def _bearer(token: str) -> PrometheusLogin:
+    return PrometheusLogin({"Authorization": f"Bearer {token}"}, (token,))

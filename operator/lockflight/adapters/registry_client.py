@@ -82,7 +82,7 @@ class RegistryClient:
     @asynccontextmanager
     async def connect(
         self, host: str, login: Login, seconds: float, *, any_address: bool = False
-    ) -> AsyncIterator[Connection]:
+    ) -> AsyncIterator[RegistryConnection]:
         """For requests to one host, which may take ``seconds`` together. Raises PortError, also for the block.
 
         With ``any_address``, the host may be on loopback, and without TLS, as it may for Helm. Redirects never may.
@@ -102,7 +102,7 @@ class RegistryClient:
                     headers={"Accept-Encoding": "identity"},
                 ) as session,
             ):
-                connection = Connection(service, session, self.logins, login, trusted)
+                connection = RegistryConnection(service, session, self.logins, login, trusted)
                 yield connection
         except BusyError as error:
             raise self.pause(host, error) from None
@@ -112,7 +112,7 @@ class RegistryClient:
             raise service.no_answer(error, url) from None
 
 
-class Connection:
+class RegistryConnection:
     """Requests that start at one host. No other host gets its login, except the token service that it names itself.
 
     A body that is longer than the limit of its request is cut off.

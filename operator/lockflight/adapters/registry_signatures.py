@@ -11,7 +11,13 @@ from typing import Any, Final
 
 from lockflight.adapters.answers import Answer
 from lockflight.adapters.cosign_layers import ATTESTATION_LAYER, SIGNATURE_LAYER, layer_document
-from lockflight.adapters.registry_client import MAX_MANIFEST_BYTES, REFUSALS, Connection, PageError, RegistryClient
+from lockflight.adapters.registry_client import (
+    MAX_MANIFEST_BYTES,
+    REFUSALS,
+    PageError,
+    RegistryClient,
+    RegistryConnection,
+)
 from lockflight.adapters.signed_documents import MALFORMED, verify_document
 from lockflight.adapters.sigstore_verifier import MAX_AT_ONCE
 from lockflight.api.signatures import PROVENANCE_TYPES, SIGNATURE, is_sbom
@@ -92,7 +98,9 @@ class RegistrySignatures:
 class _Repository:
     """Reads one repository. Only "not found" means that something is absent; any other failure raises PortError."""
 
-    def __init__(self, client: RegistryClient, connection: Connection, name: ImageName, login_advice: str) -> None:
+    def __init__(
+        self, client: RegistryClient, connection: RegistryConnection, name: ImageName, login_advice: str
+    ) -> None:
         self._client = client
         self._connection = connection
         self._name = name

@@ -12,7 +12,7 @@ from typing import Final
 from lockflight.admission.manifest import literal
 from lockflight.api.identities import Identities
 from lockflight.policy.approvals import persons
-from lockflight.policy.approvals.persons import Cause, Persons, Rewrite
+from lockflight.policy.approvals.persons import Persons, Rewrite, WhyNoPerson
 
 MAX_COMPARED: Final = 100
 """How many barred names are compared by person, to stay within the cost budget. The gates compare all of them."""
@@ -159,7 +159,7 @@ def _matches(globs: str, *names: str) -> str:
 
 def _refusal() -> str:
     """The refusal of identity ``p`` at index ``i``: the first cause that applies."""
-    causes: list[tuple[str, Cause]] = [
+    causes: list[tuple[str, WhyNoPerson]] = [
         ("variables.programs[i]", persons.PROGRAM),
         *((f"p.address.matches({literal(pattern)})", cause) for pattern, cause in persons.UNATTRIBUTED),
         (_matches("sharedNames", "p.address", "p.account"), persons.SHARED),

@@ -47,11 +47,11 @@ from lockflight.api.common import (
     Meta,
     Name,
     ObjectName,
-    Reason,
     Ref,
     RiskLevel,
     RoleCount,
     Schema,
+    StatedReason,
     StoredDigest,
     Text,
     Time,
@@ -436,8 +436,8 @@ class ChangeRequestSpec(WithRemovalOptions):
             },
         ),
     ] = Field((), description="For type Emergency: temporary access while the change is approved.")
-    hold: Reason | None = Field(None, description="Pauses all promotions of this change until it is removed.")
-    cancel: Reason | None = Field(None, description="Cancels the change permanently.")
+    hold: StatedReason | None = Field(None, description="Pauses all promotions of this change until it is removed.")
+    cancel: StatedReason | None = Field(None, description="Cancels the change permanently.")
 
     @property
     def removes(self) -> bool:

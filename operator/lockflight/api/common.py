@@ -416,7 +416,7 @@ class RoleCount(Schema):
     )
 
 
-class Reason(Schema):
+class StatedReason(Schema):
     """Why a person did this."""
 
     reason: Text = Field(description="One or two sentences for people.")

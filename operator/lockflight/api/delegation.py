@@ -12,8 +12,8 @@ from lockflight.api.common import (
     Conditions,
     Label,
     Meta,
-    Reason,
     Schema,
+    StatedReason,
     Text,
     Time,
     fixed,
@@ -59,7 +59,9 @@ class DelegationSpec(Schema):
     start: Time = Field(description="When the delegation starts.")
     end: Time = Field(description="When the delegation ends, at most 30 days after start.")
     reason: Text = Field(description="Reason, such as vacation.")
-    revoke: Reason | None = Field(None, description="Ends the delegation immediately. The object remains as a record.")
+    revoke: StatedReason | None = Field(
+        None, description="Ends the delegation immediately. The object remains as a record."
+    )
 
 
 class DelegationPhase(StrEnum):

@@ -28,10 +28,10 @@ from lockflight.api.common import (
     Name,
     NoTests,
     ObjectName,
-    Reason,
     Ref,
     RoleCount,
     Schema,
+    StatedReason,
     Tier,
     Time,
     Timeout,
@@ -452,7 +452,7 @@ class ValuesSource(Schema):
         return f"{self.kind} {self.name} key {self.key}"
 
 
-class ApplicationHold(Reason):
+class ApplicationHold(StatedReason):
     """Why an application is on hold."""
 
     future: bool | None = Field(
@@ -593,7 +593,7 @@ class EnvironmentSpec(Schema):
         description="How often the operator repeats an automatic promotion that failed, each time after 5 minutes. "
         "Default 0.",
     )
-    hold: Reason | None = Field(
+    hold: StatedReason | None = Field(
         None,
         description="Pauses all promotions, rollbacks and automatic corrections in this environment until it is "
         "removed.",

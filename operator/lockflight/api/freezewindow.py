@@ -17,9 +17,9 @@ from lockflight.api.common import (
     Conditions,
     Label,
     Meta,
-    Reason,
     RoleCount,
     Schema,
+    StatedReason,
     Text,
     Tier,
     Time,
@@ -203,7 +203,7 @@ class FreezeWindowSpec(Schema):
         description="Finish: promotions that are running when the freeze starts may finish or back out. Abort: "
         "they are canceled and backed out. Rollbacks are never canceled. Default Finish.",
     )
-    lift: Reason | None = Field(
+    lift: StatedReason | None = Field(
         None,
         description="Ends the freeze: immediately or, if override is set, once its approvals are on this object. "
         "The object remains as a record.",

@@ -27,11 +27,11 @@ from lockflight.api.common import (
     Name,
     NoTests,
     ObjectName,
-    Reason,
     Ref,
     Schema,
     Semver,
     SkippedSignOffs,
+    StatedReason,
     Text,
     Time,
     Timeout,
@@ -462,7 +462,7 @@ class ReleaseSpec(Schema):
         description="true: the first deployment of each component takes over objects in the target namespace that "
         "kubectl, Argo CD, or Flux has applied, or that another application has let go. Part of the release digest.",
     )
-    hold: Reason | None = Field(None, description="Prevents promotion to further environments.")
+    hold: StatedReason | None = Field(None, description="Prevents promotion to further environments.")
     delete_data: (
         Annotated[tuple[DataObjectName, ...], Field(max_length=MAX_DELETE_DATA, json_schema_extra=SET)] | None
     ) = Field(
@@ -760,7 +760,7 @@ class ReleaseStatus(Schema):
         description="Failed evidence that was on record for this digest when the release was created or restored. "
         "Of more than 96, the last that stands for each type and reporter comes first.",
     )
-    earlier_hold: Reason | None = Field(
+    earlier_hold: StatedReason | None = Field(
         None,
         description="The hold of an earlier release of this version. It applies until spec.hold is first edited: "
         "lockflight unhold ends it.",
@@ -870,7 +870,7 @@ class Release(Restorable):
     status: ReleaseStatus = ReleaseStatus.model_construct()
 
     @property
-    def hold(self) -> Reason | None:
+    def hold(self) -> StatedReason | None:
         """The hold in force: its own, or that of a deleted release with its name."""
         return self.spec.hold or (self.status.earlier_hold if self.metadata.generation == 1 else None)
 

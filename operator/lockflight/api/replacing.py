@@ -23,7 +23,7 @@ NEVER_REPLACED: Final = (
 KindAndName = Annotated[str, Field(pattern=r"^[A-Z][A-Za-z0-9]*/[^/\s]+$", max_length=320)]
 
 
-class Replacement(StrEnum):
+class ReplacementPolicy(StrEnum):
     """What happens to an object that cannot be updated."""
 
     ALLOWED = "Allowed"
@@ -50,7 +50,7 @@ class ImmutableChange(Schema):
     fields: Annotated[tuple[Annotated[str, Field(max_length=MAX_FIELD_LENGTH)], ...], Field(max_length=MAX_FIELDS)] = (
         Field((), description="The immutable fields that change, as far as the API server names them.")
     )
-    replacement: Replacement = Field(
+    replacement: ReplacementPolicy = Field(
         description="Allowed: the object is deleted and created again. NotAllowed: the promotion does not start, "
         "because spec.replace of the release does not name the object. Never: the object holds data. Kept: the "
         "rollback leaves these fields as they are."

@@ -219,7 +219,7 @@ def requirements(given: Sequence[str]) -> tuple[Requirement, ...]:
 
 
 @dataclass(frozen=True, slots=True)
-class Origin:
+class BaseReleases:
     """The releases on which this one is based. Without any, it is a Scheduled release."""
 
     config_of: str | None = None
@@ -235,7 +235,7 @@ def build(  # noqa: PLR0913
     values: dict[str, EnvironmentValues] | None,
     evidence: Sequence[Evidence],
     train: str | None,
-    origin: Origin,
+    origin: BaseReleases,
     scope: Sequence[ScopeItem],
     requires: Sequence[Requirement],
     replaceable: Sequence[str],

@@ -25,13 +25,13 @@ from lockflight.cli.commands import Group
 from lockflight.cli.doctor.tool_settings import SettingsReader, argo_cd_sites
 from lockflight.cli.objects import parse
 from lockflight.cli.options import root_option
-from lockflight.insight.upgrade.findings import Finding, Installation, Level, findings
+from lockflight.insight.upgrade.findings import InstalledVersion, UpgradeFinding, UpgradeLevel, findings
 from lockflight.operations.calendar.stop_names import readable_namespaces
 from lockflight.operations.common.errors import FAILED, CliError, ForbiddenError, NotFoundError
 from lockflight.operations.common.objects import first_problem
 from lockflight.policy.approvals.persons import Persons, persons_of, persons_with
 from lockflight.policy.targets.deployers.objects import Site
-from lockflight.policy.targets.deployers.settings.judgment import Judgment
+from lockflight.policy.targets.deployers.settings.judgment import SettingsJudgment
 
 _POLICIES: Final = "/apis/admissionregistration.k8s.io/v1/validatingadmissionpolicies"
 _LOADED_POLICY: Final = re.compile(rf'policy="([-a-z]+{re.escape(STATIC_SUFFIX)})"')
@@ -59,8 +59,8 @@ def check(app: App, *, values: IO[bytes] | None, root: str) -> None:
     target = version("lockflight")
     found = findings(installation, target, app.now())
     if stack := app.chosen_namespace:
-        found = [each for each in found if each.namespace == stack or each.level is Level.ATTENTION]
-    needed = sum(each.level is Level.ATTENTION for each in found)
+        found = [each for each in found if each.namespace == stack or each.level is UpgradeLevel.ATTENTION]
+    needed = sum(each.level is UpgradeLevel.ATTENTION for each in found)
     if app.as_data:
         counts = {"objects": len(installation.stored), "needAttention": needed}
         output.show_data(app, {"version": target, **counts, "findings": [each.dump() for each in found]})
@@ -72,7 +72,7 @@ def check(app: App, *, values: IO[bytes] | None, root: str) -> None:
         raise click.exceptions.Exit(FAILED)
 
 
-def _show(found: Sequence[Finding]) -> None:
+def _show(found: Sequence[UpgradeFinding]) -> None:
     for each in found:
         output.heading(
             f"{each.level}: {each.subject}{f' in {each.namespace}' if each.namespace else ''} ({each.reason})"
@@ -134,11 +134,11 @@ class _Reader:
             texts[namespace, name, key] = ((config or {}).get("data") or {}).get(key, "")
         return texts
 
-    def argo_cd(self, stored: Sequence[AnyObject | str], root: str) -> list[tuple[Site, Judgment | None]]:
+    def argo_cd(self, stored: Sequence[AnyObject | str], root: str) -> list[tuple[Site, SettingsJudgment | None]]:
         """What the new operator will find in the settings of Argo CD. Only those in this cluster can be read."""
         environments = [each for each in stored if isinstance(each, Environment)]
         releases = [each for each in stored if isinstance(each, Release)]
-        settings, found = SettingsReader(self.api), list[tuple[Site, Judgment | None]]()
+        settings, found = SettingsReader(self.api), list[tuple[Site, SettingsJudgment | None]]()
         for site in argo_cd_sites(environments, releases, root):
             if site.tool_cluster:
                 found.append((site, None))
@@ -164,7 +164,7 @@ class _Reader:
         return names
 
 
-def _read(app: App, root: str, persons: Persons | None) -> Installation:
+def _read(app: App, root: str, persons: Persons | None) -> InstalledVersion:
     reader, stack = _Reader(app.api), app.chosen_namespace
     stored = [each for kind in KINDS for each in reader.stored(kind, stack)]
     if stack and not stored and not reader.refused:
@@ -173,7 +173,7 @@ def _read(app: App, root: str, persons: Persons | None) -> Installation:
     if stack and stack != root:
         stored += (each for kind in (ENVIRONMENT, RELEASE_CALENDAR) for each in reader.stored(kind, root))
     environments = [obj for _, obj in stored if isinstance(obj, Environment)]
-    return Installation(
+    return InstalledVersion(
         root=root,
         stored=stored,
         stack=stack or None,

@@ -18,7 +18,7 @@ from lockflight.connector.basic_server import BasicServer
 from lockflight.policy.supply_chain.git import is_pattern, matches_branch
 from lockflight.policy.supply_chain.reviews.ancestry import head_before
 from lockflight.policy.supply_chain.reviews.approval import is_exempt_author
-from lockflight.policy.supply_chain.reviews.chain import History
+from lockflight.policy.supply_chain.reviews.chain import CommitHistory
 from lockflight.policy.supply_chain.reviews.graph import first_parent_line, walk
 from lockflight.ports.errors import BusyError, GoneError, PortError
 from lockflight.ports.git_servers import (
@@ -82,7 +82,11 @@ class CommitReader:
     """Reads one range."""
 
     def __init__(
-        self, questions: Questions, commits: Mapping[str, Commit], history: History, newest: PullRequest | None = None
+        self,
+        questions: Questions,
+        commits: Mapping[str, Commit],
+        history: CommitHistory,
+        newest: PullRequest | None = None,
     ) -> None:
         """``newest`` is the pull request of the revision, if the server cannot be asked about that."""
         self._newest = newest

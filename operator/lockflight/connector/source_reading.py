@@ -26,7 +26,7 @@ from lockflight.connector.basic_server import BasicServer
 from lockflight.connector.branching import branches_of, is_branching
 from lockflight.connector.commit_reading import NOT_MERGED, CommitReader, GivenUpError, Questions, names_of, parents_in
 from lockflight.connector.undoing import LossFinder
-from lockflight.policy.supply_chain.reviews.chain import Chain, History, missing_authors, of_same_repository
+from lockflight.policy.supply_chain.reviews.chain import Chain, CommitHistory, missing_authors, of_same_repository
 from lockflight.policy.supply_chain.reviews.graph import first_parent_line, walk
 from lockflight.ports.errors import GoneError, PortError, RefusedError
 from lockflight.ports.git_servers import (
@@ -96,7 +96,7 @@ async def read_open(
         **await server.between(repository, tip, pull.head),
     }
     questions = Questions(server, repository, request.with_fields(revision=NOT_MERGED), gives_up=False)
-    history = History(SourceReading(repository=request.repository, revision=NOT_MERGED))
+    history = CommitHistory(SourceReading(repository=request.repository, revision=NOT_MERGED))
     merged = replace(pull, merge_commit=NOT_MERGED, commits=(NOT_MERGED,), is_clean_merge=True)
     merges = [each async for each in CommitReader(questions, commits, history, merged).merges(tip, [pull.base_branch])]
     losses = await LossFinder(questions, tip, merges, commits).find([pull.base_branch], continues_branch=True)
@@ -114,8 +114,8 @@ class _Reader:
         self._server, self._repository = questions.server, questions.repository
 
     @property
-    def history(self) -> History:
-        return History(self.reading, self._others)
+    def history(self) -> CommitHistory:
+        return CommitHistory(self.reading, self._others)
 
     async def confirm(self, refs: Sequence[str]) -> None:
         """Ask about the branches and tags that are not confirmed yet."""
@@ -148,7 +148,7 @@ class _Reader:
             except GivenUpError as error:
                 join, self.failure = join.with_fields(gap="NotCompared"), error
             await self._read(commits, join)
-            merges = History(self.reading.with_fields(joins=(join,)), self._others).added_to(since) or ()
+            merges = CommitHistory(self.reading.with_fields(joins=(join,)), self._others).added_to(since) or ()
             join = await self._with_losses(join, merges, commits)
         except TooLongError:
             join = Join(since=since, base=self.reading.revision, gap=join.gap or "TooLong", bases=())

@@ -6,7 +6,7 @@ from typing import Final
 
 from lockflight.api import reasons
 from lockflight.api.promotion import Action, Execution, Phase, WaveStatus
-from lockflight.policy.audit.events import Applied, ChangeEnded, Course, Finished, Overridden, RecordedDecision, Start
+from lockflight.policy.audit.events import Applied, Began, ChangeEnded, Course, Finished, Overridden, RecordedDecision
 from lockflight.policy.history.deployment import Deployment
 
 _APPROVERS: Final = re.compile(r" is approved by (.+?)(?:, until .*)?$")
@@ -18,7 +18,7 @@ _AFTER_VERIFICATION: Final = (Phase.AWAITING_SIGN_OFF, Phase.SUCCEEDED)
 
 
 def approvals(
-    start: Start, earlier: Sequence[Start], standing_in: Callable[..., Sequence[RecordedDecision]]
+    start: Began, earlier: Sequence[Began], standing_in: Callable[..., Sequence[RecordedDecision]]
 ) -> Sequence[RecordedDecision]:
     """The approvals that counted. Without the fact: the standing ones of the people whom gate ChangeControl named.
 
@@ -42,7 +42,7 @@ def _inferred(decisions: Iterable[RecordedDecision]) -> list[RecordedDecision]:
     return [each.as_inferred() for each in decisions]
 
 
-def _is_reverted_by(start: Start, back_out: Start) -> bool:
+def _is_reverted_by(start: Began, back_out: Began) -> bool:
     uses = {(each.record.stack, each.environment, each.under.uid) for each in (start, back_out)}
     is_deployment = isinstance(start, Applied) and start.action is Action.DEPLOY
     return len(uses) == 1 and is_deployment and start.record.sequence < back_out.record.sequence
@@ -60,7 +60,7 @@ def listed_approvals(override: Overridden) -> Sequence[RecordedDecision]:
     return listed if all(each.index is not None for each in listed) else _inferred(listed)
 
 
-def freezes(start: Start) -> tuple[str, ...]:
+def freezes(start: Began) -> tuple[str, ...]:
     """The active freezes that it passed, as namespace/name."""
     if start.authorization is not None:
         return tuple(passed.freeze for passed in start.authorization.freezes)

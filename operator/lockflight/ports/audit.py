@@ -19,7 +19,7 @@ from lockflight.policy.audit.archive import (
     stack_of_path,
 )
 from lockflight.policy.audit.chain import AuditEntry, Head, SealedRule
-from lockflight.policy.audit.losses import Loss
+from lockflight.policy.audit.losses import AcceptedGaps
 from lockflight.policy.audit.release_records import ReleaseRecords
 from lockflight.policy.audit.retention.archived import ArchivedObjects, archived_path, read_archived_file
 from lockflight.policy.history.deliveries import DeliveryRecords
@@ -171,7 +171,7 @@ class Span:
     """The namespaces that the last comparison could not read."""
     has_first_deployment: bool = False
     """Whether one has begun or ended in a namespace of another cluster since the last comparison."""
-    losses: tuple[Loss, ...] = ()
+    losses: tuple[AcceptedGaps, ...] = ()
     """What people have accepted as lost."""
     accounts: Mapping[str, Account] = field(default_factory=dict)
     """By user name: the groups in the last record of a decision of that user."""

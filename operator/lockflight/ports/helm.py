@@ -6,11 +6,11 @@ from datetime import timedelta
 from enum import StrEnum
 from typing import Any, Final, Protocol, runtime_checkable
 
-from lockflight.policy.plans.approved_objects import NOTHING_APPROVED, ApprovedObjects, Difference
+from lockflight.policy.plans.approved_objects import NOTHING_APPROVED, ApprovedObjects, DifferenceFromPlan
 from lockflight.policy.plans.cluster_scoped import ClusterKinds
 from lockflight.policy.plans.model import Revision
 from lockflight.policy.plans.one_way import KeptValue
-from lockflight.policy.plans.repair import Repair
+from lockflight.policy.plans.repair import DriftRepair
 from lockflight.ports.charts import PulledChart
 from lockflight.ports.errors import PortError
 
@@ -38,7 +38,7 @@ class HelmResult:
     """The hooks, as KIND/NAME, that an interrupted action had started, and that had to run again."""
     no_tests: bool = field(default=False, kw_only=True)
     """For a test: nothing ran, because the revision has no tests."""
-    difference: Difference | None = field(default=None, kw_only=True)
+    difference: DifferenceFromPlan | None = field(default=None, kw_only=True)
     """Why nothing was applied, if the chart has rendered something else than the plan."""
 
 
@@ -59,7 +59,7 @@ class ApplyOptions:
     """For a rollback: group and kind of the objects that are neither applied nor recorded. It needs the Helm engine."""
     hooks_with_data: tuple[str, ...] = field(default=(), kw_only=True)
     """The hooks, named as in ``may_delete``, that are updated instead of being recreated. It needs the Helm engine."""
-    repair: Repair | None = field(default=None, kw_only=True)
+    repair: DriftRepair | None = field(default=None, kw_only=True)
     """For a rollback that corrects drift: all that it applies. It needs the Helm engine."""
 
 

@@ -19,7 +19,7 @@ from lockflight.devcluster.external import ClusterLike
 from lockflight.policy.plans.definitions import DIGEST_LABEL, as_manifest
 from lockflight.policy.plans.model import deployer_user
 from lockflight.policy.plans.one_way import KeptValue
-from lockflight.policy.plans.repair import Repair
+from lockflight.policy.plans.repair import DriftRepair
 from lockflight.policy.targets.access.profiles import WORKLOAD_IDENTITY
 from lockflight.policy.targets.drift.facts import autoscaled, ref_of
 from lockflight.policy.targets.drift.manifest_comparison import compare_with_manifests
@@ -380,7 +380,7 @@ async def test_a_repair_touches_only_what_it_names(app: App) -> None:
     for edited in (workload(replicas=2, minReadySeconds=2), {**config_map(), "data": {"a": "c"}}):
         api.apply({**edited, "metadata": {**edited["metadata"], "namespace": app.namespace}})
     replicas = KeptValue(("apps", "Deployment", "web"), "", ("spec", "replicas"), 2)
-    options = ApplyOptions(repair=Repair(("Deployment/web",), (replicas,)))
+    options = ApplyOptions(repair=DriftRepair(("Deployment/web",), (replicas,)))
     result = await app.helm.rollback(app.namespace, "shop-app", 1, app.job.timeout, hooks=False, options=options)
 
     assert result.outcome is HelmOutcome.SUCCEEDED, result.message

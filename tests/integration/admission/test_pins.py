@@ -9,7 +9,7 @@ from lockflight.api.deployer import DeployerType, Tool, tool_account
 from lockflight.devcluster.external import ClusterLike
 from lockflight.policy.plans.model import pin_user
 from lockflight.policy.targets.deployers.argocd import Application
-from lockflight.policy.targets.deployers.objects import Patch, Request, Site
+from lockflight.policy.targets.deployers.objects import ApplyRequest, Patch, Site
 
 from .attacks_guard import DRY, configmap
 from .attacks_pins import (
@@ -96,7 +96,7 @@ def test_argo_cd_can_report_a_sync_that_it_read_just_before_the_next_pin(
     obj = app.patch("pod", {"operation": {"sync": sync}, "status": {"operationState": ended}})
     source = obj["spec"]["source"]
     site = Site("retail", "production", app.target, "shop", Tool(DeployerType.ARGO_CD, world.namespace))
-    request = Request(SOURCE["repoURL"], OTHER, "next", "2026-12-01T09:00:00Z")
+    request = ApplyRequest(SOURCE["repoURL"], OTHER, "next", "2026-12-01T09:00:00Z")
 
     def pin(obj: dict[str, Any]) -> dict[str, Any]:
         while isinstance(step := Application(site, obj).pin(request), Patch):

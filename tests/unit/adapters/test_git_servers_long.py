@@ -4,7 +4,7 @@ import pytest
 
 from lockflight.api.reviews import Reviews, SourceRequest
 from lockflight.connector.source_reading import read_source
-from lockflight.policy.supply_chain.reviews.chain import History
+from lockflight.policy.supply_chain.reviews.chain import CommitHistory
 from lockflight.policy.supply_chain.reviews.commits import judge_commits
 from tests.git_stand_ins import GitHubStandIn
 
@@ -27,7 +27,7 @@ async def test_a_thousand_pull_requests_take_four_requests_each(base):
             since=(repository.first,),
             branches=("main", "develop"),
         )
-        chain = History(await read_source(server, request)).chain(repository.first)
+        chain = CommitHistory(await read_source(server, request)).chain(repository.first)
     states = [each.verdict.state for each in judge_commits(chain.added, Reviews(), request.branches).values()]
     assert (chain.gap, states) == (None, ["Reviewed"] * 1334)
     assert len(stand_in.exchanges) <= 4100

@@ -9,7 +9,7 @@ from lockflight.api import reasons
 from lockflight.api.common import API_VERSION
 from lockflight.api.environment import EnvironmentSpec, EnvironmentStatus
 from lockflight.formats import spellings
-from lockflight.policy.changes.unauthorized import Finding, continued_finding, finding_of
+from lockflight.policy.changes.unauthorized import UnauthorizedWrite, continued_finding, finding_of
 from lockflight.policy.plans.model import Ref
 from lockflight.policy.targets.drift.manifest_comparison import Difference
 from lockflight.readers.crd_schema import validate
@@ -95,7 +95,7 @@ def test_a_finding_in_former_words_is_continued(recorded: str, field: str, what:
     difference = Difference(
         Ref("apps/v1", "Deployment", "app"), "/spec/x", what, manager="kubectl", field=field, pod="p"
     )
-    earlier = Finding("Pods of Deployment app", recorded)
+    earlier = UnauthorizedWrite("Pods of Deployment app", recorded)
     assert continued_finding(difference, [earlier]) == (earlier if is_same else finding_of(difference))
 
 
@@ -103,5 +103,5 @@ def test_a_write_with_emergency_access_in_former_words_is_continued() -> None:
     difference = Difference(
         Ref("apps/v1", "Deployment", "app"), "", "was written by gus with emergency access", by="gus"
     )
-    earlier = Finding("Deployment app", "was written by gus, who broke the glass", "gus")
+    earlier = UnauthorizedWrite("Deployment app", "was written by gus, who broke the glass", "gus")
     assert continued_finding(difference, [earlier]) == earlier

@@ -10,7 +10,7 @@ from urllib.parse import parse_qs, urlsplit
 from lockflight.api.changerequest import ChangeRequest
 from lockflight.api.kinds import CHANGE_REQUEST
 from lockflight.cli.client import Server
-from lockflight.policy.changes.background.collecting import Past
+from lockflight.policy.changes.background.collecting import BackgroundIndex
 from tests.scans import SUMMARIES
 from tests.unit.cli.fakes import DIGEST, OTHER, STACK, FakeApi, change, data, environment, obj, release, run
 
@@ -61,7 +61,7 @@ def test_the_agenda_as_data_has_plan_digests() -> None:
 def test_approve_without_asking_leaves_out_what_has_a_history() -> None:
     rejected = decided("chg-0", decision="Rejected", comment="no load test")
     rejected["status"]["phase"] = "Rejected"
-    history = Past([ChangeRequest(**rejected)], (), ()).history(ChangeRequest(**change("chg-1")))
+    history = BackgroundIndex([ChangeRequest(**rejected)], (), ()).history(ChangeRequest(**change("chg-1")))
     found = api(rejected, change("chg-1", history=history.dump()))
     result = run(found, "cab", "approve", "--role", "cab", "--yes")
     assert "chg-1: left out, to be discussed. Rejected by alice: no load test (the same plan" in result.stderr

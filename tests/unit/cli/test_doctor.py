@@ -15,7 +15,7 @@ from lockflight.cli.client import Identity
 from lockflight.cli.main import cli
 from lockflight.operations.common.errors import CliError, ForbiddenError, NotFoundError
 from lockflight.policy.audit.backup.format import backup_name
-from lockflight.policy.audit.backup.orders import BACKUP_ANSWER, Answer, State
+from lockflight.policy.audit.backup.orders import BACKUP_ANSWER, Answer, OrderState
 from lockflight.policy.targets.deployers.objects import Site
 from lockflight.policy.targets.deployers.settings.installation import config_path, project_path
 from tests.company_network import OldAuthority, Server
@@ -320,11 +320,11 @@ def test_the_last_backup_is_judged(cluster, findings, doctor):
     cluster.paths["/apis"] = {"groups": [{"name": "lockflight.dev"}]}
     cluster.put(environment("integration", "Integration"))
     assert "Warning backups: nothing is backed up yet" in findings()[0]
-    cluster.answers(State.DONE, timedelta(hours=2))
+    cluster.answers(OrderState.DONE, timedelta(hours=2))
     assert "a restore needs your copy of Secret lockflight-secrets-digest" in doctor().stdout
-    cluster.answers(State.DONE, timedelta(hours=3))
+    cluster.answers(OrderState.DONE, timedelta(hours=3))
     assert "is overdue" in findings()[0]
-    cluster.answers(State.FAILED, None, "the volume is full")
+    cluster.answers(OrderState.FAILED, None, "the volume is full")
     assert "nothing is backed up, because the last attempt failed; the volume is full" in findings()[0]
 
 

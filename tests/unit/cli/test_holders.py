@@ -2,12 +2,12 @@
 
 from typing import Any
 
-from lockflight.cli.approvals.rights import Right, Subject, SubjectRights, findings
+from lockflight.cli.approvals.rights import RbacSubject, Right, SubjectRights, findings
 from tests.unit.cli.fakes import promotion, run
 from tests.unit.cli.test_plan import stack
 
 RULES: list[dict[str, Any]] = [{"spec": {"entry": {"evidence": ["unit-tests"], "signed": ["pen-test"]}}}, {"spec": {}}]
-CI = Subject("ServiceAccount", "system:serviceaccount:payments:ci")
+CI = RbacSubject("ServiceAccount", "system:serviceaccount:payments:ci")
 _RESOURCES = {"approve": "approvalroles", "sign-off": "approvalroles", "attest": "evidencetypes"}
 ROLES = {
     ("Role", verb): {

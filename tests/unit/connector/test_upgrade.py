@@ -8,7 +8,7 @@ from click.testing import CliRunner
 from lockflight.api.changesystem import ChangeSystem
 from lockflight.api.tickets import ChangeSystemUse, TicketRecord
 from lockflight.cli.main import cli
-from lockflight.insight.upgrade.findings import Installation, Level, findings
+from lockflight.insight.upgrade.findings import InstalledVersion, UpgradeLevel, findings
 from tests.fakes.clock import START
 from tests.unit.policy.builders import PLAN_DIGEST, approval, change
 
@@ -20,8 +20,8 @@ MEMBERS = {"members": [{"role": role, "groups": ["CAB"]} for role in ("cab", "ec
 def attention(spec, *objects):
     system = ChangeSystem.model_validate({"metadata": {"name": "itsm", "namespace": "root"}, "spec": spec})
     stored = [(each.dump(), each) for each in (system, *objects)]
-    found = findings(Installation(root="root", stored=stored), "1.0.0", START)
-    return [f"{each.subject}: {each.message}: {each.fix}" for each in found if each.level is Level.ATTENTION]
+    found = findings(InstalledVersion(root="root", stored=stored), "1.0.0", START)
+    return [f"{each.subject}: {each.message}: {each.fix}" for each in found if each.level is UpgradeLevel.ATTENTION]
 
 
 @pytest.mark.parametrize("spec", [SERVICE_NOW, JIRA | MEMBERS, SERVICE_NOW | MEMBERS | {"defaultRole": "cab"}])

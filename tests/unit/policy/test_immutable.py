@@ -4,7 +4,7 @@ from typing import Any
 
 import pytest
 
-from lockflight.api.replacing import Replacement
+from lockflight.api.replacing import ReplacementPolicy
 from lockflight.policy.plans.approved_objects import ApprovedObjects
 from lockflight.policy.plans.immutable import (
     Candidate,
@@ -80,7 +80,7 @@ def test_a_checksum_of_stand_ins_is_no_change() -> None:
 def test_a_claim_is_never_replaced() -> None:
     claim = Candidate(_object("PersistentVolumeClaim"), ("spec.storageClassName",))
     change = immutable_change(claim, ["spec"], {"PersistentVolumeClaim/db"}, is_data=True)
-    assert (change.replacement, change.fields) == (Replacement.NEVER, ("spec.storageClassName",))
+    assert (change.replacement, change.fields) == (ReplacementPolicy.NEVER, ("spec.storageClassName",))
     obstacle = describe_obstacle([change]) or ""
     assert "never replaced" in obstacle
     assert "--replace" not in obstacle

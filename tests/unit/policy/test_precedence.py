@@ -15,7 +15,7 @@ from lockflight.policy.gates import GATES
 from lockflight.policy.promotions.giving_way import incidents_ahead
 from lockflight.policy.promotions.incidents import OpenIncident, Planned, Work, needed_work
 from lockflight.policy.promotions.queue import promotion_ahead
-from lockflight.policy.releases.groups import Companion, Companions, Progress
+from lockflight.policy.releases.groups import Companion, Companions, ProgressInGroup
 from tests.unit.policy.builders import FIVE, NOW, altered, change, hours, promotion, release, world
 
 READY = dict.fromkeys(GATES, Outcome.PASSED)
@@ -95,7 +95,7 @@ def test_no_emergency_waits_for_planned_work_that_waits_for_an_emergency(seed: i
                 others = (*planned[name].spec.requires, *(mate.spec for mate in mates[name]))
                 pending += {other.application for other in others} - before
             for name in APPLICATIONS:
-                companions = tuple(Companion(release=mate, progress=Progress.WAITING) for mate in mates[name])
+                companions = tuple(Companion(release=mate, progress=ProgressInGroup.WAITING) for mate in mates[name])
                 s = altered(
                     PRODUCTION,
                     request=Request.of(promotion(release_name=planned[name].metadata.name)),

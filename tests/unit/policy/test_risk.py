@@ -15,7 +15,7 @@ from lockflight.api.release import EarlierPassage
 from lockflight.api.replacing import ImmutableChange
 from lockflight.policy.changes.review import NOT_ASSESSED, owes_security_impact, stated_security_impact
 from lockflight.policy.changes.risk import (
-    Facts,
+    RiskFacts,
     compute_risk,
     declared_risk,
     failure_history,
@@ -47,8 +47,8 @@ PATCH = PlanDifference(
 TIERS = {e.metadata.name: e.spec.tier for e in FIVE}
 
 
-def facts(**given_: Any) -> Facts:
-    return Facts(**{"tier": Tier.PRODUCTION, "delta": PATCH, **given_})
+def facts(**given_: Any) -> RiskFacts:
+    return RiskFacts(**{"tier": Tier.PRODUCTION, "delta": PATCH, **given_})
 
 
 def touching(*kinds: str) -> PlanDifference:

@@ -19,7 +19,7 @@ from lockflight.policy.approvals.persons import Persons
 from lockflight.policy.rules.tightening import check_review_rules, merge_repositories, merge_reviews
 from lockflight.policy.supply_chain.git import without_login
 from lockflight.policy.supply_chain.reviews.approval import judge_merge
-from lockflight.policy.supply_chain.reviews.chain import History
+from lockflight.policy.supply_chain.reviews.chain import CommitHistory
 from lockflight.ports.errors import RefusedError
 from lockflight.ports.git_servers import Commit, Decision, PullRequest, RateLimitError, Repository
 from tests.fakes.git_server import FakeGitServer, FakeRepository
@@ -51,7 +51,7 @@ def request(repository: FakeRepository, since: str | None = None, branch: str = 
 async def last_merge(server: FakeGitServer, repository: FakeRepository) -> Merge:
     """As the API server stores it."""
     reading = SourceReading.model_validate((await read_source(server, request(repository))).dump())
-    return History(reading).chain(repository.first).merges[0]
+    return CommitHistory(reading).chain(repository.first).merges[0]
 
 
 # Approvals
@@ -164,12 +164,12 @@ async def test_a_rebase_is_one_merge_and_only_its_end_is_reviewed(
     repository.review(repository.open("work", "dana"), "rita")
     repository.merge(1, "rebase")
     commits = [each.sha for each in repository.first_parents(repository.branches["main"])][:3]
-    history = History(whole := await read_source(server, request(repository)))
+    history = CommitHistory(whole := await read_source(server, request(repository)))
     assert judge_merge(history.chain(commits[1]).merges[0], Reviews(), ["main"]).state == "Reviewed"
     assert [merge.commits for merge in history.chain(repository.first).merges] == [tuple(commits)]
     assert [merge.commits for merge in history.chain(commits[1]).merges] == [(commits[0],)]
     inside = await read_source(server, request(repository).with_fields(revision=commits[1]), others=[whole])
-    (part,) = History(inside, [whole]).chain(repository.first).merges
+    (part,) = CommitHistory(inside, [whole]).chain(repository.first).merges
     assert (part.commits, judge_merge(part, Reviews(), ["main"]).state) == (tuple(commits[1:]), "Unreviewed")
     assert (history.reaches(commits[2]), history.reaches("c" * 40)) == (True, False)
 
@@ -179,9 +179,9 @@ async def test_the_readings_of_a_fork_are_not_joined(server: FakeGitServer, repo
     earlier = await read_source(server, request(repository))
     repository.change()
     reading = await read_source(server, request(repository), others=[earlier])
-    assert History(reading, [earlier]).chain(repository.first).gap is None
+    assert CommitHistory(reading, [earlier]).chain(repository.first).gap is None
     for fork in (earlier.with_fields(repository_id="2"), earlier.with_fields(repository="other.example/bank/payments")):
-        assert History(reading, [fork]).chain(repository.first).gap is GapCause.UNREAD
+        assert CommitHistory(reading, [fork]).chain(repository.first).gap is GapCause.UNREAD
 
 
 async def test_a_repository_that_was_replaced_is_not_read_on(server: FakeGitServer, repository: FakeRepository) -> None:
@@ -196,7 +196,7 @@ async def test_what_runs_may_come_in_with_a_merged_branch(server: FakeGitServer,
     running = repository.change(base="stable")
     on_main = repository.change()
     merged = repository.merge(repository.open("stable", "dana"))
-    chain = History(await read_source(server, request(repository, running))).chain(running)
+    chain = CommitHistory(await read_source(server, request(repository, running))).chain(running)
     assert (commits_of(chain), chain.base, chain.gap) == ((merged, on_main), repository.first, None)
     assert chain.added_commits == (merged, *repository.with_own(on_main))
 
@@ -211,7 +211,7 @@ async def test_a_branch_that_leaves_from_inside_a_pull_request_has_diverged(
     repository.move("release/1", repository.added(repository.first)[-1], "dana")
     repository.change(base="release/1")
     asked = request(repository, running, "release/1").with_fields(branches=("main", "release/*"))
-    assert History(await read_source(server, asked)).chain(running).gap is GapCause.DIVERGED
+    assert CommitHistory(await read_source(server, asked)).chain(running).gap is GapCause.DIVERGED
 
 
 class LimitedServer(FakeGitServer):
@@ -240,9 +240,9 @@ async def test_a_thousand_pull_requests_are_read_once_across_rate_limits() -> No
     for _ in range(2):
         with pytest.raises(RateLimitError):
             await read_source(server, request(repository), saved[-1], save=save)
-        assert History(saved[-1]).chain(repository.first).gap is GapCause.UNREAD
+        assert CommitHistory(saved[-1]).chain(repository.first).gap is GapCause.UNREAD
     reading = await read_source(server, request(repository), saved[-1], save=save)
-    chain = History(SourceReading.model_validate(reading.dump())).chain(repository.first)
+    chain = CommitHistory(SourceReading.model_validate(reading.dump())).chain(repository.first)
     assert (len(commits_of(chain)), chain.gap, server.lookups) == (1000, None, 1002)
     assert len(json.dumps(reading.dump(), separators=(",", ":"))) < 520_000
     assert len(saved) < 20
@@ -256,7 +256,7 @@ async def test_a_range_that_is_too_long_is_a_gap_and_never_cut(
     for name in ("ann", "bob", "cy"):
         repository.change(name)
     reading = await read_source(server, request(repository))
-    assert History(reading).chain(repository.first).gap is GapCause.TOO_LONG
+    assert CommitHistory(reading).chain(repository.first).gap is GapCause.TOO_LONG
     assert {"ann", "bob", "cy"} <= set(reading.authors)
 
 
@@ -267,7 +267,7 @@ async def test_a_flood_of_co_authors_frees_no_account(server: FakeGitServer, rep
         repository.push("work", "dana", co_authors=[f"a-{number}-{each}" for each in range(520)])
         repository.merge(repository.open("work", "dana"))
     reading = SourceReading.model_validate((await read_source(server, request(repository))).dump())
-    assert History(reading).chain(repository.first).gap is None
+    assert CommitHistory(reading).chain(repository.first).gap is None
     assert {"dana", "walter"} <= set(reading.authors)
     # One of those who are left out may have reviewed it.
     assert "more than 512 people" in {merge.problem for each in reading.ranges for merge in each.merges}
@@ -281,7 +281,7 @@ async def test_a_new_release_finds_a_pull_request_that_was_listed_late(
     earlier = await read_source(server, request(repository))
     repository.pulls[1] = late
     reading = await read_source(server, request(repository), others=[earlier])
-    assert History(reading, [earlier]).last_pull_request.number == 1
+    assert CommitHistory(reading, [earlier]).last_pull_request.number == 1
 
 
 # Rules

@@ -14,7 +14,7 @@ from lockflight.policy.common.request import Request
 from lockflight.policy.common.steps import step
 from lockflight.policy.common.verdicts import passed
 from lockflight.policy.gates.together import wait_for_companions
-from lockflight.policy.releases.groups import Companion, Companions, Progress, group_of
+from lockflight.policy.releases.groups import Companion, Companions, ProgressInGroup, group_of
 from tests.unit.cli import fakes
 from tests.unit.policy.builders import asking
 
@@ -32,7 +32,7 @@ def verdicts(group, running):
     promotion = Promotion.model_validate(fakes.promotion("1.0.0", "production"))
     found = {}
     for own in group:
-        waits = Companion(release=own, promotion=promotion, progress=Progress.WAITING, checked_gates=OPEN)
+        waits = Companion(release=own, promotion=promotion, progress=ProgressInGroup.WAITING, checked_gates=OPEN)
         others = tuple(replace(waits, release=each) for each in group if each is not own)
         companions = Companions(others=others, running={each.spec.application: each for each in running})
         s = asking(Request.of(promotion), own, companions=companions)
@@ -65,7 +65,7 @@ def test_a_failure_is_named_first_then_what_people_have_to_do_then_the_latest_ti
         opens_at = {"soon": fakes.NOW + timedelta(hours=1), "later": fakes.NOW + timedelta(hours=2)}.get(name)
         wait = step(StepAction.WAIT if opens_at else StepAction.REPAIR, None, "its soak", promotion, at=opens_at)
         gate = GateStatus(name="Soak", outcome=Outcome.WAITING, reason="Soaking", retry_at=opens_at, steps=(wait,))
-        progress = Progress.FAILED if name == "failed" else Progress.WAITING
+        progress = ProgressInGroup.FAILED if name == "failed" else ProgressInGroup.WAITING
         return Companion(release=release(name, "1.0.0"), promotion=promotion, progress=progress, checked_gates=(gate,))
 
     group = Companions(others=tuple(map(companion, obstacles)), running={})

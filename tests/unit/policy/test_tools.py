@@ -9,7 +9,7 @@ from lockflight.policy.plans.model import HelmStatus, PlanProblem, Ref, Revision
 from lockflight.policy.targets.deployers import argocd, flux
 from lockflight.policy.targets.deployers.artifact import build_artifact, unsupported_objects, unsupported_services
 from lockflight.policy.targets.deployers.handover import leftovers
-from lockflight.policy.targets.deployers.objects import Failed, Patch, Pending, Request, Site
+from lockflight.policy.targets.deployers.objects import ApplyRequest, Failed, Patch, Pending, Site
 from lockflight.policy.targets.deployers.outside import applied_by_tool, needed_by_dry_run
 from lockflight.policy.targets.drift.facts import added_by_others
 from lockflight.policy.targets.health.readiness import is_awaited, not_ready, stuck_pods
@@ -18,7 +18,7 @@ from tests.fakes.tools import merged, unpacked
 ARGO_CD = Site("retail", "prod", "eu/shop", "shop-web", Tool(DeployerType.ARGO_CD, "cd"))
 FLUX = Site("retail", "prod", "eu/shop", "shop-web", Tool(DeployerType.FLUX, "cd"))
 NEW, OLD = "sha256:" + "1" * 64, "sha256:" + "2" * 64
-REQUEST = Request("oci://registry.example/deployments", NEW, "now")
+REQUEST = ApplyRequest("oci://registry.example/deployments", NEW, "now")
 
 
 def obj(kind, name="a", api="v1", annotations=None, **fields):
@@ -141,7 +141,7 @@ def test_the_first_pin_replaces_everything_of_a_source_in_git():
 
 
 def test_a_sync_that_has_not_begun_is_ended_and_not_mixed_with_the_one_before():
-    waiting, later = {"sync": {"revision": NEW}}, Request("", NEW, "later", "2026-12-01T09:00:00Z")
+    waiting, later = {"sync": {"revision": NEW}}, ApplyRequest("", NEW, "later", "2026-12-01T09:00:00Z")
     changes = {"operation": waiting, "status": {"operationState": {"phase": "Failed", "retryCount": 5}}}
     while isinstance(step := application(**changes).pin(later), Patch):
         changes = merged(changes, step.changes)
@@ -153,7 +153,7 @@ def test_a_sync_that_has_not_begun_is_ended_and_not_mixed_with_the_one_before():
 def test_a_running_sync_is_ended_before_the_next_pin():
     def during(phase):
         state = {"operationState": {"phase": phase}}
-        return application(operation={"sync": {}}, status=state).pin(Request("", NEW, "later"))
+        return application(operation={"sync": {}}, status=state).pin(ApplyRequest("", NEW, "later"))
 
     assert during("Running").changes == {"status": {"operationState": {"phase": "Terminating"}}}
     assert isinstance(during("Terminating"), Pending)
@@ -213,7 +213,7 @@ def test_the_source_of_a_running_sync_is_recorded_before_the_pin_moves():
         "status": {"operationState": {"phase": "Running"}},
     }
     for pinned in (OLD, NEW):
-        changes = merged(changes, application(**changes).pin(Request(REQUEST.repository, NEW, "later")).changes)
+        changes = merged(changes, application(**changes).pin(ApplyRequest(REQUEST.repository, NEW, "later")).changes)
         assert changes["spec"]["source"]["targetRevision"] == pinned
         assert changes["status"]["operationState"]["syncResult"] == {"revision": OLD, "source": source}
 

@@ -4,19 +4,28 @@ from hypothesis import given
 from hypothesis import strategies as st
 
 from lockflight.api.changerequest import ChangeRequestSpec
-from lockflight.policy.changes.unauthorized import MAX_FINDINGS, Finding, merge_findings, new_record_spec, record_name
+from lockflight.policy.changes.unauthorized import (
+    MAX_FINDINGS,
+    UnauthorizedWrite,
+    merge_findings,
+    new_record_spec,
+    record_name,
+)
 from tests.unit.policy.builders import NOW, environment, hours
 
 FINDINGS = st.lists(
     st.builds(
-        Finding, st.sampled_from(["Deployment/a", "Secret/b"]), st.text(max_size=3), st.sampled_from(["", "eve"])
+        UnauthorizedWrite,
+        st.sampled_from(["Deployment/a", "Secret/b"]),
+        st.text(max_size=3),
+        st.sampled_from(["", "eve"]),
     ),
     max_size=80,
 )
 
 
 @given(FINDINGS, FINDINGS)
-def test_findings_are_unique_ordered_and_limited(a: list[Finding], b: list[Finding]) -> None:
+def test_findings_are_unique_ordered_and_limited(a: list[UnauthorizedWrite], b: list[UnauthorizedWrite]) -> None:
     first = merge_findings((), a, NOW)
     both = merge_findings(first, b, NOW + hours(1))
     assert both[: len(first)] == first
@@ -25,13 +34,18 @@ def test_findings_are_unique_ordered_and_limited(a: list[Finding], b: list[Findi
 
 
 def test_a_repeated_modification_is_a_new_finding() -> None:
-    again = [Finding("Deployment/a", "image", revision="3"), Finding("Deployment/a", "image", revision="5")]
+    again = [
+        UnauthorizedWrite("Deployment/a", "image", revision="3"),
+        UnauthorizedWrite("Deployment/a", "image", revision="5"),
+    ]
     assert len(merge_findings((), again, NOW)) == 2
 
 
 def test_a_new_record_contains_its_first_finding() -> None:
     spec = ChangeRequestSpec.model_validate(
-        new_record_spec("production", "payments", [Finding("Deployment/payments-app", "image differs", "eve")])
+        new_record_spec(
+            "production", "payments", [UnauthorizedWrite("Deployment/payments-app", "image differs", "eve")]
+        )
     )
     assert spec.reason == "Deployment/payments-app: image differs (by eve)"
     assert spec.unauthorized is not None

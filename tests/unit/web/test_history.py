@@ -8,7 +8,7 @@ from lockflight.api.changerequest import ChangeRequest
 from lockflight.api.history import MAX_EVENTS
 from lockflight.api.promotion import Promotion
 from lockflight.api.release import Release
-from lockflight.policy.changes.background.collecting import Past
+from lockflight.policy.changes.background.collecting import BackgroundIndex
 from tests.fakes.kube_api import READ, FakeUser, KubeApi, Manifest
 from tests.unit.web.bank import at, change, digest, promotion, release
 from tests.unit.web.conftest import BASE, FORM, Open
@@ -39,7 +39,7 @@ def add_history(api: KubeApi) -> None:
     }
     first, built = rejected("loans-1"), release("ledger", "savings", "1.0.0")
     tested = promotion("ledger", "savings", "1.0.0", "uat", "Succeeded", signOffs=[signed])
-    past = Past([ChangeRequest(**first)], [Promotion(**tested)], [Release(**built)])
+    past = BackgroundIndex([ChangeRequest(**first)], [Promotion(**tested)], [Release(**built)])
     for manifest in (
         first,
         built,
@@ -86,7 +86,7 @@ def test_of_too_many_events_the_rejections_stay() -> None:
         change("ledger", "loans-2", "loans-1.0.0", "Loans"),
     ]
     changes = [ChangeRequest.model_validate(each) for each in manifests]
-    history = Past(changes, (), ()).history(changes[-1])
+    history = BackgroundIndex(changes, (), ()).history(changes[-1])
     assert (history.events[0].type, len(history.events), history.more_events) == ("Rejected", MAX_EVENTS, 27)
 
 

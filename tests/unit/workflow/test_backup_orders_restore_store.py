@@ -20,11 +20,11 @@ from lockflight.policy.audit.backup.orders import (
     RESTORE_ORDER,
     SNAPSHOT,
     Answer,
-    Order,
-    State,
+    BackupOrder,
+    OrderState,
     parse_answer,
 )
-from lockflight.policy.audit.backup.schedule import Schedule
+from lockflight.policy.audit.backup.schedule import BackupSchedule
 from lockflight.policy.audit.due_entries import audit_subject
 from lockflight.ports.errors import RefusedError, UnreachableError
 from lockflight.workflow.audit.archive import Archiver
@@ -79,12 +79,12 @@ class Hub(ArchivedHub):
         return [path for path in self.archive.contents if path.startswith(FOLDER)]
 
     async def back_up(self, **given: Any) -> Any:
-        self.annotate(BACKUP_ORDER, Order("cron", str(next(_ids))))
+        self.annotate(BACKUP_ORDER, BackupOrder("cron", str(next(_ids))))
         await self.orders(**given).round()
         return self.answer()
 
     async def restore(self, name: str = LATEST, *, dry_run: bool = False, restoring: bool = True) -> Any:
-        self.annotate(RESTORE_ORDER, Order("petra", str(next(_ids)), name, dry_run))
+        self.annotate(RESTORE_ORDER, BackupOrder("petra", str(next(_ids)), name, dry_run))
         await self.orders(restoring=restoring).round()
         return self.answer(RESTORE_ANSWER)
 
@@ -121,24 +121,24 @@ async def backed_up() -> Hub:
 
 
 def assert_refused(answer: Answer, phrase: str) -> None:
-    assert answer.state is State.FAILED
+    assert answer.state is OrderState.FAILED
     assert phrase in answer.message
 
 
 async def test_an_order_is_carried_out_once_unless_the_process_ended_first() -> None:
     hub = await backed_up()
-    assert (hub.answer().state, hub.archive.until[backup_path(FIRST)]) == (State.DONE, NOW + 35 * DAY)
+    assert (hub.answer().state, hub.archive.until[backup_path(FIRST)]) == (OrderState.DONE, NOW + 35 * DAY)
     hub.clock.advance(MINUTE)
     await hub.orders().round()
     assert len(hub.backups()) == 1
-    hub.annotate(BACKUP_ANSWER, Answer(hub.answer().order, State.STARTED))
+    hub.annotate(BACKUP_ANSWER, Answer(hub.answer().order, OrderState.STARTED))
     await hub.orders().round()
     assert len(hub.backups()) == 2
 
 
 async def test_an_order_that_has_failed_is_not_repeated() -> None:
     hub = await running()
-    hub.annotate(BACKUP_ORDER, Order("cron", "1"))
+    hub.annotate(BACKUP_ORDER, BackupOrder("cron", "1"))
     await hub.run_for(keep_answering(hub.orders(key=None)))
     await hub.orders().round()
     assert_refused(hub.answer(), "need an archive and a key")
@@ -159,7 +159,11 @@ def with_unreadable(number: int) -> Any:
         (None, {"archiver": None}, "set archive.kind"),
         (None, {"key": None}, "set checkpoints.secretName"),
         (None, {"restoring": True}, "is being restored"),
-        (lambda hub: hub.annotate(RESTORE_ANSWER, Answer("", State.FAILED, unfinished=FIRST)), {}, "is being restored"),
+        (
+            lambda hub: hub.annotate(RESTORE_ANSWER, Answer("", OrderState.FAILED, unfinished=FIRST)),
+            {},
+            "is being restored",
+        ),
         (behind_the_archive, {}, "records of payments that this hub lacks"),
         (with_unreadable(3), {}, "0000000003 cannot be read"),
         (lambda hub: hub.spoil_record(2, action="Archived"), {}, "up to where the chain is archived"),
@@ -179,7 +183,7 @@ async def test_no_backup_is_made_that_would_hide_a_better_one(prepare: Any, give
 async def test_an_unreadable_record_that_is_known_to_the_chain_stops_no_backup() -> None:
     hub = await running()
     with_unreadable(2)(hub)
-    assert (await hub.back_up()).state is State.DONE
+    assert (await hub.back_up()).state is OrderState.DONE
 
 
 async def test_no_backup_is_made_before_its_records_are_archived() -> None:
@@ -192,7 +196,7 @@ async def test_no_backup_is_made_before_its_records_are_archived() -> None:
 async def test_a_hub_that_shares_the_archive_of_a_lost_one_makes_no_backup(has_own_backup: bool) -> None:
     hub = (await backed_up()).successor()
     if has_own_backup:
-        hub.annotate(BACKUP_ANSWER, Answer("", State.DONE, backup="20250101-000000"))
+        hub.annotate(BACKUP_ANSWER, Answer("", OrderState.DONE, backup="20250101-000000"))
     assert_refused(await hub.back_up(), "this hub lacks")
     del hub.archive.contents[backup_path(FIRST)]
     assert_refused(await hub.back_up(), "this hub lacks")
@@ -207,7 +211,7 @@ async def age_after(hub: Hub, orders: BackupOrders, pause: timedelta) -> float:
 
 async def test_backups_follow_the_schedule_and_a_failed_one_is_repeated_after_five_minutes() -> None:
     hub = await running()
-    orders = hub.orders(schedule=Schedule(HOUR))
+    orders = hub.orders(schedule=BackupSchedule(HOUR))
     orders.report()
     assert math.isnan(hub.gauge("backup_age_seconds"))
     assert [await age_after(hub, orders, each * MINUTE) for each in (0, 1, 59, 1)] == [math.inf, 0, 3540, 0]
@@ -220,7 +224,7 @@ async def test_backups_follow_the_schedule_and_a_failed_one_is_repeated_after_fi
 
 async def test_a_scheduled_backup_leaves_the_last_order_answered() -> None:
     hub = await backed_up()
-    orders, order = hub.orders(schedule=Schedule(HOUR)), hub.answer().order
+    orders, order = hub.orders(schedule=BackupSchedule(HOUR)), hub.answer().order
     for _ in range(3):
         await age_after(hub, orders, MINUTE)
     assert (hub.answer().order, len(hub.backups())) == (order, 2)
@@ -228,10 +232,10 @@ async def test_a_scheduled_backup_leaves_the_last_order_answered() -> None:
 
 async def test_an_empty_hub_is_backed_up_only_on_order_or_a_minute_after_its_first_record() -> None:
     hub = Hub()
-    orders = hub.orders(schedule=Schedule(HOUR))
+    orders = hub.orders(schedule=BackupSchedule(HOUR))
     await orders.round()
     assert math.isnan(await age_after(hub, orders, MINUTE))
-    assert (hub.answer().state, hub.backups()) == (State.DONE, [])
+    assert (hub.answer().state, hub.backups()) == (OrderState.DONE, [])
     await hub.seal()
     hub.archive.problem = UnreachableError("no answer")
     assert await age_after(hub, orders, MINUTE) == math.inf
@@ -241,7 +245,7 @@ async def test_an_empty_hub_is_backed_up_only_on_order_or_a_minute_after_its_fir
 @pytest.mark.parametrize("given", [{"archiver": None}, {"key": None}, {"restoring": True}], ids=str)
 async def test_the_schedule_rests_without_an_archive_or_a_key_and_during_a_restore(given: Any) -> None:
     hub = await backed_up()
-    orders, answer = hub.orders(schedule=Schedule(HOUR), **given), hub.answer()
+    orders, answer = hub.orders(schedule=BackupSchedule(HOUR), **given), hub.answer()
     await orders.round()
     age = await age_after(hub, orders, DAY)
     assert math.isnan(age) if orders.restoring else age == math.inf
@@ -268,7 +272,7 @@ async def test_a_restore_brings_back_objects_and_records_once() -> None:
     assert not hub.cluster.all_raw()
     answer = await hub.restore()
     assert not hub.archive.puts
-    assert (answer.state, answer.backup, answer.unfinished) == (State.DONE, FIRST, "")
+    assert (answer.state, answer.backup, answer.unfinished) == (OrderState.DONE, FIRST, "")
     before, after = lost.cluster.raw(*RELEASE), hub.cluster.raw(*RELEASE)
     assert (after["status"], after["restored"]["uid"]) == (before["status"], before["metadata"]["uid"])
     assert (after["metadata"]["generation"], after["metadata"]["managedFields"]) == (3, MANAGERS)
@@ -307,13 +311,13 @@ async def test_an_interrupted_restore_pauses_the_operator_and_is_finished_by_the
     hub = (await backed_up()).successor()
     hub.fail_at_write(write)
     answer = await hub.restore()
-    if answer.state is State.FAILED:
+    if answer.state is OrderState.FAILED:
         assert (answer.unfinished, answer.backup, hub.specs()) == (FIRST, "", [])
         assert await hub.orders().is_paused()
         for other in ("20250101-000000", SNAPSHOT):
-            assert (await hub.restore(other)).state is State.FAILED
+            assert (await hub.restore(other)).state is OrderState.FAILED
         created = {each["metadata"]["uid"] for each in hub.cluster.all_raw()}
-        assert (await hub.restore(FIRST if write % 2 else LATEST)).state is State.DONE
+        assert (await hub.restore(FIRST if write % 2 else LATEST)).state is OrderState.DONE
         assert created <= {each["metadata"]["uid"] for each in hub.cluster.all_raw()}
     assert hub.cluster.raw(*RELEASE)["metadata"]["generation"] == 3
     assert not await hub.orders().is_paused()
@@ -322,7 +326,7 @@ async def test_an_interrupted_restore_pauses_the_operator_and_is_finished_by_the
 async def test_another_backup_is_refused_while_one_is_partly_restored() -> None:
     hub = (await backed_up()).successor()
     await hub.restore()
-    hub.annotate(RESTORE_ANSWER, Answer("", State.STARTED, unfinished=FIRST))
+    hub.annotate(RESTORE_ANSWER, Answer("", OrderState.STARTED, unfinished=FIRST))
     for other in ("20250101-000000", SNAPSHOT):
         assert_refused(await hub.restore(other), "is partly restored")
     assert (await hub.restore()).message == "2 objects and 0 audit records"
@@ -342,8 +346,8 @@ async def test_an_object_that_cannot_become_that_of_the_backup_never_passes_for_
     await hub.restore()
     raw = hub.cluster.raw(*RELEASE)
     hub.cluster.break_raw(raw | edit(raw))
-    hub.annotate(RESTORE_ANSWER, Answer("", State.STARTED, unfinished=FIRST))
-    assert (await hub.restore()).state is State.DONE
+    hub.annotate(RESTORE_ANSWER, Answer("", OrderState.STARTED, unfinished=FIRST))
+    assert (await hub.restore()).state is OrderState.DONE
     after = hub.cluster.raw(*RELEASE)
     assert after["metadata"]["uid"] != raw["metadata"]["uid"]
     assert (after["spec"], after["restored"], after["metadata"]["generation"]) == (raw["spec"], raw["restored"], 3)
@@ -402,7 +406,7 @@ async def test_a_legal_hold_has_to_be_placed_again_first(stack: str, held: str, 
     if not is_lifted:
         assert_refused(await hub.restore(), f"audit hold {argument} --reason")
         hub.hold(held)
-    assert (await hub.restore()).state is State.DONE
+    assert (await hub.restore()).state is OrderState.DONE
 
 
 @pytest.mark.parametrize("is_interrupted", [False, True])
@@ -431,7 +435,7 @@ async def test_a_snapshot_loses_a_change_that_was_withdrawn_since() -> None:
     await hub.trail.seal(STACK, replace(entry(AuditAction.WITHDRAWN), subject=audit_subject(change)))
     hub.copy_to_archive()
     hub.lose_records(3)
-    assert (await hub.restore(SNAPSHOT)).state is State.DONE
+    assert (await hub.restore(SNAPSHOT)).state is OrderState.DONE
     assert not await hub.cluster.list("ChangeRequest")
 
 
@@ -447,7 +451,7 @@ async def test_a_stack_without_records_gets_one_if_something_is_noted_about_it()
 async def test_a_single_record_of_an_unknown_stack_stops_backups_but_a_folder_does_not() -> None:
     hub = await running()
     hub.archive.contents["records/ledger/"] = b""
-    assert (await hub.back_up()).state is State.DONE
+    assert (await hub.back_up()).state is OrderState.DONE
     hub.annotate(BACKUP_ANSWER, "")
     hub.archive.contents[record_path("ledger", 1)] = b""
     assert_refused(await hub.back_up(), "records of ledger that this hub lacks")
@@ -467,7 +471,7 @@ async def test_the_operator_starts_only_when_a_partial_restore_is_finished(monke
     monkeypatch.setattr(backup_orders, "_INTERVAL_WHILE_RESTORING", timedelta())
     hub = Hub()
     await wait_for_restore(hub.orders())
-    hub.annotate(RESTORE_ANSWER, Answer("", State.STARTED, unfinished=FIRST))
-    hub.annotate(RESTORE_ORDER, Order("petra", "1"))
+    hub.annotate(RESTORE_ANSWER, Answer("", OrderState.STARTED, unfinished=FIRST))
+    hub.annotate(RESTORE_ORDER, BackupOrder("petra", "1"))
     await hub.run_for(wait_for_restore(hub.orders()))
     assert_refused(hub.answer(RESTORE_ANSWER), "set restoring to true")

@@ -16,7 +16,7 @@ from lockflight.api.promotion import Phase
 from lockflight.policy.approvals.persons import BUILT_IN
 from lockflight.policy.audit.chain import AuditEntry
 from lockflight.policy.notifications.message import Item, Message
-from lockflight.policy.notifications.readers import Reach
+from lockflight.policy.notifications.readers import ReceiverRights
 from lockflight.policy.notifications.requests import REVIEW_REQUESTED
 from lockflight.ports.errors import BusyError, UnreachableError
 from lockflight.workflow.audit.trail import AuditTrail
@@ -349,13 +349,16 @@ def test_what_a_notifier_reports(spec: Object, fields: Object, is_reported: bool
     deps, made = make_deps(), item(**fields)
     for obj in (*FIVE, change(), promotion("a")):
         deps.store.put(obj)
-    assert bool(Delivery(deps, deps.audit)._wanted(notifier(**spec), {made.stack: [made]}, Reach())) is is_reported
+    assert (
+        bool(Delivery(deps, deps.audit)._wanted(notifier(**spec), {made.stack: [made]}, ReceiverRights()))
+        is is_reported
+    )
 
 
 def test_decisions_come_before_reviews_and_otherwise_the_oldest_first() -> None:
     office, earlier = Office(), NOW - timedelta(hours=1)
     items = [item(type=REVIEW_REQUESTED, at=earlier), item(), item(at=earlier)]
-    assert office.delivery._wanted(office.notifier, {STACK: items}, Reach()) == items[::-1]
+    assert office.delivery._wanted(office.notifier, {STACK: items}, ReceiverRights()) == items[::-1]
 
 
 @pytest.mark.parametrize(("namespace", "shown"), [(STACK, "ours"), (ROOT, "all")])

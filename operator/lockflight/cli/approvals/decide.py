@@ -12,7 +12,7 @@ import click
 lazy from pydantic import ValidationError
 
 from lockflight.api.changerequest import ChangeRequest
-from lockflight.api.common import Reason
+from lockflight.api.common import StatedReason
 from lockflight.api.delegation import Delegation, DelegationSpec
 from lockflight.api.environment import Environment
 from lockflight.api.freezewindow import FreezeWindow
@@ -615,7 +615,7 @@ def revoke_delegation(app: App, name: str, reason: str) -> None:
     if delegation.spec.revoke:
         output.show_object(app, manifest, DELEGATION.plural, "unchanged")
     else:
-        ended = edit(app, DELEGATION, manifest, {"revoke": Reason(reason=reason).dump()})
+        ended = edit(app, DELEGATION, manifest, {"revoke": StatedReason(reason=reason).dump()})
         output.show_object(app, ended, DELEGATION.plural, "revoked")
     for other in overlapping_delegations(app, delegation):
         command = f"lockflight -n {other.metadata.namespace} delegate revoke {other.metadata.name} --reason WHY"

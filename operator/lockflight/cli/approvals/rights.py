@@ -47,7 +47,7 @@ WILDCARDS = (Right(CANARY, "approvalroles", CANARY), Right("approve", CANARY, CA
 
 
 @dataclass(frozen=True, slots=True, order=True)
-class Subject:
+class RbacSubject:
     """A user, group, or service account in RBAC."""
 
     kind: str
@@ -73,7 +73,7 @@ class Subject:
 class SubjectRights:
     """The permissions of a subject, and whether it has them through a wildcard."""
 
-    subject: Subject
+    subject: RbacSubject
     rights: tuple[Right, ...]
     wildcard: bool
 
@@ -119,7 +119,7 @@ def required_evidence(rules: Iterable[Manifest]) -> Iterator[str]:
         yield from filter(None, [(rule.get("spec", {}).get("canary") or {}).get("role")])
 
 
-def subjects(bindings: Iterable[Manifest], roles: Mapping[tuple[str, str], Manifest]) -> tuple[Subject, ...]:
+def subjects(bindings: Iterable[Manifest], roles: Mapping[tuple[str, str], Manifest]) -> tuple[RbacSubject, ...]:
     """Subjects with permissions in Lockflight's API group. ``roles`` are keyed by kind and name."""
     names = set()
     for binding in bindings:
@@ -188,7 +188,7 @@ def _listed(granted: Sequence[Right]) -> str:
 
 def subjects_with_right(
     bindings: Iterable[Manifest], roles: Mapping[tuple[str, str], Manifest], verbs: Iterable[str], name: str
-) -> tuple[Subject, ...]:
+) -> tuple[RbacSubject, ...]:
     """Subjects with one of ``verbs`` on the approval role or evidence type ``name``, ignoring wildcards."""
     wanted_verbs, holders = set(verbs), set()
     for binding in bindings:
@@ -207,12 +207,12 @@ def _gives(rule: Manifest, verbs: set[str], name: str) -> bool:
     )
 
 
-def _subject(binding: Manifest, subject: Manifest) -> Subject:
+def _subject(binding: Manifest, subject: Manifest) -> RbacSubject:
     name = subject["name"]
     if subject["kind"] == "ServiceAccount":
         namespace = subject.get("namespace") or binding["metadata"].get("namespace", "")
         name = f"system:serviceaccount:{namespace}:{name}"
-    return Subject(subject["kind"], name)
+    return RbacSubject(subject["kind"], name)
 
 
 RBAC = "/apis/rbac.authorization.k8s.io/v1"
@@ -286,7 +286,9 @@ def show_rights(app: App, *, groups: tuple[str, ...], root: str) -> None:
         str(target["namespace"]) for rule in rules for target in rule.get("status", {}).get("targets") or () if target
     }
     all_rights = rights(roles.values(), rules, bound_subjects, stack)
-    subjects_to_check = (Subject("User", user),) if user else tuple(sorted({*subjects(bindings, roles), *held_there}))
+    subjects_to_check = (
+        (RbacSubject("User", user),) if user else tuple(sorted({*subjects(bindings, roles), *held_there}))
+    )
     rights_by_subject = [
         _ask(app, subject, (*subject.groups, *groups), all_rights, root) for subject in subjects_to_check
     ]
@@ -303,7 +305,7 @@ def show_rights(app: App, *, groups: tuple[str, ...], root: str) -> None:
         note(f"! {text}")
 
 
-def _in_root(app: App, root: str) -> tuple[Subject, ...]:
+def _in_root(app: App, root: str) -> tuple[RbacSubject, ...]:
     """Subjects in the operator's namespace, where permissions on audit records are granted."""
     try:
         root_roles, bindings = (
@@ -321,7 +323,7 @@ def _in_root(app: App, root: str) -> tuple[Subject, ...]:
 
 
 def _ask(
-    app: App, subject: Subject, groups: tuple[str, ...], all_rights: tuple[Right, ...], root: str
+    app: App, subject: RbacSubject, groups: tuple[str, ...], all_rights: tuple[Right, ...], root: str
 ) -> SubjectRights:
     def may(right: Right) -> bool:
         namespace = root if right.in_root else app.namespace if right.namespaced else ""

@@ -26,8 +26,8 @@ from lockflight.policy.audit.backup.orders import (
     RESTORE_ORDER,
     SNAPSHOT,
     Answer,
-    Order,
-    State,
+    BackupOrder,
+    OrderState,
     parse_answer,
 )
 from lockflight.writers import notes
@@ -121,7 +121,7 @@ def accept_loss(app: App, *, code: str | None, reason: str | None, root: str, ti
         output.line(text, 0)
 
 
-def _accepting(order: Order, code: str | None, reason: str | None) -> Order:
+def _accepting(order: BackupOrder, code: str | None, reason: str | None) -> BackupOrder:
     if code is None and reason is None:
         return order
     if not re.fullmatch(CODE_PATTERN, code or ""):
@@ -134,18 +134,18 @@ def _accepting(order: Order, code: str | None, reason: str | None) -> Order:
     return replace(order, loss=code or "", reason=reason)
 
 
-def _order(app: App, name: str = LATEST, *, dry_run: bool = False) -> Order:
-    return Order(app.api.whoami().user, secrets.token_hex(8), name, dry_run)
+def _order(app: App, name: str = LATEST, *, dry_run: bool = False) -> BackupOrder:
+    return BackupOrder(app.api.whoami().user, secrets.token_hex(8), name, dry_run)
 
 
-def _ask(app: App, root: str, order_key: str, answer_key: str, order: Order, timeout: timedelta) -> Answer:
+def _ask(app: App, root: str, order_key: str, answer_key: str, order: BackupOrder, timeout: timedelta) -> Answer:
     """Give the order, and wait until it is carried out. Raises CliError with the operator's reason if it is not."""
     app.api.annotate_namespace(root, {order_key: str(order)})
 
     def look() -> Answer | None:
         annotations = app.api.read_namespace(root)["metadata"].get("annotations") or {}
         answer = parse_answer(annotations.get(answer_key, ""))
-        if answer is not None and answer.order == str(order) and answer.state is not State.STARTED:
+        if answer is not None and answer.order == str(order) and answer.state is not OrderState.STARTED:
             return answer
         if annotations.get(order_key) != str(order):
             msg = f"somebody else has given an order meanwhile ({annotations.get(order_key)}): wait for that one"
@@ -153,7 +153,7 @@ def _ask(app: App, root: str, order_key: str, answer_key: str, order: Order, tim
         return None
 
     answer = wait_for(app, timeout, look, lambda: f"the operator has not answered: kubectl -n {root} get pods")
-    if answer.state is State.FAILED:
+    if answer.state is OrderState.FAILED:
         partly = f"\nbackup {answer.unfinished} is partly restored: run the command again" if answer.unfinished else ""
         raise CliError(answer.message + partly)
     return answer

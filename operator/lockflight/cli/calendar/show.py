@@ -22,7 +22,7 @@ from lockflight.cli.options import root_option
 from lockflight.cli.rules.stack_objects import read_stack
 from lockflight.insight.calendar import month as month_view
 from lockflight.insight.calendar.train import AT_RISK_MEANS, Standing, TrainView
-from lockflight.insight.calendar.train_dates import Event
+from lockflight.insight.calendar.train_dates import TrainEvent
 from lockflight.insight.calendar.train_meeting import Meeting, meeting_on
 from lockflight.insight.calendar.train_rows import APPLICATION_HEADERS, OTHER_HEADERS, application_lines, other_rows
 from lockflight.insight.calendar.trains import train_views
@@ -223,7 +223,7 @@ def _show_train(view: TrainView, holders: dict[str, RoleHolders]) -> None:
     opens, until = at(train.production, zone), at(train.production_until, zone)
     output.heading(f"Train {train.name}: production from {opens} until {until}")
     output.line(f"cut-off {at(train.cut_off, zone)}, to UAT {at(train.candidate, zone)}", 2)
-    if of_board := [each for each in view.milestones if each.event in (Event.CHANGES_DUE, Event.MEETING)]:
+    if of_board := [each for each in view.milestones if each.event in (TrainEvent.CHANGES_DUE, TrainEvent.MEETING)]:
         dates = ", ".join(f"{each.event[0].lower()}{each.event[1:]} {at(each.at, zone)}" for each in of_board)
         output.line(dates, 2)
     for warning in view.warnings:

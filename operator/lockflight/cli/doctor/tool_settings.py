@@ -21,7 +21,7 @@ from lockflight.policy.targets.deployers.settings.installation import (
     config_path,
     project_path,
 )
-from lockflight.policy.targets.deployers.settings.judgment import Judgment, judge, unreadable
+from lockflight.policy.targets.deployers.settings.judgment import SettingsJudgment, judge, unreadable
 
 
 class SettingsReader:
@@ -43,7 +43,7 @@ class SettingsReader:
             impersonating_server=self._impersonating_server(site),
         )
 
-    def as_operator(self, site: Site, root: str) -> Judgment:
+    def as_operator(self, site: Site, root: str) -> SettingsJudgment:
         """What the operator would find, which reads as the user that pins."""
         selector = ",".join(f"{key}%3D{value}" for key, value in site.tool.labels(site.namespace).items())
         path = f"/apis/{argocd.APPLICATION.api_version}/namespaces/{site.tool.namespace}/applications"

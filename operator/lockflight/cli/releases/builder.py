@@ -22,7 +22,7 @@ from lockflight.api.release import (
 from lockflight.builders.release_settings import with_settings
 from lockflight.builders.release_source import Surroundings, read_scope, read_source
 from lockflight.builders.release_spec import (
-    Origin,
+    BaseReleases,
     build,
     check_environment_values,
     components,
@@ -115,7 +115,7 @@ def build_release(app: App, request: ReleaseRequest) -> PlannedRelease:
     return PlannedRelease(release, built)
 
 
-def _origin(request: ReleaseRequest, runs: WhatRuns) -> tuple[Origin, Release | None]:
+def _origin(request: ReleaseRequest, runs: WhatRuns) -> tuple[BaseReleases, Release | None]:
     """The type of the release, and the one that it starts from. Raises CliError for a wrong base."""
     content, existing = request.content, runs.existing(request.version)
     name, hotfix_of = request.config_of or content.hotfix_of, content.hotfix_of
@@ -131,7 +131,7 @@ def _origin(request: ReleaseRequest, runs: WhatRuns) -> tuple[Origin, Release | 
         elif request.config_of:
             runs.check_config_base(request.config_of, request.version)
     base = (runs.named(name) or existing) if name else None
-    return Origin(request.config_of, hotfix_of, tuple(content.includes)), base
+    return BaseReleases(request.config_of, hotfix_of, tuple(content.includes)), base
 
 
 def _components(request: ReleaseRequest, base: Release | None, built: BuiltComponents | None) -> dict[str, Any]:
@@ -157,7 +157,9 @@ def _components(request: ReleaseRequest, base: Release | None, built: BuiltCompo
     return {"components": with_values(components_of(base), content.values)}
 
 
-def _as_given(app: App, request: ReleaseRequest, runs: WhatRuns, origin: Origin, parts: dict[str, Any]) -> ReleaseSpec:
+def _as_given(
+    app: App, request: ReleaseRequest, runs: WhatRuns, origin: BaseReleases, parts: dict[str, Any]
+) -> ReleaseSpec:
     content, version, from_git = request.content, request.version, request.content.from_git
     based_on = origin.config_of or origin.hotfix_of
     known = read_surroundings(app, request.application, based_on, runs, content.paths) if from_git else None

@@ -34,7 +34,7 @@ from lockflight.cli.rules.process_sources import (
     roles_without_members,
     rules_after_applying,
 )
-from lockflight.insight.rules.process.conflicts import Finding, find_conflicts
+from lockflight.insight.rules.process.conflicts import RuleConflict, find_conflicts
 from lockflight.insight.rules.process.rehearsal import rehearse as rehearsed
 from lockflight.insight.rules.process.rules import PendingRule, Process, Rule, name_of
 from lockflight.memory import files
@@ -59,13 +59,13 @@ def process() -> None:
 class _Report:
     """What is wrong with a process, and what remains to be done."""
 
-    findings: Sequence[Finding]
+    findings: Sequence[RuleConflict]
     commands: Sequence[str]
     """They apply the files that differ from the cluster."""
     pending: Sequence[PendingRule]
 
     @property
-    def conflicts(self) -> list[Finding]:
+    def conflicts(self) -> list[RuleConflict]:
         return [each for each in self.findings if each.is_conflict]
 
 
@@ -262,17 +262,18 @@ def _check(app: App, sources: Sequence[Source], cluster: Source | None, root: st
     holders = Roles([*filter(None, [cluster]), *sources]).holders if knows_people else None
     findings = [*contradictions(sources), *find_conflicts(rules, holders), *unknown_names(app, rules, cluster, sources)]
     for source in sources:
-        findings += [*source.findings, *(Finding(source.name, each) for each in source.repeated_keys)]
+        findings += [*source.findings, *(RuleConflict(source.name, each) for each in source.repeated_keys)]
         if source.assumed_namespace:
             message = f"objects without a namespace are checked in {source.assumed_namespace}: name another with -n"
-            findings.append(Finding(source.name, message, is_conflict=False))
+            findings.append(RuleConflict(source.name, message, is_conflict=False))
     findings += roles_without_members(filter(None, (cluster, *sources)))
     findings += [
-        Finding(f"{kind} {namespace}/{name}", problem) for (kind, namespace, name), problem in app.unreadable.items()
+        RuleConflict(f"{kind} {namespace}/{name}", problem)
+        for (kind, namespace, name), problem in app.unreadable.items()
     ]
     if cluster is not None:
         findings += [
-            Finding(name_of(rule), f"{source.name} replaces the version in the cluster", is_conflict=False)
+            RuleConflict(name_of(rule), f"{source.name} replaces the version in the cluster", is_conflict=False)
             for source in sources
             for key, rule in source.rules.items()
             if key in cluster.rules and cluster.rules[key].spec != rule.spec

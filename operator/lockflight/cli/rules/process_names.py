@@ -10,7 +10,7 @@ from lockflight.api.notifier import Notifier
 from lockflight.api.release import Release
 from lockflight.cli.app import App
 from lockflight.cli.rules.process_sources import Roles, Source
-from lockflight.insight.rules.process.conflicts import Finding
+from lockflight.insight.rules.process.conflicts import RuleConflict
 from lockflight.insight.rules.process.rules import Process
 from lockflight.operations.common.errors import ForbiddenError, NotFoundError
 from lockflight.operations.common.objects import list_all
@@ -25,7 +25,9 @@ from lockflight.policy.rules.unknown_names import (
 )
 
 
-def unknown_names(app: App, process: Process, cluster: Source | None, files: Sequence[Source]) -> Iterator[Finding]:
+def unknown_names(
+    app: App, process: Process, cluster: Source | None, files: Sequence[Source]
+) -> Iterator[RuleConflict]:
     """A note for each object. Raises CliError.
 
     The operator sees all releases and roles, so its answer stands for a stored object that the files do not change.
@@ -42,7 +44,7 @@ def unknown_names(app: App, process: Process, cluster: Source | None, files: Seq
         else:
             message = describe_unknown(references_of(obj), partial(known.names, obj.metadata.namespace or process.root))
         if message:
-            yield Finding(name, message if cluster else f"according to these files, {message}", is_conflict=False)
+            yield RuleConflict(name, message if cluster else f"according to these files, {message}", is_conflict=False)
 
 
 def _name(obj: Living) -> str:

@@ -29,7 +29,7 @@ from lockflight.assets import asset
 from lockflight.cli.app import App
 from lockflight.cli.approvals.rights import RBAC, subjects_with_right
 from lockflight.cli.rules.stack import render_roles, render_stack
-from lockflight.insight.rules.process.conflicts import Finding, Holder
+from lockflight.insight.rules.process.conflicts import Holder, RuleConflict
 from lockflight.insight.rules.process.rules import RULE_MODELS, Rule, RuleKey, key_of, name_of
 from lockflight.memory import files
 from lockflight.operations.common.errors import USAGE, CliError, ForbiddenError, NotFoundError
@@ -79,7 +79,7 @@ class Source:
     """The stack that each namespace belongs to."""
     can_be_applied: bool = False
     change_systems: dict[str, ChangeSystem] = field(default_factory=dict)
-    findings: list[Finding] = field(default_factory=list)
+    findings: list[RuleConflict] = field(default_factory=list)
     """The rules of the CRDs that its objects break."""
     assumed_namespace: str | None = None
     """Set if an object names no namespace."""
@@ -332,7 +332,7 @@ def _validated(source: Source, manifest: Manifest) -> Manifest:
         raise _invalid(source, manifest, result.invalid_fields)
     metadata = manifest["metadata"]
     name = f"{kind} {metadata.get('namespace', '')}/{metadata['name']}"
-    source.findings += [Finding(name, f"{source.name} cannot be applied: {each}") for each in result.broken_rules]
+    source.findings += [RuleConflict(name, f"{source.name} cannot be applied: {each}") for each in result.broken_rules]
     return result.manifest
 
 
@@ -341,7 +341,7 @@ def _invalid(source: Source, manifest: Manifest, problems: Sequence[str]) -> Inv
     return InvalidFileError("\n".join(f"{source.name}: {manifest['kind']} {name}: {each}" for each in problems))
 
 
-def contradictions(sources: Sequence[Source]) -> Iterator[Finding]:
+def contradictions(sources: Sequence[Source]) -> Iterator[RuleConflict]:
     """Rules and namespaces that two files define differently."""
     rules: dict[RuleKey, Source] = {}
     namespaces: dict[str, Source] = {}
@@ -349,12 +349,14 @@ def contradictions(sources: Sequence[Source]) -> Iterator[Finding]:
         for key, rule in source.rules.items():
             first = rules.setdefault(key, source)
             if first.rules[key].spec != rule.spec:
-                yield Finding(name_of(rule), f"{first.name} and {source.name} define it differently: keep only one")
+                yield RuleConflict(
+                    name_of(rule), f"{first.name} and {source.name} define it differently: keep only one"
+                )
         for name, stack in source.namespaces.items():
             owner = namespaces.setdefault(name, source).namespaces[name]
             if owner != stack:
                 advice = "rename one, or set spec.target.namespace of its environment"
-                yield Finding(f"Namespace {name}", f"both the stacks {owner} and {stack} use it: {advice}")
+                yield RuleConflict(f"Namespace {name}", f"both the stacks {owner} and {stack} use it: {advice}")
 
 
 # The cluster
@@ -385,13 +387,13 @@ def read_cluster(app: App) -> Source:
     return cluster
 
 
-def roles_without_members(sources: Iterable[Source]) -> Iterator[Finding]:
+def roles_without_members(sources: Iterable[Source]) -> Iterator[RuleConflict]:
     """Roles in which no approval from a ticket would count. Later sources replace earlier ones."""
     systems = {name: system for source in sources for name, system in source.change_systems.items()}
     for name, system in systems.items():
         if roles := unprovable_roles(system.spec):
             message = f"nothing says who holds the role {' or '.join(roles)}: {how_to_name_members(system.spec, roles)}"
-            yield Finding(f"ChangeSystem {name}", message)
+            yield RuleConflict(f"ChangeSystem {name}", message)
 
 
 def rules_after_applying(cluster: Source | None, sources: Sequence[Source], now: datetime) -> list[Rule]:

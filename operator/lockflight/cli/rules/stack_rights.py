@@ -16,7 +16,7 @@ from lockflight.builders.stack_values import LabelType, StackValues, default_val
 from lockflight.cli.commands import Command
 from lockflight.cli.releases.manifest_components import objects_by_environment
 from lockflight.insight.plans.needs.accounts import guard_writers
-from lockflight.insight.plans.needs.environments import Installation, chart_needs
+from lockflight.insight.plans.needs.environments import ChartInEnvironment, chart_needs
 from lockflight.insight.plans.needs.rules import Rule, missing_rules
 from lockflight.writers.notes import note
 
@@ -142,7 +142,7 @@ def _installations(
     release: str,
     files: Sequence[str],
     env_values: Sequence[str],
-) -> list[Installation]:
+) -> list[ChartInEnvironment]:
     """The chart in each environment, with the values in the order in which a promotion merges them."""
     own_files: dict[str, list[str]] = {environment.name: [] for environment in values.environments}
     for name, file in (pair(text, "--env-values") for text in env_values):
@@ -156,21 +156,25 @@ def _installations(
         if environment.has_sources(application) and not own_files[name]:
             note(f"! valuesFrom of {name} is not read: if it changes objects, add --env-values {name}=FILE")
         objects = chart.objects(release, namespace, [*files, *own_files[name]], environment.helm_values(application))
-        installations.append(Installation(name, environment.tier, environment.clusters(), namespace, objects))
+        installations.append(ChartInEnvironment(name, environment.tier, environment.clusters(), namespace, objects))
     return installations
 
 
-def _overlays(manifests: Sequence[str], values: StackValues, application: str, component: str) -> list[Installation]:
+def _overlays(
+    manifests: Sequence[str], values: StackValues, application: str, component: str
+) -> list[ChartInEnvironment]:
     """The manifests in each environment that has an overlay."""
     objects = objects_by_environment(manifests, component, [environment.name for environment in values.environments])
     return [
-        Installation(each.name, each.tier, each.clusters(), each.namespace(application), objects[each.name])
+        ChartInEnvironment(each.name, each.tier, each.clusters(), each.namespace(application), objects[each.name])
         for each in values.environments
         if each.name in objects
     ]
 
 
-def _print_needs(values: StackValues, installations: Sequence[Installation], application: str, release: str) -> None:
+def _print_needs(
+    values: StackValues, installations: Sequence[ChartInEnvironment], application: str, release: str
+) -> None:
     needs = chart_needs(installations, values.deployer.rules, alone=len(values.applications or ()) <= 1)
     for remark in needs.remarks:
         note(f"! {remark}")

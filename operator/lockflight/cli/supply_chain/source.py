@@ -27,7 +27,7 @@ from lockflight.operations.common.objects import first_problem
 from lockflight.policy.approvals.persons import BUILT_IN
 from lockflight.policy.approvals.required import is_among
 from lockflight.policy.supply_chain.git import is_pattern, repository_name
-from lockflight.policy.supply_chain.reviews.chain import Chain, History, authors_in
+from lockflight.policy.supply_chain.reviews.chain import Chain, CommitHistory, authors_in
 from lockflight.policy.supply_chain.reviews.commits import JudgedCommit, dropping_pull_requests, judge_commits
 from lockflight.policy.supply_chain.reviews.messages import describe_dropping
 from lockflight.ports.errors import PortError
@@ -220,7 +220,7 @@ def _judged(request: SourceRequest, reading: SourceReading, rule: Reviews) -> It
         )
         return
     yield Finding("branch", Level.OK, f"{revision} is in {' and '.join(containing)}")
-    chain = History(reading).chain(since)
+    chain = CommitHistory(reading).chain(since)
     if chain.gap is not None:
         yield Finding("history", Level.PROBLEM, f"{since[:12]} {_GAPS.get(chain.gap, 'was not reached')}")
     elif chain.dropped and not chain.added:

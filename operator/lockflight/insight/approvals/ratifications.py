@@ -14,12 +14,12 @@ from lockflight.policy.approvals.counted import decider
 from lockflight.policy.approvals.ratifications import RATIFIED, REFUSED, UsedEmergency, decision_words
 from lockflight.policy.approvals.required import has_quorum, merge_role_counts
 from lockflight.policy.audit.events import (
+    Began,
     Decided,
     Described,
     RecordedDebt,
     RecordedDecision,
     RulesChanged,
-    Start,
     ratification_debt,
 )
 
@@ -126,7 +126,7 @@ class Ratifications:
         self._rules: dict[tuple[object, object], Mapping[str, Any]] = {}
         self._debts: dict[str, RecordedDebt] = {}
         self._described: dict[str, Described] = {}
-        starts: dict[str, list[Start]] = {}
+        starts: dict[str, list[Began]] = {}
         for spec in sorted((record.spec for record in records), key=lambda each: (each.at, each.sequence)):
             if spec.action in _CHOICES and spec.subject.kind == "ChangeRequest":
                 self._decisions.setdefault(spec.subject.uid, []).append(spec)
@@ -137,7 +137,7 @@ class Ratifications:
                 self._debts[spec.subject.uid] = debt
                 if described := Described.at(spec):
                     self._described[spec.subject.uid] = described
-            elif (start := Start.at(spec)) and start.under.type is ChangeType.EMERGENCY:
+            elif (start := Began.at(spec)) and start.under.type is ChangeType.EMERGENCY:
                 starts.setdefault(start.under.uid, []).append(start)
         self._needs = {uid: self._needs_of(uid, found) for uid, found in starts.items()}
         self._emergencies = {uid: self._emergency(uid, found) for uid, found in starts.items()}
@@ -166,7 +166,7 @@ class Ratifications:
         debt = self._debts.get(change_uid)
         return _ratification(decisions, self._needs[change_uid], is_settled=bool(debt.settled_by) if debt else None)
 
-    def _emergency(self, uid: str, starts: Sequence[Start]) -> UsedEmergency:
+    def _emergency(self, uid: str, starts: Sequence[Began]) -> UsedEmergency:
         first = starts[0].under
         return UsedEmergency(
             counted=[approval for start in starts for approval in approvals_of_start(start, starts)],
@@ -175,11 +175,11 @@ class Ratifications:
             generation=first.generation,
         )
 
-    def _needs_of(self, uid: str, starts: Sequence[Start]) -> Sequence[RoleCount]:
+    def _needs_of(self, uid: str, starts: Sequence[Began]) -> Sequence[RoleCount]:
         debt = self._debts.get(uid)
         return (debt and debt.approvals) or merge_role_counts([*self._needs_at(start)] for start in starts)
 
-    def _needs_at(self, start: Start) -> Iterator[RoleCount]:
+    def _needs_at(self, start: Began) -> Iterator[RoleCount]:
         """Who ratifies in the environment and the baselines of a start. By default, who approves normal changes."""
         versions = (self._rules.get((rule.uid, rule.generation)) for rule in start.rules)
         controls = [version.get("changeControl") or {} for version in versions if version]

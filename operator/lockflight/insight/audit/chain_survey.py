@@ -8,7 +8,7 @@ from lockflight.api.auditrecord import AuditAction, AuditRecord, record_name
 from lockflight.policy.audit.archive import start_of
 from lockflight.policy.audit.chain import ChainVerifier, Finding, Flaw, Head, genesis
 from lockflight.policy.audit.events import Event
-from lockflight.policy.audit.losses import Loss, losses_after
+from lockflight.policy.audit.losses import AcceptedGaps, losses_after
 from lockflight.policy.audit.record_comparison import (
     ActualState,
     ChainComparison,
@@ -45,7 +45,7 @@ class ChainSurvey:
         """The operator's last comparison."""
         self.helm_actions: list[HelmAction] = []
         """Those that ``sealed`` does not cover."""
-        self.losses: tuple[Loss, ...] = ()
+        self.losses: tuple[AcceptedGaps, ...] = ()
         """The accepted ones. That is only true of records that end with those in the cluster."""
         self._links: list[AuditRecord] = []
         self._verifier = ChainVerifier(stack, holds, partial=not complete)

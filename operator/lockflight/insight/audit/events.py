@@ -17,11 +17,11 @@ from lockflight.policy.approvals.ratifications import RATIFIED, REFUSED, VOID_WI
 from lockflight.policy.approvals.standing_rejections import describe_accepted
 from lockflight.policy.audit.events import (
     Applied,
+    Began,
     ChangeEnded,
     Decided,
     Finished,
     Said,
-    Start,
     Unreadable,
     Verified,
     name_in,
@@ -138,7 +138,7 @@ def _end(end: Finished) -> tuple[str, Tone, str]:
 
 def grounds(change: RecordedChange) -> list[Fact]:
     """What a start rested on."""
-    start = Start.of(change.record.spec)
+    start = Began.of(change.record.spec)
     reverted = ", for the deployment that it reverts" if start.is_back_out else ""
     evidence = list(_evidence(change.start)) if change.start else []
     found = [

@@ -27,6 +27,7 @@ from lockflight.policy.approvals.counted import decider, people_behind
 from lockflight.policy.audit.events import (
     Access,
     Applied,
+    Began,
     ChangeEnded,
     Decided,
     Event,
@@ -36,7 +37,6 @@ from lockflight.policy.audit.events import (
     Restored,
     Reviewed,
     Said,
-    Start,
     TicketUpdated,
 )
 from lockflight.policy.releases.routes.status import describe_lateness
@@ -213,7 +213,7 @@ def _key(spec: AuditRecordSpec) -> tuple[str, str]:
     return spec.subject.namespace, spec.subject.name
 
 
-def _plan_of(start: Start) -> str | None:
+def _plan_of(start: Began) -> str | None:
     """That of its change, which covers all environments, or else its own."""
     return start.under.plan_digest if start.under.uid else start.plan_digest
 
@@ -233,7 +233,7 @@ class _Trail:
         """By the UID of the change, and by that of the promotion."""
         for spec in sorted((each.spec for each in records), key=lambda each: (each.at, each.stack, each.sequence)):
             self._by_action.setdefault(spec.action, []).append(spec)
-            if start := Start.at(spec):
+            if start := Began.at(spec):
                 for uid in {spec.subject.uid, start.under.uid}:
                     self._starts.setdefault(uid, []).append(spec)
         self._tiers = RecordedTiers(records)
@@ -243,8 +243,8 @@ class _Trail:
         """An empty one if it has not ended."""
         return ChangeEnded.of(self._ends[change_uid]) if change_uid in self._ends else ChangeEnded()
 
-    def _starts_of(self, uid: str) -> list[Start]:
-        return [*filter(None, map(Start.at, self._starts.get(uid, ())))]
+    def _starts_of(self, uid: str) -> list[Began]:
+        return [*filter(None, map(Began.at, self._starts.get(uid, ())))]
 
     def _all(self, action: AuditAction, kind: str) -> list[AuditRecordSpec]:
         return [spec for spec in self._by_action.get(action, ()) if spec.subject.kind == kind]
@@ -290,7 +290,7 @@ class _Trail:
         """What was carried out, or approved so far, after somebody had rejected the same plan or release."""
         rejections, listed = _Rejections(self._by_action, self._root), set()
         for change in changes:
-            spec, start = change.record.spec, Start.at(change.record.spec)
+            spec, start = change.record.spec, Began.at(change.record.spec)
             key = change.change_uid, spec.stack, change.environment
             if start is None or not change.approvers or start.is_back_out or key in listed:
                 continue
@@ -307,7 +307,7 @@ class _Trail:
             if earlier and self._is_in_tier(last, self._environments_of(earlier[-1].subject.uid)):
                 yield _after_rejection(last, _key(last), None, earlier, tuple(dict.fromkeys(map(_person, approvals))))
 
-    def _is_own_ratification(self, rejection: AuditRecordSpec, start: Start) -> bool:
+    def _is_own_ratification(self, rejection: AuditRecordSpec, start: Began) -> bool:
         is_same_change = rejection.subject.uid == start.under.uid
         return is_same_change and self._ratifications.word_for(rejection) is not None
 
@@ -436,7 +436,7 @@ class _Rejections:
         self._by_plan.pop(None, None)
         self._starts: dict[object, list[tuple[str, AuditRecordSpec]]] = {}
         """By plan, each with the UID of its change."""
-        for start in filter(None, (Start.at(each) for action in _STARTS for each in by_action.get(action, ()))):
+        for start in filter(None, (Began.at(each) for action in _STARTS for each in by_action.get(action, ()))):
             self._starts.setdefault(_plan_of(start), []).append((start.under.uid, start.record))
         for spec in by_action.get(AuditAction.RELEASE_REJECTED, ()):
             # A name can be used again, so it is the one that was sealed at about the same time.
@@ -456,7 +456,7 @@ class _Rejections:
             and not any(_precedes(rejection, start) and _precedes(start, later) for start in used)
         ]
 
-    def before_start(self, start: Start) -> list[AuditRecordSpec]:
+    def before_start(self, start: Began) -> list[AuditRecordSpec]:
         """The earlier rejections of its plan, or else of its release in that environment."""
         spec, deploys = start.record, isinstance(start, Applied) and start.action is Action.DEPLOY
         of_release = self._by_release.get(_release_in(start), ()) if deploys else ()

@@ -28,7 +28,7 @@ from lockflight.policy.audit.chain import (
     json_differences,
 )
 from lockflight.policy.audit.events import DECISION_WORDS, Decided, Difference, Event, RulesChanged, TookEffect
-from lockflight.policy.audit.losses import Loss, describe_losses, losses_after, losses_in, without_losses
+from lockflight.policy.audit.losses import AcceptedGaps, describe_losses, losses_after, losses_in, without_losses
 from lockflight.policy.calendar.windows import freeze_occurrences
 from lockflight.policy.common.digests import canonical_json
 from lockflight.policy.gates.rules import field_changes
@@ -223,7 +223,7 @@ def _pack_flaws(files: Mapping[str, bytes]) -> Iterator[Finding]:
     for stack, records, after in _chains(files):
         end = ends[stack]
         until = Head(int(end["head"]["sequence"]), str(end["head"]["hash"]))
-        verifier, losses, sequence = ChainVerifier(stack, (until,)), tuple[Loss, ...](), after.sequence
+        verifier, losses, sequence = ChainVerifier(stack, (until,)), tuple[AcceptedGaps, ...](), after.sequence
         for record in records:
             verifier.add(record)
             # Only a list after the last gap counts, because the hash of the head covers no earlier one.

@@ -19,6 +19,7 @@ from lockflight.policy.approvals.counted import approvals_in_status, standing_ap
 from lockflight.policy.audit.events import (
     LOCKFLIGHT,
     Applied,
+    Began,
     ChangeEnded,
     Decided,
     DriftCorrected,
@@ -29,7 +30,6 @@ from lockflight.policy.audit.events import (
     RecordedDecision,
     Reviewed,
     RulesChanged,
-    Start,
     Started,
     Ticket,
     TicketUpdated,
@@ -59,7 +59,7 @@ def people_in(
 
     A start says whose approvals counted for it. Without one, only the change says which have expired or did not count.
     """
-    applied, starts = list(Applied.among(records)), list(Start.among(records))
+    applied, starts = list(Applied.among(records)), list(Began.among(records))
     own = [each for each in records if each.spec.subject.kind == "ChangeRequest"]
     raised = [each.creator for each in (*ChangeEnded.among(own), *(start.under for start in applied))]
     raised += (each.spec.by for each in own if each.spec.action is AuditAction.SUBMITTED)
@@ -113,12 +113,12 @@ def _names(approvals: Iterable[RecordedDecision]) -> tuple[str, ...]:
     return tuple(map(describe_approval, approvals))
 
 
-def approvals_of_start(start: Start, earlier: Sequence[Start] = ()) -> Sequence[RecordedDecision]:
+def approvals_of_start(start: Began, earlier: Sequence[Began] = ()) -> Sequence[RecordedDecision]:
     """The approvals that counted. ``earlier`` are other starts, oldest first."""
     return older.approvals(start, earlier, standing_approvals)
 
 
-def approvals_of_override(override: Overridden, starts: Sequence[Start]) -> Sequence[RecordedDecision]:
+def approvals_of_override(override: Overridden, starts: Sequence[Began]) -> Sequence[RecordedDecision]:
     """The approvals that let a promotion pass a freeze, by the records of its ``starts`` if there are any."""
     if not starts:
         return older.listed_approvals(override)
@@ -409,7 +409,7 @@ class _Tickets:
 
     def of(self, record: AuditRecord) -> RecordedTicket | None:
         """The ticket, if the record is about a deployment, an activity, or a modification by hand."""
-        spec, start = record.spec, Start.at(record.spec)
+        spec, start = record.spec, Began.at(record.spec)
         if start is None and spec.action is not AuditAction.UNAUTHORIZED:
             return None
         then, later = start and start.under.ticket, self._latest.get((start and start.under.uid) or spec.subject.uid)

@@ -33,7 +33,7 @@ from lockflight.api.releasecalendar import FrozenTrain, ReleaseCalendar, TrainSt
 from lockflight.insight.calendar.train_dates import Milestone, milestones
 from lockflight.insight.calendar.train_progress import (
     Progress,
-    Stage,
+    TrainStage,
     last_change,
     stages_before_production,
     state_of_change,
@@ -59,7 +59,7 @@ from lockflight.policy.calendar.trains import all_trains, trains
 from lockflight.policy.calendar.windows import FOREVER
 from lockflight.policy.common.verdicts import NamedVerdict
 from lockflight.policy.gates.forecast.forecast import Delay
-from lockflight.policy.gates.forecast.forecast_input import Stack
+from lockflight.policy.gates.forecast.forecast_input import ReadableStack
 from lockflight.policy.gates.forecast.path import PathStage, ReleasePath, forecast_path
 from lockflight.policy.history.outcome import Outcome, State
 from lockflight.policy.history.outcomes import Outcomes
@@ -383,7 +383,7 @@ class StackContent:
     """What the view needs of one stack."""
 
     name: str
-    gates: Stack
+    gates: ReadableStack
     releases: Sequence[Release] = ()
     promotions: Sequence[Promotion] = ()
     changes: Sequence[ChangeRequest] = ()
@@ -595,7 +595,7 @@ def _with_progress(train: TrainStatus, content: StackContent, place: Place, envi
     progress = Progress(
         stages=(
             *stages_before_production(release, environments, promotions, now),
-            Stage(environment, Tier.PRODUCTION, state, last.metadata.name if last else None),
+            TrainStage(environment, Tier.PRODUCTION, state, last.metadata.name if last else None),
         ),
         approval=state_of_change(change, has_started=has_started and bool(row.change)) if is_controlled else None,
         change=(change.metadata.namespace, change.metadata.name) if change is not None else None,

@@ -18,7 +18,7 @@ _DAYS_TO_SPARE: Final = 2
 _NAME_IS_UNIQUE: Final = timedelta(days=180)
 
 
-class Event(StrEnum):
+class TrainEvent(StrEnum):
     """What happens on a date of a train."""
 
     CUT_OFF = "Cut-off"
@@ -33,26 +33,26 @@ class Event(StrEnum):
 class Milestone:
     """One date of a train."""
 
-    event: Event
+    event: TrainEvent
     at: datetime
 
 
 def milestones(calendar: ReleaseCalendar, train: TrainStatus) -> tuple[Milestone, ...]:
     """All dates, the earliest first."""
-    dates = [Milestone(Event.CUT_OFF, train.cut_off), Milestone(Event.UAT, train.candidate)]
+    dates = [Milestone(TrainEvent.CUT_OFF, train.cut_off), Milestone(TrainEvent.UAT, train.candidate)]
     # The status of the calendar says what is wrong with its meetings.
     with suppress(InvalidTime):
         dates += _dates_of_board(calendar, train.production_until)
-    dates += Milestone(Event.PRODUCTION, train.production), Milestone(Event.END, train.production_until)
+    dates += Milestone(TrainEvent.PRODUCTION, train.production), Milestone(TrainEvent.END, train.production_until)
     return tuple(sorted(dates, key=lambda each: each.at))
 
 
 def _dates_of_board(calendar: ReleaseCalendar, end: datetime) -> Iterator[Milestone]:
     cab, before = calendar.spec.cab, meetings(calendar, end - _MEETINGS_WITHIN, end)
     if before or (cab is not None and ChangeType.NORMAL in cab.min_lead_time):
-        yield Milestone(Event.CHANGES_DUE, changes_due(calendar, end, before))
+        yield Milestone(TrainEvent.CHANGES_DUE, changes_due(calendar, end, before))
     if before:
-        yield Milestone(Event.MEETING, before[-1].at)
+        yield Milestone(TrainEvent.MEETING, before[-1].at)
 
 
 def shortly_before(calendar: ReleaseCalendar, train: TrainStatus) -> datetime:

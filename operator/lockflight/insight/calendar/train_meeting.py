@@ -58,7 +58,7 @@ class Row:
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
-class Point:
+class MeetingPoint:
     """A step with all releases that need it, or what puts releases at risk although it has no step."""
 
     text: str
@@ -87,7 +87,7 @@ class Meeting:
     rows: tuple[Row, ...]
     verdict: Headline
     counts: Mapping[Standing, int]
-    points: tuple[Point, ...]
+    points: tuple[MeetingPoint, ...]
     """The first steps of releases come before their other steps, and among each, the most urgent first."""
 
     @property
@@ -97,7 +97,7 @@ class Meeting:
         return sorted(tiers - {Tier.PRODUCTION}, key=lambda each: each.rank)
 
     @property
-    def next_point(self) -> Point | None:
+    def next_point(self) -> MeetingPoint | None:
         """The first point that people can end now."""
         return next((each for each in self.points if each.due), None)
 
@@ -197,7 +197,7 @@ def _verdict(view: TrainView, counts: Counter[Standing]) -> Headline:
     return Headline(text, Tone.GOOD if total and done == total else Tone.TIME)
 
 
-def _open_points(view: TrainView, rows: Sequence[Row]) -> list[Point]:
+def _open_points(view: TrainView, rows: Sequence[Row]) -> list[MeetingPoint]:
     """Each step that is due, once: if one release waits for the step of another, it is listed for that other one."""
     waiting = [each for each in rows if each.passenger.standing in _OPEN]
     owned = {step.key for each in waiting for step in each.passenger.due if step.is_own}
@@ -212,7 +212,7 @@ def _open_points(view: TrainView, rows: Sequence[Row]) -> list[Point]:
             listed.append(row)
         listed += (_row_of_step(passenger, each, view.now, view.zone) for each in due if each is not row.step)
 
-    def urgency(point: Point) -> tuple[bool, bool, datetime, int]:
+    def urgency(point: MeetingPoint) -> tuple[bool, bool, datetime, int]:
         is_first = any(each.step is None or each.step is each.passenger.steps[0] for each in point.rows)
         return not is_first, not point.is_at_risk, point.by or view.train.production_until, -len(point.rows)
 
@@ -223,9 +223,11 @@ def _open_points(view: TrainView, rows: Sequence[Row]) -> list[Point]:
     return points
 
 
-def _grouped(rows: Iterable[Row]) -> Iterator[Point]:
+def _grouped(rows: Iterable[Row]) -> Iterator[MeetingPoint]:
     by_words = defaultdict[tuple[str, str], list[Row]](list)
     for row in rows:
         by_words[row.text, row.who].append(row)
     for (text, who), own in by_words.items():
-        yield Point(text=text, who=who, by=min(filter(None, (each.by for each in own)), default=None), rows=tuple(own))
+        yield MeetingPoint(
+            text=text, who=who, by=min(filter(None, (each.by for each in own)), default=None), rows=tuple(own)
+        )

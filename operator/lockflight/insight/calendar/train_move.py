@@ -11,7 +11,7 @@ from lockflight.api.common import ChangeType
 from lockflight.api.freezewindow import FreezeWindow
 from lockflight.api.in_force import as_written
 from lockflight.api.releasecalendar import ReleaseCalendar
-from lockflight.insight.calendar.train_dates import Event, milestones
+from lockflight.insight.calendar.train_dates import TrainEvent, milestones
 from lockflight.insight.common.wording import at
 from lockflight.policy.calendar.freezes import freezes_of_trains, uncovered_periods
 from lockflight.policy.calendar.recurrence import Span
@@ -20,10 +20,10 @@ from lockflight.policy.calendar.trains import train_status, trains
 from lockflight.policy.calendar.windows import change_window_times
 
 _IF_PASSED: Final = {
-    Event.CUT_OFF: "its cut-off would have passed, so releases that are built from now on take the next train",
-    Event.UAT: "UAT would open at once, so the promotions that wait for it start",
-    Event.CHANGES_DUE: "changes would have been due already, so one that is raised from now on may miss the train",
-    Event.MEETING: "no CAB meeting would be left before it, so missing approvals have to be given outside of one",
+    TrainEvent.CUT_OFF: "its cut-off would have passed, so releases that are built from now on take the next train",
+    TrainEvent.UAT: "UAT would open at once, so the promotions that wait for it start",
+    TrainEvent.CHANGES_DUE: "changes would have been due already, so one that is raised from now on may miss the train",
+    TrainEvent.MEETING: "no CAB meeting would be left before it, so missing approvals have to be given outside of one",
 }
 
 
@@ -31,7 +31,7 @@ _IF_PASSED: Final = {
 class MovedDate:
     """One date of the train. None if it has no such date."""
 
-    event: Event
+    event: TrainEvent
     before: datetime | None
     after: datetime | None
 

@@ -27,7 +27,7 @@ _CHANGE_STATES: Final = {
 
 
 @dataclass(frozen=True, slots=True)
-class Stage:
+class TrainStage:
     """A release in one environment."""
 
     environment: str
@@ -41,7 +41,7 @@ class Stage:
 class Progress:
     """What a go/no-go meeting asks about a release."""
 
-    stages: tuple[Stage, ...] = ()
+    stages: tuple[TrainStage, ...] = ()
     approval: Headline | None = None
     """None if it needs no change."""
     change: tuple[str, str] | None = None
@@ -69,14 +69,16 @@ def stages_before_production(
     environments: Mapping[str, EffectiveEnvironment],
     promotions: Mapping[str, Promotion],
     now: datetime,
-) -> list[Stage]:
+) -> list[TrainStage]:
     """The stages from Integration to UAT. ``promotions`` are its last ones, by environment."""
     stages = []
     for name, environment in sorted(environments.items(), key=lambda each: each[1].spec.tier.rank):
         if environment.spec.tier not in (Tier.LOCAL, Tier.PRODUCTION):
             promotion = promotions.get(name)
             state = _state_of_passage(release, environment, promotion) or state_of_promotion(promotion, now)
-            stages.append(Stage(name, environment.spec.tier, state, promotion.metadata.name if promotion else None))
+            stages.append(
+                TrainStage(name, environment.spec.tier, state, promotion.metadata.name if promotion else None)
+            )
     return stages
 
 

@@ -9,7 +9,7 @@ from dataclasses import dataclass, field
 from lockflight.api.auditrecord import AuditAction, AuditRecord, AuditRecordSpec
 from lockflight.api.common import ChangeType
 from lockflight.policy.audit.chain import DELETED_RULE_KEY
-from lockflight.policy.audit.events import ChangeEnded, Event, Start
+from lockflight.policy.audit.events import Began, ChangeEnded, Event
 
 
 @dataclass(slots=True)
@@ -48,7 +48,7 @@ def abandoned_debts(records: Iterable[AuditRecord]) -> Iterator[tuple[AuditRecor
 
 def _add_debts(owing: dict[str, OwingChange], spec: AuditRecordSpec) -> None:
     event, uid, name = Event.of(spec), spec.subject.uid, spec.subject.name
-    if start := Start.at(spec):
+    if start := Began.at(spec):
         # A bulk change is in the operator's namespace, where it stays and goes on owing.
         if start.under.type is not ChangeType.EMERGENCY or "/" in (start.change_name or ""):
             return

@@ -1,6 +1,6 @@
 """What approvers are told about objects whose immutable fields would change."""
 
-from lockflight.api.replacing import ImmutableChange, Replacement
+from lockflight.api.replacing import ImmutableChange, ReplacementPolicy
 
 _RESTARTS = "Its pods are stopped first, unless the new selector matches them."
 _CONSEQUENCES = {
@@ -15,11 +15,11 @@ _CONSEQUENCES = {
 
 def describe_immutable(change: ImmutableChange) -> str:
     """The object, its fields, and what the promotion will do."""
-    if change.replacement is Replacement.ALLOWED:
+    if change.replacement is ReplacementPolicy.ALLOWED:
         outcome = f"it will be deleted and created again. {_CONSEQUENCES.get(change.kind, '')}".rstrip()
-    elif change.replacement is Replacement.KEPT:
+    elif change.replacement is ReplacementPolicy.KEPT:
         outcome = "the rollback leaves them as they are, because Kubernetes does not let them return."
-    elif change.replacement is Replacement.NOT_ALLOWED:
+    elif change.replacement is ReplacementPolicy.NOT_ALLOWED:
         outcome = f"the promotion will not start. To replace it, create a release with --replace {change.object}"
     else:
         outcome = "the promotion will not start. It is never replaced, because its data would be lost."

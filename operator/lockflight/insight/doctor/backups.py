@@ -5,8 +5,8 @@ from datetime import timedelta
 
 from lockflight.insight.doctor.survey import ChartValues, Finding, Level, Survey
 from lockflight.insight.promotions.board import archive_problems
-from lockflight.policy.audit.backup.orders import State
-from lockflight.policy.audit.backup.schedule import Schedule, backup_age
+from lockflight.policy.audit.backup.orders import OrderState
+from lockflight.policy.audit.backup.schedule import BackupSchedule, backup_age
 
 
 def last_backup(survey: Survey) -> Iterator[Finding]:
@@ -23,7 +23,7 @@ def last_backup(survey: Survey) -> Iterator[Finding]:
     elif not _secret_with_key(chart):
         fix = "create a Secret with 32 random bytes in the key `key`, and set secretsDigest.secretName (docs/backup.md)"
         yield _warning("nothing is backed up, because the operator has no key to sign with", fix)
-    elif answer is not None and answer.state is State.FAILED:
+    elif answer is not None and answer.state is OrderState.FAILED:
         last = f"the last backup is {answer.backup}" if answer.backup else "nothing is backed up"
         yield _warning(f"{last}, because the last attempt failed", answer.message)
     else:
@@ -38,7 +38,7 @@ def whole_archive(survey: Survey) -> Iterator[Finding]:
 
 def _age(survey: Survey) -> Finding:
     chart, name = survey.chart, survey.last_backup.backup if survey.last_backup else ""
-    schedule = Schedule(timedelta(seconds=chart.get("backups.seconds", 0)))
+    schedule = BackupSchedule(timedelta(seconds=chart.get("backups.seconds", 0)))
     age = backup_age(name, survey.now)
     fix = f"the operator makes one a minute after it starts: kubectl -n {survey.root} logs deployment/lockflight"
     if chart.get("restoring"):

@@ -171,7 +171,7 @@ def _trend[Figure: (float, timedelta)](
 
 
 @dataclass(frozen=True, slots=True)
-class Column:
+class PeriodColumn:
     """A day, a week, or a month. The first and the last one may be incomplete."""
 
     name: str
@@ -180,7 +180,7 @@ class Column:
     activity: Activity
 
 
-def columns(activity: Activity, now: datetime, days: int, zone: tzinfo) -> list[Column]:
+def columns(activity: Activity, now: datetime, days: int, zone: tzinfo) -> list[PeriodColumn]:
     """The last ``days``, divided by the calendar of ``zone``. Together, they have what the tiles count."""
     start, unit, today = now - days * _DAY, PERIODS[days], now.astimezone(zone).date()
     first_day = start.astimezone(zone).date()
@@ -193,7 +193,7 @@ def columns(activity: Activity, now: datetime, days: int, zone: tzinfo) -> list[
         end = limits[position + 1] if position + 1 < len(limits) else None
         name, label = _names(unit, day, next_day - _DAY)
         is_labeled = (len(beginnings) - 1 - position) % every == 0
-        result.append(Column(name, label if is_labeled else "", activity.between(limits[position], end)))
+        result.append(PeriodColumn(name, label if is_labeled else "", activity.between(limits[position], end)))
     return result
 
 
@@ -209,7 +209,7 @@ def _names(unit: Unit, first: date, last: date) -> tuple[str, str]:
 
 
 @dataclass(frozen=True, slots=True)
-class Point:
+class ChartPoint:
     """The value of one column. Positions are percentages, from the left and from the top."""
 
     name: str
@@ -225,7 +225,7 @@ class Chart:
     """One figure over time."""
 
     title: str
-    points: Sequence[Point]
+    points: Sequence[ChartPoint]
     """Without the columns that have no value."""
     scale: Sequence[tuple[float, str]]
     """The horizontal lines, with their labels."""
@@ -238,7 +238,7 @@ def center(position: int, total: int) -> float:
     return round(100 * (position + 0.5) / total, 2)
 
 
-def charts(over_time: Sequence[Column], unit: Unit) -> list[Chart]:
+def charts(over_time: Sequence[PeriodColumn], unit: Unit) -> list[Chart]:
     """A chart for each of the four figures."""
     figures = [column.activity.figures for column in over_time]
     return [
@@ -249,23 +249,23 @@ def charts(over_time: Sequence[Column], unit: Unit) -> list[Chart]:
     ]
 
 
-def _deployments(title: str, over_time: Sequence[Column]) -> Chart:
+def _deployments(title: str, over_time: Sequence[PeriodColumn]) -> Chart:
     top, points = _top(len(column.activity.deployments) for column in over_time), []
     for position, column in enumerate(over_time):
         total, failed = len(column.activity.deployments), column.activity.failed
         if total:
             text, x = f"{total} ({failed} failed)" if failed else str(total), center(position, len(over_time))
-            points.append(Point(column.name, text, x, _from_top(total, top), round(100 * failed / top, 2)))
+            points.append(ChartPoint(column.name, text, x, _from_top(total, top), round(100 * failed / top, 2)))
     return Chart(title, points, _scale(top, "{:g}".format), round(70 / len(over_time), 2))
 
 
-def _ratios(title: str, over_time: Sequence[Column], ratios: Sequence[float | None]) -> Chart:
+def _ratios(title: str, over_time: Sequence[PeriodColumn], ratios: Sequence[float | None]) -> Chart:
     top = _top([100 * max(filter(None, ratios), default=1)])
     values = [None if each is None else (100 * each, describe_ratio(each)) for each in ratios]
     return Chart(title, list(_points(over_time, values, top)), _scale(top, "{:g}%".format))
 
 
-def _durations(title: str, over_time: Sequence[Column], durations: Sequence[timedelta | None]) -> Chart:
+def _durations(title: str, over_time: Sequence[PeriodColumn], durations: Sequence[timedelta | None]) -> Chart:
     longest = max(filter(None, durations), default=timedelta())
     unit, name = _unit_for(longest)
     values = [None if each is None else (each / unit, describe_duration(each)) for each in durations]
@@ -273,10 +273,12 @@ def _durations(title: str, over_time: Sequence[Column], durations: Sequence[time
     return Chart(title, list(_points(over_time, values, top)), _scale(top, lambda amount: _with_unit(amount, name)))
 
 
-def _points(over_time: Sequence[Column], values: Sequence[tuple[float, str] | None], top: int) -> Iterator[Point]:
+def _points(
+    over_time: Sequence[PeriodColumn], values: Sequence[tuple[float, str] | None], top: int
+) -> Iterator[ChartPoint]:
     for position, (column, value) in enumerate(zip(over_time, values, strict=True)):
         if value is not None:
-            yield Point(column.name, value[1], center(position, len(over_time)), _from_top(value[0], top))
+            yield ChartPoint(column.name, value[1], center(position, len(over_time)), _from_top(value[0], top))
 
 
 def _top(values: Iterable[float]) -> int:

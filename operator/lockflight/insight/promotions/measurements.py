@@ -118,7 +118,7 @@ def details(series: Series, zone: tzinfo | None = None, *, last: int | None = No
 
 
 @dataclass(frozen=True, slots=True)
-class Point:
+class PlotPoint:
     """A measurement in a plot. One without a value lies on the time axis."""
 
     x: float
@@ -130,7 +130,7 @@ class Point:
 class Plot:
     """Measurements over time. ``y`` grows downward, as in SVG."""
 
-    points: tuple[Point, ...]
+    points: tuple[PlotPoint, ...]
     lines: tuple[str, ...]
     """The attribute ``points`` of each polyline. A measurement without a value interrupts the line."""
     limits: tuple[tuple[float, str], ...]
@@ -155,7 +155,7 @@ def plot(analysis: Analysis) -> Plot | None:
     def across(at: datetime) -> float:
         return _place(at.timestamp(), measurements[0].at.timestamp(), measurements[-1].at.timestamp(), WIDTH)
 
-    points = tuple(Point(across(each.at), height(each.value), each) for each in measurements)
+    points = tuple(PlotPoint(across(each.at), height(each.value), each) for each in measurements)
     path = " ".join("|" if each.measurement.value is None else f"{each.x},{each.y}" for each in points)
     return Plot(
         points,

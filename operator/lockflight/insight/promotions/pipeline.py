@@ -64,7 +64,7 @@ class Note:
 
 
 @dataclass(frozen=True, slots=True)
-class Place:
+class PipelineTarget:
     """An application in an environment."""
 
     application: str
@@ -176,11 +176,11 @@ class Pipeline:
     def _owing(self) -> Mapping[str, ChangeRequest]:
         return owing_changes(self.changes)
 
-    def place(self, application: str, environment: Environment) -> Place:
+    def place(self, application: str, environment: Environment) -> PipelineTarget:
         """The state of an application in an environment."""
         cell = self.cells.get((application, environment.metadata.name)) or Cell(None, ())
         notes = sorted(self._notes(application, environment, cell), key=lambda note: _URGENCY[note.headline.tone])
-        return Place(application, environment, cell.targets, tuple(notes))
+        return PipelineTarget(application, environment, cell.targets, tuple(notes))
 
     def headline(self, promotion: Promotion) -> Headline:
         """The one thing to know about a promotion. While it deploys, only its environment knows of an outage."""

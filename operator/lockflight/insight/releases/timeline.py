@@ -40,7 +40,7 @@ class Bar:
 
 
 @dataclass(frozen=True, slots=True)
-class Step:
+class TimelineStep:
     """The release in one environment."""
 
     environment: str
@@ -64,7 +64,7 @@ class Timeline:
     release: Release
     created: datetime
     now: datetime
-    steps: tuple[Step, ...]
+    steps: tuple[TimelineStep, ...]
 
     @property
     def end(self) -> datetime:
@@ -202,7 +202,7 @@ def _state(pipeline: Pipeline, stay: _Stay) -> Headline | None:
     return Headline("Deployed, not passed", Tone.QUIET) if passage is not None else None
 
 
-def _step(pipeline: Pipeline, stay: _Stay, reached: datetime | None, stage: PathStage | None) -> Step:
+def _step(pipeline: Pipeline, stay: _Stay, reached: datetime | None, stage: PathStage | None) -> TimelineStep:
     """``reached`` is when the release had passed everything upstream."""
     name, passage, state, now = stay.environment, stay.passage, _state(pipeline, stay), pipeline.now
     promotion = (stay.setback.promotion if stay.setback else None) or stay.promotion
@@ -211,16 +211,18 @@ def _step(pipeline: Pipeline, stay: _Stay, reached: datetime | None, stage: Path
     started = _started_at(promotion, passage)
     if state is not None and (state.tone is Tone.GOOD or promotion is None or has_ended(promotion)):
         ended = _ended_at(stay, promotion) or started
-        return Step(name, state, ended, promotion=promotion, bars=_past(requested, started, ended))
+        return TimelineStep(name, state, ended, promotion=promotion, bars=_past(requested, started, ended))
     bars = _past(requested, started, now)
     if state is not None and status is not None and status.phase not in (None, Phase.WAITING, Phase.ON_HOLD):
-        return Step(name, state, started, promotion=promotion, bars=bars, is_running=True)
+        return TimelineStep(name, state, started, promotion=promotion, bars=bars, is_running=True)
     if stage is None or stage.start is None:
-        return Step(name, state or _not_coming(pipeline, stage), promotion=promotion, bars=bars if promotion else ())
+        return TimelineStep(
+            name, state or _not_coming(pipeline, stage), promotion=promotion, bars=bars if promotion else ()
+        )
     start = max(stage.start, _forecast_of_operator(promotion) or now)
     bars += (Bar("forecast", now if promotion else min(stage.reached or now, start), start),)
     state = state or _not_promoted(pipeline, stage)
-    return Step(name, state, start, is_forecast=True, detail=_conditions(stage), promotion=promotion, bars=bars)
+    return TimelineStep(name, state, start, is_forecast=True, detail=_conditions(stage), promotion=promotion, bars=bars)
 
 
 def _started_at(promotion: Promotion | None, passage: Passage | None) -> datetime | None:

@@ -26,7 +26,7 @@ from lockflight.policy.approvals.rights import ASSUMED_RIGHTS, Question, Rights
 from lockflight.policy.common.request import Request
 from lockflight.policy.gates.forecast.forecast_input import (
     Outlook,
-    Target,
+    ReadableTarget,
     as_of,
     expected_namespace,
     join_clusters,
@@ -221,7 +221,7 @@ class StackObjects:
         s = with_observed(s, running_releases=releases_in_production(s, target.revisions, s.effective))
         return outlook(s, replace(target, neighbors=related_applications.neighbors_from_status(self, s)))
 
-    def _target(self, release: Release, environment: Environment) -> Target:
+    def _target(self, release: Release, environment: Environment) -> ReadableTarget:
         """The state of the target. What the user cannot read is taken from the operator's status."""
         name, application, unread = environment.metadata.name, release.spec.application, dict[str, str]()
         target_namespace = environment.target_namespace(application)
@@ -259,7 +259,7 @@ class StackObjects:
             for before in self.effective_environments[name].promotes_from
             if (environment_before := self.store.get(Environment, self.stack, before)) is not None
         }
-        return Target(
+        return ReadableTarget(
             namespace, revisions, drift, upstream=upstream, break_glass=self.options.break_glass, unread=unread
         )
 

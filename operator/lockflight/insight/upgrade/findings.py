@@ -46,7 +46,7 @@ from lockflight.policy.releases.versions import parse_chart_version
 from lockflight.policy.rules.effective import NO_STANDARD_CHANGES, baseline_problems
 from lockflight.policy.targets.clusters.readiness import OLDEST_TARGET_VERSION, target_upgrade_command
 from lockflight.policy.targets.deployers.objects import Site
-from lockflight.policy.targets.deployers.settings.judgment import Effect, Judgment, unreadable
+from lockflight.policy.targets.deployers.settings.judgment import Effect, SettingsJudgment, unreadable
 
 if TYPE_CHECKING:
     from semver import Version
@@ -59,7 +59,7 @@ _LATER_KINDS: Final = frozenset({"ChangeSystem", "Cluster", "Notifier"})
 _END: Final = "end-of-the-file"
 
 
-class Level(StrEnum):
+class UpgradeLevel(StrEnum):
     """How much a finding matters."""
 
     ATTENTION = "Attention"
@@ -68,10 +68,10 @@ class Level(StrEnum):
 
 
 @dataclass(frozen=True, slots=True)
-class Finding:
+class UpgradeFinding:
     """One thing to know before the upgrade."""
 
-    level: Level
+    level: UpgradeLevel
     reason: str
     namespace: str
     subject: str
@@ -86,7 +86,7 @@ class Finding:
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
-class Installation:
+class InstalledVersion:
     """What was read of the installed version."""
 
     root: str
@@ -106,7 +106,7 @@ class Installation:
     refused: Sequence[tuple[str, str]] = ()
     """What the caller may not read, with its namespace."""
     persons: Persons = BUILT_IN
-    argo_cd: Sequence[tuple[Site, Judgment | None]] = ()
+    argo_cd: Sequence[tuple[Site, SettingsJudgment | None]] = ()
     """The targets of Argo CD, each with what its settings mean; None if it runs in another cluster."""
 
     @property
@@ -115,7 +115,7 @@ class Installation:
         return [obj for _, obj in self.stored if not isinstance(obj, str)]
 
 
-def findings(installation: Installation, version: str, now: datetime) -> list[Finding]:
+def findings(installation: InstalledVersion, version: str, now: datetime) -> list[UpgradeFinding]:
     """Everything to know before the upgrade to ``version``, what needs attention first."""
     found = [
         *_not_checked(installation),
@@ -143,7 +143,7 @@ def findings(installation: Installation, version: str, now: datetime) -> list[Fi
             found += _undone_fixes(namespace, root, [*objects, *shared], now) if namespace != root else ()
             whole = StackObjects(namespace, root, [*objects, *shared], now)
             found += map(_needs_attention, (*new_waits(whole), *failure_concerns(whole)))
-            found += (_about(s.about, Level.INFO, s.reason, s.message, s.fix) for s in unchecked_removals(whole))
+            found += (_about(s.about, UpgradeLevel.INFO, s.reason, s.message, s.fix) for s in unchecked_removals(whole))
             targets = installation.namespaces.get(namespace, ())
             found += map(_needs_attention, waits_for_values(whole, targets, installation.values_files))
         found += _older_stack_chart(namespace, objects, root, version)
@@ -160,18 +160,18 @@ def findings(installation: Installation, version: str, now: datetime) -> list[Fi
                 found += _running(obj)
             elif isinstance(obj, Environment):
                 found += _later_measurements(obj)
-    return sorted(dict.fromkeys(found), key=lambda f: (f.level is Level.INFO, f.namespace, f.reason, f.subject))
+    return sorted(dict.fromkeys(found), key=lambda f: (f.level is UpgradeLevel.INFO, f.namespace, f.reason, f.subject))
 
 
-def _about(obj: AnyObject, level: Level, reason: str, message: str, fix: str) -> Finding:
-    return Finding(level, reason, obj.metadata.namespace, f"{obj.kind} {obj.metadata.name}", message, fix)
+def _about(obj: AnyObject, level: UpgradeLevel, reason: str, message: str, fix: str) -> UpgradeFinding:
+    return UpgradeFinding(level, reason, obj.metadata.namespace, f"{obj.kind} {obj.metadata.name}", message, fix)
 
 
-def _needs_attention(stop: WiderStop) -> Finding:
-    return _about(stop.about, Level.ATTENTION, stop.reason, stop.message, stop.fix)
+def _needs_attention(stop: WiderStop) -> UpgradeFinding:
+    return _about(stop.about, UpgradeLevel.ATTENTION, stop.reason, stop.message, stop.fix)
 
 
-def _not_checked(installation: Installation) -> Iterator[Finding]:
+def _not_checked(installation: InstalledVersion) -> Iterator[UpgradeFinding]:
     by_namespace: dict[str, list[str]] = {}
     for what, namespace in installation.refused:
         by_namespace.setdefault(namespace, []).append(what)
@@ -184,11 +184,11 @@ def _not_checked(installation: Installation) -> Iterator[Finding]:
             fix = f"check one stack with -n, {fix}"
         message = f"you may not read these in {namespace or 'the whole cluster'}, so they were not checked"
         hides_targets = has_targets and not namespace and "Cluster" in refused
-        level = Level.INFO if _LATER_KINDS.issuperset(refused) and not hides_targets else Level.ATTENTION
-        yield Finding(level, reasons.NOT_CHECKED, namespace, ", ".join(refused), message, fix)
+        level = UpgradeLevel.INFO if _LATER_KINDS.issuperset(refused) and not hides_targets else UpgradeLevel.ATTENTION
+        yield UpgradeFinding(level, reasons.NOT_CHECKED, namespace, ", ".join(refused), message, fix)
 
 
-def _as_stored(installation: Installation) -> Iterator[Finding]:
+def _as_stored(installation: InstalledVersion) -> Iterator[UpgradeFinding]:
     for manifest, obj in installation.stored:
         kind, meta = manifest["kind"], manifest["metadata"]
         edit = f"kubectl -n {meta['namespace']} edit {BY_NAME[kind].plural}.lockflight.dev {meta['name']}"
@@ -197,8 +197,8 @@ def _as_stored(installation: Installation) -> Iterator[Finding]:
             if kind == "AuditRecord":
                 fix = f"do not upgrade before you know why: lockflight -n {meta['namespace']} audit verify"
             message = f"this version cannot read it: {obj}"
-            yield Finding(
-                Level.ATTENTION, reasons.UNREADABLE, meta["namespace"], f"{kind} {meta['name']}", message, fix
+            yield UpgradeFinding(
+                UpgradeLevel.ATTENTION, reasons.UNREADABLE, meta["namespace"], f"{kind} {meta['name']}", message, fix
             )
         elif isinstance(obj, Environment) or _is_open_change(obj):
             # Nobody applies the others again, or can edit them.
@@ -207,7 +207,7 @@ def _as_stored(installation: Installation) -> Iterator[Finding]:
                 old = [each for _, each in spellings.below(path) if f'"{each.old}"' in json.dumps(spec)]
                 message = f"{', '.join(f'{each.old} is now {each.new}' for each in old)}; both keep working"
                 fix = "nothing; like any edit, a new spelling needs the object's approvals again"
-                yield _about(obj, Level.INFO, reasons.OLD_SPELLING, message, fix)
+                yield _about(obj, UpgradeLevel.INFO, reasons.OLD_SPELLING, message, fix)
 
 
 def _is_open_change(obj: AnyObject) -> bool:
@@ -218,7 +218,7 @@ def _is_open_change(obj: AnyObject) -> bool:
     return phase is None or not (phase.ended or phase is ChangePhase.REVIEW)
 
 
-def _invalid_environments(stack: StackObjects) -> Iterator[Finding]:
+def _invalid_environments(stack: StackObjects) -> Iterator[UpgradeFinding]:
     for environment in stack.store.list(Environment, stack.stack):
         name = environment.metadata.name
         if stack.stack == stack.options.root_namespace:
@@ -229,10 +229,10 @@ def _invalid_environments(stack: StackObjects) -> Iterator[Finding]:
             fix = f"change it where it is maintained, or with kubectl -n {stack.stack} edit lfenv {name}"
             if problem == NO_STANDARD_CHANGES:
                 fix = f"add changeControl.standard to the baseline in {stack.options.root_namespace}, or {fix}"
-            yield _about(environment, Level.ATTENTION, reasons.ENVIRONMENT_INVALID, problem, fix)
+            yield _about(environment, UpgradeLevel.ATTENTION, reasons.ENVIRONMENT_INVALID, problem, fix)
 
 
-def _skipped_sign_offs(stack: StackObjects) -> Iterator[Finding]:
+def _skipped_sign_offs(stack: StackObjects) -> Iterator[UpgradeFinding]:
     for each in earlier_sign_offs(stack.effective_environments):
         if each.entered.spec.change_control is None:
             entered, production = each.entered.name, each.production.name
@@ -241,30 +241,32 @@ def _skipped_sign_offs(stack: StackObjects) -> Iterator[Finding]:
                 f"{', '.join(each.given_in)}, and owe them"
             )
             fix = f"nothing, or take SignOffs out of changeControl.emergency.bypass of {production}"
-            yield Finding(
-                Level.INFO, reasons.SKIPS_EARLIER_SIGN_OFFS, stack.stack, f"Environment {entered}", message, fix
+            yield UpgradeFinding(
+                UpgradeLevel.INFO, reasons.SKIPS_EARLIER_SIGN_OFFS, stack.stack, f"Environment {entered}", message, fix
             )
 
 
-def _undone_fixes(stack: str, root: str, objects: Sequence[AnyObject], now: datetime) -> Iterator[Finding]:
+def _undone_fixes(stack: str, root: str, objects: Sequence[AnyObject], now: datetime) -> Iterator[UpgradeFinding]:
     for change, release, undone in waiting_releases(stack, root, objects, now):
         is_refused = any(each.refused for each in undone)
         outcome = "not be deployed" if is_refused else "wait"
         message = f"it will {outcome} under change {change.metadata.name}: {'; '.join(each.message for each in undone)}"
         reason = reasons.HOTFIX_NOT_INCLUDED if is_refused else waiting_reason(undone)
         ways = describe_ways_on(release, undone, change)
-        yield _about(release, Level.ATTENTION, reason, message, ways if is_refused else f"after the upgrade, {ways}")
+        yield _about(
+            release, UpgradeLevel.ATTENTION, reason, message, ways if is_refused else f"after the upgrade, {ways}"
+        )
 
 
-def _train_times(objects: Sequence[AnyObject], shared: Sequence[AnyObject], now: datetime) -> Iterator[Finding]:
+def _train_times(objects: Sequence[AnyObject], shared: Sequence[AnyObject], now: datetime) -> Iterator[UpgradeFinding]:
     for each in new_times(objects, shared, now):
         meta, fix = each.release.metadata, "nothing, if the calendar is right"
         if each.is_earlier:
             fix += f"; otherwise, before the upgrade: lockflight -n {meta.namespace} hold {meta.name} --reason WHY"
-        yield _about(each.release, Level.ATTENTION, reasons.TRAIN_TIMES_CHANGE, each.message, fix)
+        yield _about(each.release, UpgradeLevel.ATTENTION, reasons.TRAIN_TIMES_CHANGE, each.message, fix)
 
 
-def _wider_stops(installation: Installation, now: datetime) -> Iterator[Finding]:
+def _wider_stops(installation: InstalledVersion, now: datetime) -> Iterator[UpgradeFinding]:
     # Without these, right names would look wrong.
     if not any(what in ("Environment", "Release", "ReleaseCalendar") for what, _ in installation.refused):
         objects, is_all = installation.objects, installation.stack is None
@@ -272,16 +274,16 @@ def _wider_stops(installation: Installation, now: datetime) -> Iterator[Finding]
         yield from map(_needs_attention, found)
 
 
-def _personal_notifiers(installation: Installation) -> Iterator[Finding]:
+def _personal_notifiers(installation: InstalledVersion) -> Iterator[UpgradeFinding]:
     """Only the operator knows the groups with which it will check their persons."""
     for each in installation.objects:
         if isinstance(each, Notifier) and each.spec.person and not each.status.accounts:
             message = f"it will only send what {each.spec.person} may read; their rights were not checked"
             fix = f"after the upgrade, see whether it is ready: kubectl -n {each.metadata.namespace} get lfntf"
-            yield _about(each, Level.INFO, reasons.PERSON_WITHOUT_RIGHTS, message, fix)
+            yield _about(each, UpgradeLevel.INFO, reasons.PERSON_WITHOUT_RIGHTS, message, fix)
 
 
-def _deciders(obj: AnyObject, persons: Persons) -> Iterator[Finding]:
+def _deciders(obj: AnyObject, persons: Persons) -> Iterator[UpgradeFinding]:
     """Approvals and sign-offs that something still depends on, by names that can no longer decide."""
     entries: Iterable[Approval | SignOff] = ()
     if isinstance(obj, Promotion) and obj.status.phase is Phase.AWAITING_SIGN_OFF:
@@ -301,10 +303,12 @@ def _deciders(obj: AnyObject, persons: Persons) -> Iterator[Finding]:
             continue
         if cause := persons.identify(name).cause:
             message = f"the decision as {role} will not count: {name} {cause.text}"
-            yield _about(obj, Level.ATTENTION, reasons.DECIDER_NOT_A_PERSON, message, f"decide again: {cause.fix}")
+            yield _about(
+                obj, UpgradeLevel.ATTENTION, reasons.DECIDER_NOT_A_PERSON, message, f"decide again: {cause.fix}"
+            )
 
 
-def _standing_failures(objects: Sequence[AnyObject]) -> Iterator[Finding]:
+def _standing_failures(objects: Sequence[AnyObject]) -> Iterator[UpgradeFinding]:
     """Failed evidence that an earlier version let its reporter replace without a reason."""
     deployed: dict[str, list[Promotion]] = {}
     for obj in objects:
@@ -323,10 +327,12 @@ def _standing_failures(objects: Sequence[AnyObject]) -> Iterator[Finding]:
                 )
                 attest = f"lockflight -n {meta.namespace} attest {meta.name} --type {kind} --result {last.result}"
                 fix = f"after the upgrade, as {by}: {attest} --reason WHY"
-                yield _about(release, Level.ATTENTION, reasons.FAILURE_STANDS, message, fix)
+                yield _about(release, UpgradeLevel.ATTENTION, reasons.FAILURE_STANDS, message, fix)
 
 
-def _exchanged_changes(stack: str, objects: Sequence[AnyObject], shared: Sequence[AnyObject]) -> Iterator[Finding]:
+def _exchanged_changes(
+    stack: str, objects: Sequence[AnyObject], shared: Sequence[AnyObject]
+) -> Iterator[UpgradeFinding]:
     """The late fixes that will inherit a hold, and the changes under which a release that is stuck may go on."""
     releases = {each.metadata.name: each for each in objects if isinstance(each, Release)}
     bulk = (each for each in shared if isinstance(each, ChangeRequest) and each.spec.releases is not None)
@@ -344,17 +350,19 @@ def _exchanged_changes(stack: str, objects: Sequence[AnyObject], shared: Sequenc
         release, wanted = releases.get(change.spec.release), change.spec.replaces
         for held in held_candidates(release, wanted, releases) if release and wanted else ():
             message, fix = f"it will inherit the hold of {held.metadata.name}", f"{command} unhold {held.metadata.name}"
-            yield _about(change, Level.ATTENTION, reasons.RELEASE_HELD, message, f"when that is settled, run {fix}")
+            yield _about(
+                change, UpgradeLevel.ATTENTION, reasons.RELEASE_HELD, message, f"when that is settled, run {fix}"
+            )
         is_used_up = {each.environment for each in change.status.used_by if each.finished} >= {
             *change.spec.environments
         }
         if change.spec.release in stuck and not (is_unfit(change) or is_used_up):
             message = f"{stuck[change.spec.release]} is stuck, and may go on under this change"
             fix = f"if it must not, run {command} hold {change.spec.release} --reason WHY"
-            yield _about(change, Level.ATTENTION, reasons.AMBIGUOUS_CHANGE, message, fix)
+            yield _about(change, UpgradeLevel.ATTENTION, reasons.AMBIGUOUS_CHANGE, message, fix)
 
 
-def _replanned_rollbacks(objects: Sequence[AnyObject]) -> Iterator[Finding]:
+def _replanned_rollbacks(objects: Sequence[AnyObject]) -> Iterator[UpgradeFinding]:
     """The open changes for a lower version that somebody has approved, and that are still to be carried out.
 
     Only the operator can compare their plans. But the environment names other values, which the plan has not shown.
@@ -378,12 +386,12 @@ def _replanned_rollbacks(objects: Sequence[AnyObject]) -> Iterator[Finding]:
             else:
                 message += ", and needs new approvals if that differs, which only the new operator can check"
             fix = f"after the upgrade, see lockflight -n {change.metadata.namespace} why {change.metadata.name}"
-            yield _about(change, Level.ATTENTION, reasons.PLAN_CHANGED, message, fix)
+            yield _about(change, UpgradeLevel.ATTENTION, reasons.PLAN_CHANGED, message, fix)
 
 
 def _statements(
     change: ChangeRequest, by_namespace: Mapping[str, Sequence[AnyObject]], persons: Persons
-) -> Iterator[Finding]:
+) -> Iterator[UpgradeFinding]:
     """What an open change will be asked for, and is not yet."""
     status = change.status
     if not _is_open_change(change) or change.spec.unauthorized is not None:
@@ -410,16 +418,16 @@ def _statements(
             remedy = add_command(
                 statement.message, [completing_step(change, [statement]) if is_edit else submit_step(change)]
             )
-            yield _about(change, Level.ATTENTION, reasons.STATEMENT_MISSING, message, remedy)
+            yield _about(change, UpgradeLevel.ATTENTION, reasons.STATEMENT_MISSING, message, remedy)
 
 
-def _tickets(installation: Installation) -> Iterator[Finding]:
+def _tickets(installation: InstalledVersion) -> Iterator[UpgradeFinding]:
     for each in ticket_concerns(installation.objects, installation.root):
-        level = Level.ATTENTION if each.closes_gate else Level.INFO
+        level = UpgradeLevel.ATTENTION if each.closes_gate else UpgradeLevel.INFO
         yield _about(each.about, level, each.reason, each.message, each.fix)
 
 
-def _running(promotion: Promotion) -> Iterator[Finding]:
+def _running(promotion: Promotion) -> Iterator[UpgradeFinding]:
     meta, status = promotion.metadata, promotion.status
     if status.phase is None or not status.phase.executing:
         return
@@ -427,22 +435,22 @@ def _running(promotion: Promotion) -> Iterator[Finding]:
     is_unrecorded = promotion.spec.action is Action.ROLLBACK and not any(each.made for each in status.components)
     outcome = "it may fail if it is interrupted" if is_unrecorded else "the new operator will continue it"
     fix = f"to avoid the interruption, wait until it ends: kubectl -n {meta.namespace} get promotions.lockflight.dev -w"
-    level = Level.ATTENTION if is_unrecorded else Level.INFO
+    level = UpgradeLevel.ATTENTION if is_unrecorded else UpgradeLevel.INFO
     yield _about(promotion, level, reasons.DEPLOYMENT_RUNNING, f"it is {status.phase}; {outcome}", fix)
 
 
-def _later_measurements(environment: Environment) -> Iterator[Finding]:
+def _later_measurements(environment: Environment) -> Iterator[UpgradeFinding]:
     for rule, reach in waits_for_ranges(environment.spec):
         yield _about(
             environment,
-            Level.ATTENTION if reach > LONG_RANGE else Level.INFO,
+            UpgradeLevel.ATTENTION if reach > LONG_RANGE else UpgradeLevel.INFO,
             reasons.MEASURES_LATER,
             f"spec.{rule} will wait {format_duration(reach)}, until its query's range covers only the new release",
             f"if that is too long, {SHORTEN_RANGE}",
         )
 
 
-def _values_files(installation: Installation) -> Iterator[Finding]:
+def _values_files(installation: InstalledVersion) -> Iterator[UpgradeFinding]:
     for (namespace, name, key), text in installation.values_files.items():
         if text.endswith("\n"):
             continue
@@ -459,12 +467,12 @@ def _values_files(installation: Installation) -> Iterator[Finding]:
                 f"begin the block with |- to keep the value, or add the line break: kubectl -n {namespace} edit "
                 f"configmap {name}"
             )
-            yield Finding(
-                Level.ATTENTION, reasons.VALUES_READ_DIFFERENTLY, namespace, f"ConfigMap {name}", message, fix
+            yield UpgradeFinding(
+                UpgradeLevel.ATTENTION, reasons.VALUES_READ_DIFFERENTLY, namespace, f"ConfigMap {name}", message, fix
             )
 
 
-def _argo_cd(installation: Installation) -> Iterator[Finding]:
+def _argo_cd(installation: InstalledVersion) -> Iterator[UpgradeFinding]:
     """Earlier versions did not read its settings, and their stack chart does not allow that."""
     environments = (each for each in installation.objects if isinstance(each, Environment))
     checked = {
@@ -477,14 +485,16 @@ def _argo_cd(installation: Installation) -> Iterator[Finding]:
         if judged is None and (site.stack, site.environment) not in checked:
             flaw = unreadable(site, f"from here, because it runs in cluster {site.tool_cluster}", installation.root)
             message = f"{flaw.message}. Deployments will wait until the operator may read them"
-            yield Finding(Level.ATTENTION, reasons.NOT_CHECKED, site.stack, subject, message, flaw.fix)
+            yield UpgradeFinding(UpgradeLevel.ATTENTION, reasons.NOT_CHECKED, site.stack, subject, message, flaw.fix)
         for flaw in judged.flaws if judged is not None else ():
-            level = Level.INFO if flaw.effect is Effect.WARNS else Level.ATTENTION
-            message = flaw.message if level is Level.INFO else f"deployments will wait at gate Binding: {flaw.message}"
-            yield Finding(level, flaw.reason, site.stack, subject, message, flaw.fix)
+            level = UpgradeLevel.INFO if flaw.effect is Effect.WARNS else UpgradeLevel.ATTENTION
+            message = (
+                flaw.message if level is UpgradeLevel.INFO else f"deployments will wait at gate Binding: {flaw.message}"
+            )
+            yield UpgradeFinding(level, flaw.reason, site.stack, subject, message, flaw.fix)
 
 
-def _older_stack_chart(stack: str, objects: Iterable[AnyObject], root: str, version: str) -> Iterator[Finding]:
+def _older_stack_chart(stack: str, objects: Iterable[AnyObject], root: str, version: str) -> Iterator[UpgradeFinding]:
     for obj in objects:
         installed = _version(obj.metadata.labels.get(_CHART_LABEL, "").removeprefix("lockflight-stack-"))
         if installed and installed < parse_chart_version(version) and isinstance(obj, Environment):
@@ -493,8 +503,13 @@ def _older_stack_chart(stack: str, objects: Iterable[AnyObject], root: str, vers
             is_supported = installed >= parse_chart_version(OLDEST_TARGET_VERSION)
             when = "afterwards" if is_supported else "right after the operator's upgrade"
             fix = f"{when}: helm upgrade {release} charts/lockflight-stack -n {namespace} --reset-then-reuse-values"
-            yield Finding(
-                Level.INFO, reasons.OLDER_CHART, stack, "chart lockflight-stack", f"it has version {installed}", fix
+            yield UpgradeFinding(
+                UpgradeLevel.INFO,
+                reasons.OLDER_CHART,
+                stack,
+                "chart lockflight-stack",
+                f"it has version {installed}",
+                fix,
             )
 
 
@@ -505,7 +520,7 @@ def _version(label: str) -> Version | None:
         return None
 
 
-def _operator(installation: Installation) -> Iterator[Finding]:
+def _operator(installation: InstalledVersion) -> Iterator[UpgradeFinding]:
     root, deployment, policies = installation.root, installation.operator, installation.policies
     if policies is not None:
         own = [name for name in policies if name.startswith("lockflight")]
@@ -517,17 +532,19 @@ def _operator(installation: Installation) -> Iterator[Finding]:
             fix = (
                 "right before the upgrade, on every control-plane node: lockflight guard policies FOLDER --values FILE"
             )
-            yield Finding(Level.ATTENTION, reasons.POLICIES_FROM_FILES, "", "admission policies", message, fix)
+            yield UpgradeFinding(
+                UpgradeLevel.ATTENTION, reasons.POLICIES_FROM_FILES, "", "admission policies", message, fix
+            )
     if deployment is None:
         return
     for container in deployment["spec"]["template"]["spec"]["containers"][:1]:
         if digest := container.get("image", "").partition("@")[2]:
             message = f"image.digest is {digest}, and reusing the chart's values would keep that image"
             fix = "upgrade with --set image.digest=DIGEST"
-            yield Finding(Level.INFO, reasons.IMAGE_KEPT, root, "Deployment lockflight", message, fix)
+            yield UpgradeFinding(UpgradeLevel.INFO, reasons.IMAGE_KEPT, root, "Deployment lockflight", message, fix)
 
 
-def _target_clusters(installation: Installation, version: str) -> Iterator[Finding]:
+def _target_clusters(installation: InstalledVersion, version: str) -> Iterator[UpgradeFinding]:
     """No version records the chart of another cluster, and agents do not report theirs.
 
     But a guarded cluster has the policies of its hub's version or of an earlier one, and its condition says which.
@@ -546,12 +563,12 @@ def _target_clusters(installation: Installation, version: str) -> Iterator[Findi
             message = f"its chart cannot be judged, because {cause}. If it is older than {oldest}, {stop}"
             listing = f"helm --kube-context {cluster.metadata.name} list -n {root}"
             fix = f"see its version with {listing}; if it is older, run right after the operator's upgrade: {command}"
-            yield _about(cluster, Level.ATTENTION, reasons.NOT_CHECKED, message, fix)
+            yield _about(cluster, UpgradeLevel.ATTENTION, reasons.NOT_CHECKED, message, fix)
         elif hub < oldest or (hub == oldest and cluster.status.has_older_chart):
             message = f"its chart lockflight-target is older than {oldest}, so {stop}"
             fix = f"right after the operator's upgrade: {command}"
-            yield _about(cluster, Level.ATTENTION, reasons.POLICIES_NOT_ENFORCED, message, fix)
+            yield _about(cluster, UpgradeLevel.ATTENTION, reasons.POLICIES_NOT_ENFORCED, message, fix)
         elif hub < parse_chart_version(version) or cluster.status.has_older_chart:
             message = "its chart lockflight-target is one release behind, and keeps working"
             fix = f"afterwards, upgrade the stacks' charts in that cluster, and its own: {command}"
-            yield _about(cluster, Level.INFO, reasons.OLDER_CHART, message, fix)
+            yield _about(cluster, UpgradeLevel.INFO, reasons.OLDER_CHART, message, fix)

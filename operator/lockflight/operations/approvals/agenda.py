@@ -20,7 +20,7 @@ if TYPE_CHECKING:
 ALL_NAMESPACES: Final = ""
 
 
-class Listing(Protocol):
+class ObjectLister(Protocol):
     """What a person may read: from the API server for a command, and from the watched objects for a page."""
 
     def all[T: AnyObject](self, model: type[T], namespaces: Iterable[str]) -> Sequence[T]:
@@ -29,7 +29,7 @@ class Listing(Protocol):
 
 @dataclass(frozen=True, slots=True)
 class ServerListing:
-    """Implements ``Listing`` with requests. The label selector applies to changes."""
+    """Implements ``ObjectLister`` with requests. The label selector applies to changes."""
 
     app: Session
     selector: str | None = None
@@ -45,12 +45,12 @@ class ServerListing:
         return objects
 
 
-def read_agenda(objects: Listing, stacks: Sequence[str], root: str, day: date, zone: ZoneInfo) -> Agenda:
+def read_agenda(objects: ObjectLister, stacks: Sequence[str], root: str, day: date, zone: ZoneInfo) -> Agenda:
     """The agenda of these stacks for a day. The rules in ``root`` apply to all stacks, so they are on every agenda."""
     return agenda(objects.all(ChangeRequest, stacks), rules_of(objects, stacks, root), day, zone)
 
 
-def rules_of(objects: Listing, stacks: Sequence[str], root: str) -> list[Rule]:
+def rules_of(objects: ObjectLister, stacks: Sequence[str], root: str) -> list[Rule]:
     """The rules of every kind that apply to these stacks."""
     with_root = stacks if ALL_NAMESPACES in stacks else list(dict.fromkeys((*stacks, root)))
     return [rule for model in RULE_MODELS for rule in objects.all(model, with_root)]

@@ -39,7 +39,7 @@ from lockflight.operations.common.objects import first_problem, list_all, stream
 from lockflight.operations.common.session import Session, StreamingApi
 from lockflight.policy.audit.archive import read_record, record_path, stack_folder
 from lockflight.policy.audit.chain import Finding, Flaw
-from lockflight.policy.audit.losses import GapFinder, Loss, is_accepted, losses_in, unaccepted
+from lockflight.policy.audit.losses import AcceptedGaps, GapFinder, is_accepted, losses_in, unaccepted
 from lockflight.policy.audit.record_comparison import ALL, HELM_FLAWS, ActualState, Deployed
 from lockflight.policy.history.deliveries import DeliveryRecords
 from lockflight.ports.audit import Archive, RestrictedArchive, archived_numbers, read_files, stacks_in_archive
@@ -89,7 +89,7 @@ async def last_before(archive: Archive, stack: str, since: datetime, chain: Sequ
     return found
 
 
-def _missing_records(stack: str, finder: GapFinder, losses: Sequence[Loss]) -> list[Finding]:
+def _missing_records(stack: str, finder: GapFinder, losses: Sequence[AcceptedGaps]) -> list[Finding]:
     """A finding for each gap that nobody has accepted."""
     advice = "name the complete archive, or ask the platform team to repair it (docs/backup.md)"
     found = (gap for gap in finder.found if not is_accepted(gap, losses))

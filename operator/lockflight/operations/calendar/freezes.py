@@ -8,7 +8,7 @@ from typing import Final
 
 from pydantic import ValidationError
 
-from lockflight.api.common import Meta, Reason, RoleCount, Tier
+from lockflight.api.common import Meta, RoleCount, StatedReason, Tier
 from lockflight.api.environment import Environment
 from lockflight.api.freezewindow import (
     Exempt,
@@ -162,7 +162,7 @@ def approvals_for_lifting(freeze: FreezeWindow) -> tuple[RoleCount, ...]:
     return merge_role_counts([each.approvals for each in (freeze.spec.override, freeze.status.governance) if each])
 
 
-def requested_lift(freeze: FreezeWindow) -> Reason | None:
+def requested_lift(freeze: FreezeWindow) -> StatedReason | None:
     """The lift that has ended the freeze, or that waits for approval. After a rejection, people can ask again."""
     return freeze.spec.lift if rejection_of(freeze) else as_written(freeze).spec.lift
 

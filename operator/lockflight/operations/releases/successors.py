@@ -3,7 +3,7 @@
 from collections.abc import Iterator
 
 from lockflight.api.changerequest import ChangeRequest
-from lockflight.api.common import Reason
+from lockflight.api.common import StatedReason
 from lockflight.api.promotion import Action, Promotion
 from lockflight.api.release import Release
 from lockflight.insight.steps.stack_objects import StackObjects
@@ -38,7 +38,7 @@ def successors_that_go_on(app: Session, name: str) -> list[str]:
 
 def _successors(objects: StackObjects, release: Release) -> Iterator[str]:
     last = max(objects.effective_environments.values(), key=lambda each: each.spec.tier.rank, default=None)
-    held = release.with_fields(spec=release.spec.with_fields(hold=Reason(reason="assumed")))
+    held = release.with_fields(spec=release.spec.with_fields(hold=StatedReason(reason="assumed")))
     siblings = objects.store.siblings(objects.stack, release.spec.application)
     releases = ApplicationReleases({**siblings, release.metadata.name: held})
     waiting = _waiting_releases(objects)

@@ -29,7 +29,7 @@ class Kind(StrEnum):
     UNATTRIBUTED = "Unattributed"
 
 
-class Cause(NamedTuple):
+class WhyNoPerson(NamedTuple):
     """Why a name cannot decide, to follow the name in a message, and what to do about it."""
 
     kind: Kind
@@ -37,25 +37,25 @@ class Cause(NamedTuple):
     fix: str
 
 
-PROGRAM: Final = Cause(Kind.PROGRAM, "is a program", "a person must do this")
-SHARED: Final = Cause(
+PROGRAM: Final = WhyNoPerson(Kind.PROGRAM, "is a program", "a person must do this")
+SHARED: Final = WhyNoPerson(
     Kind.UNATTRIBUTED,
     "cannot be attributed to a person, because several people can use this name",
     "sign in with your personal account",
 )
-DEFAULT_SESSION: Final = Cause(
+DEFAULT_SESSION: Final = WhyNoPerson(
     Kind.UNATTRIBUTED,
     "cannot be attributed to a person, because everybody who uses --role-arn has the session name EKSGetTokenAuth",
     "use an AWS profile of Identity Center, or of a role that the chart value identities.federatedRoles lists, "
     "without --role-arn",
 )
-CHOSEN_SESSION: Final = Cause(
+CHOSEN_SESSION: Final = WhyNoPerson(
     Kind.UNATTRIBUTED,
     "cannot be attributed to a person, because whoever assumes this role chooses the session name",
     "sign in through Identity Center or, if an identity provider sets the session name, ask the platform team to add "
     "the role to the chart value identities.federatedRoles",
 )
-_NOT_APPROVED: Final = Cause(
+_NOT_APPROVED: Final = WhyNoPerson(
     Kind.UNATTRIBUTED,
     "cannot be attributed to a person while the chart value identities waits for approval",
     "ask somebody else, or have the baselines approved",
@@ -137,7 +137,7 @@ class Identity:
     name: str
     id: str
     """The person's ID. For other kinds, the ID of the person who may be behind the name, or empty."""
-    cause: Cause | None = None
+    cause: WhyNoPerson | None = None
     """Why the name cannot decide. None: it is a person."""
     display_name: str = ""
     """The name before the address of a Git author, in lower case."""
@@ -224,7 +224,7 @@ class Persons:
         keys = map(alias_key, (address, account, patterned))
         return next((self.aliases[key] for key in keys if key in self.aliases), patterned)
 
-    def _cause(self, address: str, account: str) -> Cause | None:
+    def _cause(self, address: str, account: str) -> WhyNoPerson | None:
         if _matches(self.settings.programs, address, account):
             return PROGRAM
         for pattern, cause in UNATTRIBUTED:

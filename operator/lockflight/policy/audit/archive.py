@@ -32,7 +32,7 @@ from lockflight.policy.audit.chain import (
 )
 from lockflight.policy.audit.events import LegalHoldChanged, Linked, LinkedReleases, LossesListed
 from lockflight.policy.audit.facts import LOST_KEY, UnreadableRecordError
-from lockflight.policy.audit.losses import Loss, dump_losses, losses_after
+from lockflight.policy.audit.losses import AcceptedGaps, dump_losses, losses_after
 from lockflight.policy.audit.release_records import ReleaseRecords
 
 MOST_KEPT: Final = 16_384
@@ -244,7 +244,7 @@ def legal_hold_entry(root: str, previous: LegalHold, text: str) -> AuditEntry | 
     return AuditEntry(AuditAction.HELD, subject, by=user, facts=LegalHoldChanged(text=text).dump())
 
 
-def loss_entry(stack: str, head: Head, losses: Sequence[Loss]) -> AuditEntry:
+def loss_entry(stack: str, head: Head, losses: Sequence[AcceptedGaps]) -> AuditEntry:
     """The audit entry for the last of the losses, which was found in the chain up to ``head``."""
     subject = AuditSubject(kind="Namespace", namespace="", name=stack, uid=link_uid(head))
     facts = LossesListed(comment=losses[-1].reason).dump() | dump_losses(losses)
@@ -291,7 +291,7 @@ class ChainSummary:
     releases: ReleaseRecords = field(default_factory=ReleaseRecords)
     last_about: dict[str, int] = field(default_factory=dict)
     """By UID of a subject: the number of its last record."""
-    losses: tuple[Loss, ...] = ()
+    losses: tuple[AcceptedGaps, ...] = ()
 
     def add(self, spec: AuditRecordSpec) -> None:
         """Take in the next record. Raises ValueError if it is an invalid link."""

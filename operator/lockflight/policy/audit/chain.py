@@ -18,7 +18,7 @@ from lockflight.api.in_force import as_approved, as_written, has_edit
 from lockflight.api.models import Living
 from lockflight.policy.approvals.persons import Persons
 from lockflight.policy.audit.events import Baseline, Difference, Event, Linked, RuleInForce, RulesChanged
-from lockflight.policy.audit.losses import Gap, Loss, is_accepted, is_lost
+from lockflight.policy.audit.losses import AcceptedGaps, Gap, is_accepted, is_lost
 from lockflight.policy.common.digests import canonical_digest
 from lockflight.policy.plans.values.secrecy import keyed_mask, mask_secrets
 from lockflight.policy.rules.edits import editor_since
@@ -240,7 +240,7 @@ class ChainVerifier:
         if self._missing:
             self._missing.pop(self._head, None)
 
-    def findings(self, start: Head, held_from: int = 0, losses: Sequence[Loss] = ()) -> tuple[Finding, ...]:
+    def findings(self, start: Head, held_from: int = 0, losses: Sequence[AcceptedGaps] = ()) -> tuple[Finding, ...]:
         """The flaws of a chain that begins after ``start``. Holds before the number ``held_from`` are ignored.
 
         A gap among the accepted ``losses`` is no flaw.

@@ -24,6 +24,7 @@ from lockflight.policy.approvals.counted import counted_approvals
 from lockflight.policy.audit.chain import AuditEntry, rules_in_force
 from lockflight.policy.audit.events import (
     Applied,
+    Began,
     ChangeEnded,
     ChangeFacts,
     Check,
@@ -34,21 +35,20 @@ from lockflight.policy.audit.events import (
     Finished,
     ListEntry,
     Measured,
-    Origin,
-    Plan,
     Prepared,
     PromotionEvent,
     RecordedDebt,
     RecordedDecision,
+    RecordedOrigin,
+    RecordedPlan,
+    RecordedVerdict,
     RolledBack,
-    Start,
     Started,
     Ticket,
     TicketState,
     TicketUpdated,
     TookEffect,
     Tool,
-    Verdict,
     Verified,
 )
 from lockflight.policy.audit.facts import Facts
@@ -94,7 +94,7 @@ def applied_entry(snapshot: PartialInput, rules: Iterable[Living], removes: Sequ
         tier=snapshot.environment.spec.tier if snapshot.environment else None,
         scans=scans,
         covers=status.covers,
-        plan=Plan.like(status.plan) if status.plan else None,
+        plan=RecordedPlan.like(status.plan) if status.plan else None,
         components=Component.like_each(status.components),
         removes=tuple(removes),
         handed_over_at=_handover_times(snapshot),
@@ -133,11 +133,13 @@ def prepared_entry(promotion: Promotion, target: str, helm_release: str, tool: T
 
 def _release_facts(release: Release, snapshot: PartialInput) -> Applied:
     spec, source = release.spec, release.spec.source
-    origin = Origin(type=spec.type, train=spec.train, created_at=release.metadata.creation_timestamp).without_empty()
+    origin = RecordedOrigin(
+        type=spec.type, train=spec.train, created_at=release.metadata.creation_timestamp
+    ).without_empty()
     return Applied(
         application=spec.application,
         version=spec.version,
-        origin=origin | Origin.like(source.dump({"committed_at"}) if source else {}),
+        origin=origin | RecordedOrigin.like(source.dump({"committed_at"}) if source else {}),
         reversible=not (spec.irreversible() or snapshot.request.status.irreversible),
         may_replace=spec.replace or (),
         evidence=spec.evidence or (),
@@ -327,7 +329,7 @@ def change_entries(change: ChangeRequest) -> Iterator[AuditEntry]:
         start = Started(schedule=change.spec.schedule) | _change_facts(change)
         if status.counted_approvals is not None:
             counted = counted_approvals(change, status.counted_approvals)
-            start |= Start(authorization=Authorization(change_type=change.spec.type, approvals=counted))
+            start |= Began(authorization=Authorization(change_type=change.spec.type, approvals=counted))
         yield _entry(AuditAction.STARTED, change, start)
     for index, review in enumerate(status.review):
         yield _entry_of_person(AuditAction.REVIEWED, subject, "review", index, review)
@@ -472,9 +474,9 @@ def _of_promotion(action: AuditAction, promotion: Promotion, event: PromotionEve
     return _entry(action, promotion, common | event, key)
 
 
-def _verdicts(promotion: Promotion) -> tuple[Verdict, ...]:
+def _verdicts(promotion: Promotion) -> tuple[RecordedVerdict, ...]:
     gates = promotion.status.gates
-    return tuple(Verdict(gate=g.name, outcome=g.outcome, reason=g.reason, message=g.message) for g in gates)
+    return tuple(RecordedVerdict(gate=g.name, outcome=g.outcome, reason=g.reason, message=g.message) for g in gates)
 
 
 def _change_facts(change: ChangeRequest) -> ChangeFacts:

@@ -279,7 +279,7 @@ class ChangeFacts(Facts):
     covers: tuple[Coverage, ...] = ()
 
 
-class Verdict(Facts):
+class RecordedVerdict(Facts):
     """What a gate said."""
 
     gate: str = ""
@@ -299,12 +299,12 @@ class RuleInForce(Facts):
     digest: str = ""
 
 
-class Start(Event):
+class Began(Event):
     """A promotion or an activity began. An activity has no gates, and so neither verdicts nor rules."""
 
     authorization: Authorization | None = None
     """None in the records of early versions: see ``formats.records``."""
-    verdicts: tuple[Verdict, ...] = ()
+    verdicts: tuple[RecordedVerdict, ...] = ()
     rules: tuple[RuleInForce, ...] = ()
 
     @property
@@ -322,12 +322,12 @@ class Start(Event):
         """The gates that an emergency skipped."""
         return self.authorization.skipped if self.authorization else ()
 
-    def verdict_of(self, gate: str) -> Verdict:
+    def verdict_of(self, gate: str) -> RecordedVerdict:
         """An empty one if that gate said nothing."""
-        return next((each for each in self.verdicts if each.gate == gate), None) or Verdict()
+        return next((each for each in self.verdicts if each.gate == gate), None) or RecordedVerdict()
 
 
-class Started(Start, ChangeFacts):
+class Started(Began, ChangeFacts):
     """An activity was allowed to begin."""
 
     schedule: Schedule | None = None
@@ -466,7 +466,7 @@ class PromotionEvent(Event):
         return self.removal.left_in if self.removal is not None else None
 
 
-class Origin(Facts):
+class RecordedOrigin(Facts):
     """The type of a release, the train that it names, and when its lead time began."""
 
     type: ReleaseType | None = None
@@ -483,7 +483,7 @@ class Commit(Facts):
     hotfix: bool = False
 
 
-class Plan(Facts):
+class RecordedPlan(Facts):
     """What a promotion applies."""
 
     components: tuple[Component, ...] = ()
@@ -495,13 +495,13 @@ class ReviewRule(Facts):
     branches: tuple[str, ...] = ()
 
 
-class Applied(PromotionEvent, Start):
+class Applied(PromotionEvent, Began):
     """A promotion is about to use Helm in one cluster. A removal whose release was deleted has no application."""
 
     required = ("action", "environment", "release")
     tier: Tier | None = None
     version: str = ""
-    origin: Origin | None = None
+    origin: RecordedOrigin | None = None
     reversible: bool | None = None
     evidence: tuple[Evidence, ...] = ()
     attested: tuple[EvidenceWord, ...] = ()
@@ -514,7 +514,7 @@ class Applied(PromotionEvent, Start):
     run_started_by: str | None = None
     scans: ScanReliance | None = None
     covers: _Unread = None
-    plan: Plan | None = None
+    plan: RecordedPlan | None = None
     removes: tuple[str, ...] = ()
     handed_over_at: Mapping[str, str] = {}
     """For each Helm release that it takes back. The record of the handover may be archived long before."""
@@ -616,7 +616,7 @@ class Finished(PromotionEvent):
     uncounted_sign_offs: tuple[int, ...] = ()
     analyses: tuple[_Unread, ...] = ()
     """Unless they are in a record Verified."""
-    verdicts: tuple[Verdict, ...] = ()
+    verdicts: tuple[RecordedVerdict, ...] = ()
     """Unless they are in a record Applied."""
 
     @property

@@ -51,7 +51,7 @@ class Gap:
 
 
 @dataclass(frozen=True, slots=True)
-class Loss:
+class AcceptedGaps:
     """The gaps of one chain that a person has accepted together."""
 
     by: str
@@ -60,7 +60,7 @@ class Loss:
     gaps: tuple[Gap, ...]
 
 
-_LOSSES: Final = TypeAdapter(tuple[Loss, ...])
+_LOSSES: Final = TypeAdapter(tuple[AcceptedGaps, ...])
 
 
 def file_number(sequence: int, index: int) -> int:
@@ -68,7 +68,7 @@ def file_number(sequence: int, index: int) -> int:
     return sequence * _FILES_PER_RECORD + index
 
 
-def unaccepted(gap: Gap, losses: Iterable[Loss]) -> list[Gap]:
+def unaccepted(gap: Gap, losses: Iterable[AcceptedGaps]) -> list[Gap]:
     """The parts of a gap that nobody has accepted. Every check of the archive asks this."""
     accepted = sorted((each.first, each.last) for loss in losses for each in loss.gaps if each.files == gap.files)
     parts, first = [], gap.first
@@ -79,12 +79,12 @@ def unaccepted(gap: Gap, losses: Iterable[Loss]) -> list[Gap]:
     return parts
 
 
-def is_lost(number: int, losses: Iterable[Loss], *, files: bool = False) -> bool:
+def is_lost(number: int, losses: Iterable[AcceptedGaps], *, files: bool = False) -> bool:
     """Whether the loss of this record, or of this file, was accepted."""
     return not unaccepted(Gap(number, number, files=files), losses)
 
 
-def is_accepted(gap: Gap, losses: Sequence[Loss]) -> bool:
+def is_accepted(gap: Gap, losses: Sequence[AcceptedGaps]) -> bool:
     """Whether all of a gap in the records was accepted, and the record before it is still the same.
 
     A lost record that comes back is believed only if it links to those after it.
@@ -110,7 +110,7 @@ class GapFinder:
             self.found.append(Gap(self._last + 1, sequence - 1, self._at, at, previous=self._hash))
         self._last, self._at, self._hash = max(self._last, sequence), at, spec.hash if spec else ""
 
-    def gaps(self, losses: Sequence[Loss] = (), up_to: int = 0) -> list[Gap]:
+    def gaps(self, losses: Sequence[AcceptedGaps] = (), up_to: int = 0) -> list[Gap]:
         """Those that are not among the ``losses``, in a chain that is known to reach the number ``up_to``."""
         end = Gap(self._last + 1, up_to, self._at, previous=self._hash)
         return [part for gap in (*self.found, end) for part in unaccepted(gap, losses)]
@@ -122,7 +122,7 @@ def loss_code(gaps: Mapping[str, Sequence[Gap]]) -> str:
     return canonical_digest(places).removeprefix("sha256:")[:16]
 
 
-def with_loss(losses: Sequence[Loss], new: Loss) -> tuple[Loss, ...]:
+def with_loss(losses: Sequence[AcceptedGaps], new: AcceptedGaps) -> tuple[AcceptedGaps, ...]:
     """All losses of a chain after one more. Raises ValueError if no record could list them."""
     if (count := sum(len(each.gaps) for each in (*losses, new))) > _MAX_GAPS:
         msg = f"a chain has {count} separate gaps, but at most {_MAX_GAPS} can be accepted: bring back what is missing"
@@ -131,12 +131,12 @@ def with_loss(losses: Sequence[Loss], new: Loss) -> tuple[Loss, ...]:
     return *losses, replace(new, gaps=tuple(replace(each, until=each.until or new.at) for each in new.gaps))
 
 
-def dump_losses(losses: Sequence[Loss]) -> dict[str, Any]:
+def dump_losses(losses: Sequence[AcceptedGaps]) -> dict[str, Any]:
     """The fact that lists them; nothing if there are none."""
     return {"losses": _LOSSES.dump_python(tuple(losses), mode="json", exclude_defaults=True)} if losses else {}
 
 
-def read_losses(facts: Mapping[str, Any]) -> tuple[Loss, ...]:
+def read_losses(facts: Mapping[str, Any]) -> tuple[AcceptedGaps, ...]:
     """The reverse. A list that cannot be read accepts nothing, so its gaps are reported again."""
     try:
         return _LOSSES.validate_python(facts.get("losses", ()))
@@ -144,12 +144,12 @@ def read_losses(facts: Mapping[str, Any]) -> tuple[Loss, ...]:
         return ()
 
 
-def losses_after(spec: AuditRecordSpec, before: tuple[Loss, ...]) -> tuple[Loss, ...]:
+def losses_after(spec: AuditRecordSpec, before: tuple[AcceptedGaps, ...]) -> tuple[AcceptedGaps, ...]:
     """The accepted losses of a chain after one more record."""
     return read_losses(LossesListed.of(spec).only("losses")) if spec.action in LISTING_ACTIONS else before
 
 
-def losses_in(records: Iterable[AuditRecord], stack: str) -> tuple[Loss, ...]:
+def losses_in(records: Iterable[AuditRecord], stack: str) -> tuple[AcceptedGaps, ...]:
     """The accepted losses of a stack, according to records that include the last ones in the cluster."""
     lists = (each.spec for each in records if each.spec.action in LISTING_ACTIONS and each.spec.stack == stack)
     last = max(lists, key=lambda spec: spec.sequence, default=None)
@@ -165,7 +165,7 @@ def without_losses(record: AuditRecord) -> AuditRecord:
 
 
 def describe_losses(
-    stack: str, losses: Iterable[Loss], begin: datetime | None = None, end: datetime | None = None
+    stack: str, losses: Iterable[AcceptedGaps], begin: datetime | None = None, end: datetime | None = None
 ) -> Iterator[str]:
     """A clause for each loss that concerns the period."""
     for loss in losses:

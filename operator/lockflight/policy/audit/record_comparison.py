@@ -31,7 +31,7 @@ from lockflight.policy.audit.events import (
     type_of,
 )
 from lockflight.policy.audit.facts import UnreadableRecordError
-from lockflight.policy.audit.losses import Loss, losses_after
+from lockflight.policy.audit.losses import AcceptedGaps, losses_after
 from lockflight.policy.plans.model import HelmStatus, Revision, short_digest
 from lockflight.policy.releases.groups import ended_at
 
@@ -141,7 +141,7 @@ class _RecordedState:
     away: dict[_HelmReleaseKey, list[tuple[datetime, datetime | None]]] = field(default_factory=dict)
     """From when each Helm release was handed over, and until when, if Lockflight has deployed it again."""
 
-    losses: tuple[Loss, ...] = ()
+    losses: tuple[AcceptedGaps, ...] = ()
     unreadable: list[Finding] = field(default_factory=list)
 
     def may_be_lost(self, begin: datetime | None, end: datetime | None) -> bool:

@@ -32,7 +32,12 @@ from lockflight.policy.changes.emergency import (
 )
 from lockflight.policy.changes.outcome import outcome_of_uses
 from lockflight.policy.changes.risk import activity_in_progress, security_impact_advice
-from lockflight.policy.changes.rollback_strategies import Objection, Reversal, advised_strategy, refuse_strategy
+from lockflight.policy.changes.rollback_strategies import (
+    ImpossibleStrategy,
+    Reversal,
+    advised_strategy,
+    refuse_strategy,
+)
 from lockflight.policy.changes.tickets import why_ticket_falls_short
 from lockflight.policy.common.verdicts import Verdict
 from lockflight.policy.promotions.analysis.watch import is_watched
@@ -356,7 +361,7 @@ def _missing_in_spec(
         yield reasons.SECURITY_IMPACT_MISSING, MissingStatement(field="spec.impact.security", message=message)
 
 
-def _refuse_rollback_plan(change: ChangeRequest, reversals: Sequence[Reversal]) -> Objection | None:
+def _refuse_rollback_plan(change: ChangeRequest, reversals: Sequence[Reversal]) -> ImpossibleStrategy | None:
     """What gate RollbackPlan will say. An emergency has that among its obstacles, and may skip gates."""
     plan = change.spec.rollback_plan
     if plan is None or change.spec.type is ChangeType.EMERGENCY:

@@ -64,7 +64,7 @@ _SUMMARY: Final = 2048
 
 
 @dataclass(frozen=True, slots=True)
-class Facts:
+class RiskFacts:
     """The facts that determine the computed risk."""
 
     tier: Tier
@@ -98,7 +98,7 @@ class Risk:
     """The data that it deletes or may delete, as text. People have to decide about that, too."""
 
 
-def compute_risk(facts: Facts) -> Risk:
+def compute_risk(facts: RiskFacts) -> Risk:
     """Add up the points: 3 are Medium, 6 are High. What is irreversible or was unhealthy here is High."""
     if isinstance(facts.delta, str):
         return Risk(RiskLevel.HIGH, (f"it is not known what would change: {facts.delta}",))
@@ -225,7 +225,7 @@ def rollback_rehearsals(
     return tuple(sorted(rehearsed))
 
 
-def _target_factors(facts: Facts) -> Iterator[tuple[int, str]]:
+def _target_factors(facts: RiskFacts) -> Iterator[tuple[int, str]]:
     if facts.immutable:
         yield MEDIUM_FROM, f"immutable fields change: {join_names(map(str, facts.immutable), 5)}"
     if facts.tier is Tier.PRODUCTION:
@@ -308,7 +308,7 @@ def target_risk(inputs: GateInput) -> Risk:
     failed, ended = failure_history(inputs.objects.other_promotions, inputs.effective.name, own_uses, recorded)
     earlier = (*inputs.objects.other_promotions, *inputs.objects.orphaned_promotions)
     return compute_risk(
-        Facts(
+        RiskFacts(
             tier=inputs.effective.spec.tier,
             delta=target_difference(inputs),
             irreversible=plan.irreversible if isinstance(plan, Plan) else (),

@@ -28,7 +28,7 @@ _ADVICE: Final = {
 
 
 @dataclass(frozen=True, slots=True)
-class Objection:
+class ImpossibleStrategy:
     """Why a strategy is impossible, with the reason that gate RollbackPlan gives."""
 
     reason: str
@@ -110,38 +110,44 @@ class Reversal:
         )
         return _with_surroundings(reversal, deploys, environment, ())
 
-    def objection(self, strategy: Strategy) -> Objection | None:
+    def objection(self, strategy: Strategy) -> ImpossibleStrategy | None:
         """None if the strategy is possible. The message follows its name."""
         if strategy not in (Strategy.HELM_ROLLBACK, Strategy.UNINSTALL):
             return None
         if self.adopts:
-            return Objection(reasons.NO_ROLLBACK_TARGET, "but an adoption deploys nothing that Helm could take back")
+            return ImpossibleStrategy(
+                reasons.NO_ROLLBACK_TARGET, "but an adoption deploys nothing that Helm could take back"
+            )
         if self.irreversible:
             cause = "Helm cannot undo a removal" if self.removes else "reversible: false"
-            return Objection(reasons.IRREVERSIBLE, f"which cannot roll back {', '.join(self.irreversible)} ({cause})")
+            return ImpossibleStrategy(
+                reasons.IRREVERSIBLE, f"which cannot roll back {', '.join(self.irreversible)} ({cause})"
+            )
         objection = self._against_uninstall() if strategy is Strategy.UNINSTALL else self._against_helm_rollback()
         if objection is None and self.foreign:
             message = f"which would uninstall Helm release {', '.join(self.foreign)}, which somebody else has installed"
-            return Objection(reasons.NO_ROLLBACK_TARGET, message)
+            return ImpossibleStrategy(reasons.NO_ROLLBACK_TARGET, message)
         return objection
 
     @property
     def _is_first(self) -> bool:
         return not self.has_verified and not any(self.way.revisions.values())
 
-    def _against_uninstall(self) -> Objection | None:
+    def _against_uninstall(self) -> ImpossibleStrategy | None:
         if self.is_unknown:
-            return Objection(reasons.NOT_FIRST_DEPLOYMENT, "which would remove what may still run here")
+            return ImpossibleStrategy(reasons.NOT_FIRST_DEPLOYMENT, "which would remove what may still run here")
         if not self._is_first:
-            return Objection(reasons.NOT_FIRST_DEPLOYMENT, "which would remove the release that runs here")
+            return ImpossibleStrategy(reasons.NOT_FIRST_DEPLOYMENT, "which would remove the release that runs here")
         if self.runs_in_other_clusters:
-            return Objection(reasons.NOT_FIRST_DEPLOYMENT, "which would also remove what runs in the other clusters")
+            return ImpossibleStrategy(
+                reasons.NOT_FIRST_DEPLOYMENT, "which would also remove what runs in the other clusters"
+            )
         return None
 
-    def _against_helm_rollback(self) -> Objection | None:
+    def _against_helm_rollback(self) -> ImpossibleStrategy | None:
         way, before = self.way, self.way.release.metadata.name if self.way.release else "a deleted release"
         if self.is_empty:
-            return Objection(reasons.FIRST_DEPLOYMENT, "but nothing runs here yet")
+            return ImpossibleStrategy(reasons.FIRST_DEPLOYMENT, "but nothing runs here yet")
         if self._is_first:
             problem = "but Helm's history has no revision that was verified here"
         elif way.lost and way.irreversible is None:
@@ -157,7 +163,7 @@ class Reversal:
             problem = f"which would return to the old copy of {before}, not to {self.moves_from.release}, which runs"
         else:
             return None
-        return Objection(reasons.IRREVERSIBLE if way.irreversible else reasons.NO_ROLLBACK_TARGET, problem)
+        return ImpossibleStrategy(reasons.IRREVERSIBLE if way.irreversible else reasons.NO_ROLLBACK_TARGET, problem)
 
 
 def _is_foreign(history: HelmHistory, helm_release: str) -> bool:
@@ -216,7 +222,9 @@ def advised_strategy(targets: Collection[Reversal]) -> Strategy:
     return Strategy.MANUAL if any(each.objection(by_helm) for each in targets) else by_helm
 
 
-def refuse_strategy(strategy: Strategy, field: str, target: Reversal, others: Iterable[Reversal]) -> Objection | None:
+def refuse_strategy(
+    strategy: Strategy, field: str, target: Reversal, others: Iterable[Reversal]
+) -> ImpossibleStrategy | None:
     """Why the strategy is impossible in ``target``, if it is. The advice also holds in the ``others``."""
     objection = target.objection(strategy)
     if objection is None:
@@ -224,4 +232,4 @@ def refuse_strategy(strategy: Strategy, field: str, target: Reversal, others: It
     advice = _ADVICE[advised_strategy([target, *others])]
     if objection.reason == reasons.NO_ROLLBACK_TARGET and target.way.lost:
         advice = f"build a new version that keeps it (--release-name COMPONENT={target.way.lost[0]}), or {advice}"
-    return Objection(objection.reason, f"{field} has strategy {strategy}, {objection.message}: {advice}")
+    return ImpossibleStrategy(objection.reason, f"{field} has strategy {strategy}, {objection.message}: {advice}")

@@ -23,7 +23,7 @@ _ROLLOUT: Final = timedelta(minutes=10)
 
 
 @dataclass(frozen=True, slots=True)
-class Finding:
+class UnauthorizedWrite:
     """One unauthorized change. ``by`` is empty if it is not known who made it."""
 
     object: str
@@ -36,19 +36,19 @@ class Finding:
         return f"{self.object}: {self.what}{f' (by {self.by})' if self.by else ''}"
 
 
-def finding_of(difference: Difference) -> Finding:
+def finding_of(difference: Difference) -> UnauthorizedWrite:
     """Convert a difference into a finding, without its revision."""
     description = f"{difference.field or difference.path} {difference.what}".lstrip()
     manager = f", field manager {difference.manager}" if difference.manager else ""
     # Pods are replaced all the time, so their owner is named instead.
-    return Finding(
+    return UnauthorizedWrite(
         f"{_PODS_OF if difference.pod else ''}{difference.ref}"[:512],
         f"{description}{manager}"[:_TEXT],
         difference.by[:253],
     )
 
 
-def continued_finding(difference: Difference, recorded: Collection[Finding]) -> Finding:
+def continued_finding(difference: Difference, recorded: Collection[UnauthorizedWrite]) -> UnauthorizedWrite:
     """Return the finding for a difference: the one in ``recorded`` if an earlier version found it, in its words."""
     finding = finding_of(difference)
     if finding in recorded:
@@ -88,7 +88,7 @@ def is_record_of(change: ChangeRequest, environment: Environment, application: s
     return record is not None and record.application == application and is_same_environment
 
 
-def new_record_spec(environment: str, application: str, findings: Sequence[Finding]) -> dict[str, Any]:
+def new_record_spec(environment: str, application: str, findings: Sequence[UnauthorizedWrite]) -> dict[str, Any]:
     """Return the spec of a new record. Its reason lists the findings, in case writing the status fails."""
     return {
         "type": "Emergency",
@@ -100,20 +100,22 @@ def new_record_spec(environment: str, application: str, findings: Sequence[Findi
 
 
 def merge_findings(
-    recorded: Sequence[FindingStatus], findings: Sequence[Finding], now: datetime
+    recorded: Sequence[FindingStatus], findings: Sequence[UnauthorizedWrite], now: datetime
 ) -> tuple[FindingStatus, ...]:
     """Add new findings to the known ones, without duplicates, up to the limit. The others go into the next record."""
     rows = {_key(row): row for row in (_as_row(finding, now) for finding in missing_findings(recorded, findings, now))}
     return (*recorded, *rows.values())[:MAX_FINDINGS]
 
 
-def missing_findings(recorded: Sequence[FindingStatus], findings: Sequence[Finding], now: datetime) -> list[Finding]:
+def missing_findings(
+    recorded: Sequence[FindingStatus], findings: Sequence[UnauthorizedWrite], now: datetime
+) -> list[UnauthorizedWrite]:
     """Return the findings that are not among the recorded ones."""
     known = {_key(row) for row in recorded}
     return [finding for finding in findings if _key(_as_row(finding, now)) not in known]
 
 
-def _as_row(finding: Finding, now: datetime) -> FindingStatus:
+def _as_row(finding: UnauthorizedWrite, now: datetime) -> FindingStatus:
     return FindingStatus(
         object=finding.object[:512],
         what=finding.what[:_TEXT],

@@ -61,7 +61,7 @@ from lockflight.policy.supply_chain.reviews.messages import (
     step_to_read,
 )
 from lockflight.policy.supply_chain.scans.findings import describe_findings
-from lockflight.policy.supply_chain.scans.judgment import Judgment, ScannedImage, judge, scan_rule, started_at
+from lockflight.policy.supply_chain.scans.judgment import ScanJudgment, ScannedImage, judge, scan_rule, started_at
 from lockflight.policy.supply_chain.scans.summary import describe_waiver
 
 EVIDENCE_UNVERIFIED = Reason("EvidenceUnverified", "Evidence not verified", Awaits.PEOPLE)
@@ -364,7 +364,7 @@ def _evaluate(rule: ScanRule, inputs: GateInput, now: datetime) -> Verdict:
     )
 
 
-def _blocked(judgment: Judgment, request: Request, release: Release, now: datetime) -> Verdict:
+def _blocked(judgment: ScanJudgment, request: Request, release: Release, now: datetime) -> Verdict:
     rule, blocking = judgment.rule, judgment.blocking
     waived = {name for waiver in judgment.waivers for name in waiver.findings}
     affected = [image for image in judgment.images if image.findings.at_least(rule.fail_on).without(waived)]
@@ -404,7 +404,7 @@ def _attest(request: Request) -> str:
     return f"lockflight -n {request.stack} attest {request.release}"
 
 
-def _unscanned(judgment: Judgment, request: Request, now: datetime) -> Verdict:
+def _unscanned(judgment: ScanJudgment, request: Request, now: datetime) -> Verdict:
     ignored = list(dict.fromkeys(text for image in judgment.unscanned for text in image.ignored))
     is_outdated = all(image.scanned_at for image in judgment.unscanned)
     return waiting(

@@ -23,7 +23,7 @@ from lockflight.policy.releases.build_steps import fixed_version, unhold_step
 from lockflight.policy.releases.groups import (
     Companion,
     Companions,
-    Progress,
+    ProgressInGroup,
     closed_gates,
     has_ended,
     has_opened,
@@ -60,7 +60,7 @@ def obstacle_in_group(s: PartialInput, group: Companions, now: datetime) -> Verd
         return _polled(reasons.COMPANION_NOT_READY, message, correct, now)
     # A setback comes first, then what people have to do, then the latest time.
     obstacles = (
-        ((each.progress is Progress.FAILED, _is_stopped(each), not found.opens_at, found.opens_at or now), found)
+        ((each.progress is ProgressInGroup.FAILED, _is_stopped(each), not found.opens_at, found.opens_at or now), found)
         for each in group.others
         if (found := _obstacle(s, each, now))
     )
@@ -70,9 +70,9 @@ def obstacle_in_group(s: PartialInput, group: Companions, now: datetime) -> Verd
 def _is_stopped(companion: Companion) -> bool:
     """Whether something has gone wrong with it, which is more than that tests, decisions, or time are missing."""
     promotion = companion.promotion
-    if promotion is None or companion.progress in (Progress.UNDER_WAY, Progress.DONE):
+    if promotion is None or companion.progress in (ProgressInGroup.UNDER_WAY, ProgressInGroup.DONE):
         return bool(standing_rejections(companion.release))
-    return companion.progress is not Progress.WAITING or any(map(_stops, closed_gates(promotion.status.gates)))
+    return companion.progress is not ProgressInGroup.WAITING or any(map(_stops, closed_gates(promotion.status.gates)))
 
 
 def _stops(gate: GateStatus | Verdict) -> bool:
@@ -98,13 +98,13 @@ def _obstacle(s: PartialInput, companion: Companion, now: datetime) -> Verdict |
         if (place := asked_for or replacement_of(companion.release, s.objects.calendar, now))
         else "take it out of spec.together in the changes of the others, and cancel its own"
     )
-    if companion.progress is Progress.FAILED:
+    if companion.progress is ProgressInGroup.FAILED:
         setback = f"has failed in {request.environment} or was taken back"
         fix = fixed_version(release, f"because {name} {setback}")
         return behind(f"which {setback}: promote a fix; {way_out}", fix, reasons.COMPANION_FAILED)
-    if companion.progress is Progress.NOT_PROMOTED and promotion is None:
+    if companion.progress is ProgressInGroup.NOT_PROMOTED and promotion is None:
         return behind("which is not promoted yet", promote_other(request, release))
-    has_begun = companion.progress in (Progress.UNDER_WAY, Progress.DONE)
+    has_begun = companion.progress in (ProgressInGroup.UNDER_WAY, ProgressInGroup.DONE)
     # Its own gate Hold is behind it, so only this verdict lets the hold stop the rest of the group.
     if has_begun and release.spec.hold is not None:
         message = f"it belongs together with {name}, which was put on hold after it began"
@@ -114,7 +114,7 @@ def _obstacle(s: PartialInput, companion: Companion, now: datetime) -> Verdict |
     if promotion is None or has_begun:
         return None
     why = f"lockflight -n {s.stack} why {promotion.metadata.name}"
-    if companion.progress is Progress.NOT_PROMOTED:
+    if companion.progress is ProgressInGroup.NOT_PROMOTED:
         # A promotion that is no longer wanted, but has not ended yet, is being aborted.
         ending = promotion.status.phase if has_ended(promotion) else Phase.ABORTED
         return behind(f"whose promotion is {ending}: see {why}; {way_out}", promote_other(request, release))
@@ -149,9 +149,11 @@ def _polled(reason: str, message: str, step: NextStep, now: datetime) -> Verdict
 
 def _turn(request: Request, release: Release, group: Companions, now: datetime) -> Verdict | None:
     """All may start. The verdict unless this release is the next one."""
-    first = next((each.release for each in group.others if each.progress is Progress.UNDER_WAY), None)
+    first = next((each.release for each in group.others if each.progress is ProgressInGroup.UNDER_WAY), None)
     if first is None:
-        pending = [(not each.is_retry, each.release) for each in group.others if each.progress is Progress.WAITING]
+        pending = [
+            (not each.is_retry, each.release) for each in group.others if each.progress is ProgressInGroup.WAITING
+        ]
         # What has failed before goes first, so that it can still stop the rest.
         preferred = sorted(
             [*pending, (not group.is_retry, release)], key=lambda each: (each[0], each[1].spec.application)

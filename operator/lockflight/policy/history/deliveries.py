@@ -16,7 +16,7 @@ from lockflight.api.common import Tier
 from lockflight.api.promotion import Promotion
 from lockflight.api.release import Release, ReleaseType
 from lockflight.policy.audit.events import Applied, ChangeEnded, Finished, Measured, PromotionEvent, Verified
-from lockflight.policy.audit.losses import Gap, Loss, losses_after, unaccepted
+from lockflight.policy.audit.losses import AcceptedGaps, Gap, losses_after, unaccepted
 from lockflight.policy.history.deployment import Deployment, Origin
 from lockflight.policy.history.history import History
 from lockflight.policy.history.sources import origin_of, started
@@ -59,7 +59,7 @@ class DeliveryRecords:
         """The UIDs of those whose start is archived, and whose end does not say what had permitted it."""
         self._first: tuple[int, datetime] | None = None
         self._has_link = False
-        self.losses: tuple[Loss, ...] = ()
+        self.losses: tuple[AcceptedGaps, ...] = ()
         self.stack = ""
         self.has_unreadable = False
         """Whether something was left out, because it is not in a form that this version knows."""

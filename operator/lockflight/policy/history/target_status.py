@@ -155,7 +155,7 @@ _MAX_FINGERPRINT: Final = 1024
 
 
 @dataclass(frozen=True, slots=True)
-class Baseline:
+class NewestRevisions:
     """The newest revision of a Helm release, and the newest one made by a promotion.
 
     They differ if someone else changed the Helm release since.
@@ -169,7 +169,7 @@ class Baseline:
 class Baselines:
     """The revisions that live objects are compared with."""
 
-    releases: tuple[Baseline, ...] = ()
+    releases: tuple[NewestRevisions, ...] = ()
     unfinished: tuple[str, ...] = ()
     """Helm releases whose newest revision is not deployed."""
     missing: tuple[str, ...] = ()
@@ -196,7 +196,7 @@ def baselines(
     promoted = _promoted_revisions(promotions_into, shown)
     last_promoted = _last_promoted_revisions(_without_outdated(promotions_into, shown))
     replacing = unfinished_replacements(promotions_into)
-    result: list[Baseline] = []
+    result: list[NewestRevisions] = []
     older: list[tuple[Revision, int]] = []
     unfinished: list[str] = []
     names = {r.helm_release for r in revisions if r.promotion_uid}
@@ -212,10 +212,10 @@ def baselines(
         if name in replacing and newest == last_promoted_revision:
             unfinished.append(name)
         elif settled_revision(history, name) is not None:
-            result.append(Baseline(newest, last_promoted_revision))
+            result.append(NewestRevisions(newest, last_promoted_revision))
         elif last_promoted_revision != newest and is_complete(last_promoted_revision):
             # A later Helm action failed, so the promoted revision is still the baseline.
-            result.append(Baseline(last_promoted_revision, last_promoted_revision))
+            result.append(NewestRevisions(last_promoted_revision, last_promoted_revision))
         else:
             unfinished.append(name)
     other_names = {r.helm_release for r in revisions} - names

@@ -22,7 +22,7 @@ _Objects = Sequence[Mapping[str, Any]]
 
 
 @dataclass(frozen=True, slots=True)
-class Reach:
+class ReceiverRights:
     """What the receiver of a notifier may be told."""
 
     stacks: frozenset[str] | None = None
@@ -43,7 +43,7 @@ class Reach:
         return item.news in (News.FREEZE, News.MEETING) or (bool(concerned) and concerned <= self.stacks)
 
 
-EVERYTHING: Final = Reach()
+EVERYTHING: Final = ReceiverRights()
 
 
 def latest_accounts(person: str, accounts: Iterable[Account], persons: Persons) -> tuple[Account, ...]:

@@ -37,7 +37,7 @@ _MAX_SAME: Final = 16
 
 
 @dataclass(frozen=True, slots=True)
-class Difference:
+class DifferenceFromPlan:
     """How an object differs from the plan. Each part may contain secret values."""
 
     object: str
@@ -61,7 +61,7 @@ class ApprovedObjects:
     kept_secrets: Objects | None = None
     """If set, Secrets may only contain planned or random data, or what these have; None: any."""
 
-    def find_difference(self, applied: Iterable[Manifest], namespace: str, revision: int) -> Difference | None:
+    def find_difference(self, applied: Iterable[Manifest], namespace: str, revision: int) -> DifferenceFromPlan | None:
         """How ``applied`` objects differ from the approved ones; None if they do not.
 
         ``revision`` is the one that Helm creates. Charts may use its number, such as in the name of a Job.
@@ -69,7 +69,7 @@ class ApprovedObjects:
         planned, again, found = (_by_namespace(part, namespace) for part in (self.planned, self.planned_again, applied))
         for place, objects in found.items():
             if place and place not in planned:
-                return Difference(_describe(objects[0]), "is in another namespace")
+                return DifferenceFromPlan(_describe(objects[0]), "is in another namespace")
         for place in sorted({"", *planned}):
             approved = replace(self, planned=planned[place], planned_again=again[place])
             difference = approved._difference_in_namespace(found[place], revision)  # noqa: SLF001
@@ -79,7 +79,7 @@ class ApprovedObjects:
                 )
         return None
 
-    def _difference_in_namespace(self, applied: Objects, revision: int) -> Difference | None:
+    def _difference_in_namespace(self, applied: Objects, revision: int) -> DifferenceFromPlan | None:
         approved = pairs_of(self.planned, self.planned_again)
         missing, unknown = set(approved), []
         for obj in applied:
@@ -92,13 +92,15 @@ class ApprovedObjects:
             if difference is not None:
                 return difference
         if len(unknown) > _MAX_RENAMED:
-            return Difference(_describe(unknown[0]), f"and {len(unknown) - 1} other objects are not in the plan")
+            return DifferenceFromPlan(
+                _describe(unknown[0]), f"and {len(unknown) - 1} other objects are not in the plan"
+            )
         candidates = sorted(missing)[:_MAX_MISSING]
         for obj in unknown:
             names = (each for each in candidates if each in missing)
             renamed = next((each for each in names if _may_become(approved[each], obj, revision)), None)
             if renamed is None:
-                return Difference(_describe(obj), "is not in the plan")
+                return DifferenceFromPlan(_describe(obj), "is not in the plan")
             missing.discard(renamed)
             difference = self._differs(approved[renamed], obj, revision)
             if difference is not None:
@@ -108,7 +110,7 @@ class ApprovedObjects:
         if required is None:
             return None
         lost = ", so Helm would delete it if it created it" if revision > 1 else ""
-        return Difference(_describe(required), f"is in the plan, but the chart no longer renders it{lost}")
+        return DifferenceFromPlan(_describe(required), f"is in the plan, but the chart no longer renders it{lost}")
 
     def differing_fields(self, applied: Iterable[Manifest], revision: int) -> Iterator[tuple[Manifest, str, Any, Any]]:
         """Each object that differs from the planned one of its name, its first such field, and the value in both."""
@@ -120,7 +122,7 @@ class ApprovedObjects:
                 field = str(paths[0]).strip(".")
                 yield obj, field, dict(_fields(pairs[0][0])).get(field), dict(_fields(obj)).get(field)
 
-    def locate(self, difference: Difference) -> str:
+    def locate(self, difference: DifferenceFromPlan) -> str:
         """The object and the field of a difference, as far as these objects have them; empty if they do not.
 
         It contains no secret values if these objects were rendered without them.
@@ -131,13 +133,13 @@ class ApprovedObjects:
         known = (path for path, _ in _fields(obj) if f"{difference.field}.".startswith((f"{path}.", f"{path}[")))
         return f"{_describe(obj)} {max(known, key=len, default='')}".strip()
 
-    def _differs(self, pairs: Sequence[Pair], obj: Manifest, revision: int) -> Difference | None:
+    def _differs(self, pairs: Sequence[Pair], obj: Manifest, revision: int) -> DifferenceFromPlan | None:
         """How an object differs from the approved one. A hook and another object can have the same name."""
         if len(pairs) > _MAX_SAME:
-            return Difference(_describe(obj), f"is in the plan {len(pairs)} times")
+            return DifferenceFromPlan(_describe(obj), f"is in the plan {len(pairs)} times")
         unplanned = self._unplanned_images(pairs, obj)
         if unplanned:
-            return Difference(_describe(obj), f"has image {unplanned[0]}, which is not in the plan")
+            return DifferenceFromPlan(_describe(obj), f"has image {unplanned[0]}, which is not in the plan")
         if not self.all_fields:
             return None
         comparison = _Comparison(revision, str(obj.get("kind")))
@@ -148,7 +150,7 @@ class ApprovedObjects:
                 return None
             paths.append(path)
         field = paths[0].strip(".")
-        return Difference(_describe(obj), f"differs from the plan in {field}", field)
+        return DifferenceFromPlan(_describe(obj), f"differs from the plan in {field}", field)
 
     def _unplanned_images(self, pairs: Sequence[Pair], obj: Manifest) -> list[str]:
         """No gate has seen an image that only the second rendering has."""

@@ -10,7 +10,7 @@ from lockflight.api.replacing import (
     MAX_FIELD_LENGTH,
     MAX_FIELDS,
     ImmutableChange,
-    Replacement,
+    ReplacementPolicy,
 )
 from lockflight.api.schema import at
 from lockflight.policy.history.running_revisions import revisions_since_complete, running_revisions
@@ -49,7 +49,7 @@ _ASSIGNED: Final[Mapping[str, tuple[str, ...]]] = {"PersistentVolumeClaim": ("vo
 """Fields of a spec that charts look up, so that a plan lacks them although they stay."""
 _NO_CONTENT: Final = frozenset({"apiVersion", "kind", "metadata", "status"})
 _ABSENT = sentinel("_ABSENT")
-_REPLACEABLE: Final = (Replacement.ALLOWED, Replacement.NOT_ALLOWED)
+_REPLACEABLE: Final = (ReplacementPolicy.ALLOWED, ReplacementPolicy.NOT_ALLOWED)
 
 
 @dataclass(frozen=True, slots=True)
@@ -132,18 +132,18 @@ def immutable_change(
     name = kind_and_name(candidate.obj)
     # For some kinds, the API server only names the spec, or the status that it would no longer fit.
     precise = [f for f in refused if f not in ("", "spec") and not f.startswith("status.")] or candidate.fields
-    replacement = Replacement.ALLOWED if name in allowed else Replacement.NOT_ALLOWED
+    replacement = ReplacementPolicy.ALLOWED if name in allowed else ReplacementPolicy.NOT_ALLOWED
     return ImmutableChange(
         object=name,
         fields=shown((field[:MAX_FIELD_LENGTH] for field in precise), MAX_FIELDS),
-        replacement=Replacement.NEVER if is_data else replacement,
+        replacement=ReplacementPolicy.NEVER if is_data else replacement,
     )
 
 
 def describe_obstacle(changes: Sequence[ImmutableChange]) -> str | None:
     """Why the release cannot be deployed, and what to do; None if all of these objects may be replaced."""
-    never = [change for change in changes if change.replacement is Replacement.NEVER]
-    unnamed = [change for change in changes if change.replacement is Replacement.NOT_ALLOWED]
+    never = [change for change in changes if change.replacement is ReplacementPolicy.NEVER]
+    unnamed = [change for change in changes if change.replacement is ReplacementPolicy.NOT_ALLOWED]
     parts = []
     if never:
         parts.append(
@@ -167,7 +167,7 @@ def replace_options(changes: Sequence[ImmutableChange]) -> str:
 
 def describe_outcomes(changes: Sequence[ImmutableChange]) -> Iterator[str]:
     """What happens to the objects that are no obstacle."""
-    for replacement, verb in ((Replacement.ALLOWED, "replaces"), (Replacement.KEPT, "keeps fields of")):
+    for replacement, verb in ((ReplacementPolicy.ALLOWED, "replaces"), (ReplacementPolicy.KEPT, "keeps fields of")):
         if names := [str(change) for change in changes if change.replacement is replacement]:
             yield f"{verb} {join_names(names, 5)}"
 

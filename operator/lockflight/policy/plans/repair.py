@@ -17,7 +17,7 @@ from lockflight.policy.targets.drift.manifest_comparison import all_differences
 
 
 @dataclass(frozen=True, slots=True)
-class Repair:
+class DriftRepair:
     """The limits of a rollback that corrects drift. Its revision still records the whole manifest."""
 
     objects: tuple[str, ...]

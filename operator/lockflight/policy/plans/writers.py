@@ -39,7 +39,7 @@ _BLANK_BUNDLES: Final = (None, "", "Cg==")
 """The last is a line break, for servers that demanded a value. tools/helm-engine/placeholders.go has the same."""
 
 
-class Origin(Enum):
+class KeyWriter(Enum):
     """Who has written a key that the manifest lacks or leaves empty."""
 
     ALLOWED = auto()
@@ -83,23 +83,23 @@ class Writers:
         differs = isinstance(promoted, int) and isinstance(replicas, int) and promoted != replicas
         return int(replicas) if differs and scaled_by_hand(live) and self.permits("scale", live) else None
 
-    def origin(self, desired: Manifest, live: Manifest, path: Path) -> Origin:
+    def origin(self, desired: Manifest, live: Manifest, path: Path) -> KeyWriter:
         """Who has written one of ``keys_of_others``."""
         if _written_in_emergency(live, str(path[-1])):
-            return Origin.FOREIGN
+            return KeyWriter.FOREIGN
         subjects = [line.partition(" ")[0] for line in self.lines if _allows(line, live)]
         programs = [subject for subject in subjects if subject.startswith(_PROGRAMS)]
         is_named = bool(programs) or any(_allows(line, live) for line in self.profile_lines)
         if self.is_guarded and is_named and programs == subjects:
-            return Origin.ALLOWED
+            return KeyWriter.ALLOWED
         is_meant_for_others = is_named or _is_left_open(desired, path) or any(_grants(r, live) for r in self.rules)
         if not is_meant_for_others and (self.is_guarded or self.checks_drift):
-            return Origin.FOREIGN
-        return Origin.UNPROVEN if self.is_controlled else Origin.ALLOWED
+            return KeyWriter.FOREIGN
+        return KeyWriter.UNPROVEN if self.is_controlled else KeyWriter.ALLOWED
 
     def with_allowed(self, desired: Manifest, live: Manifest) -> Manifest:
         """The manifest with what is no drift, so that a comparison finds only the rest."""
-        allowed = (path for path in _filled(desired, live) if self.origin(desired, live, path) is Origin.ALLOWED)
+        allowed = (path for path in _filled(desired, live) if self.origin(desired, live, path) is KeyWriter.ALLOWED)
         expected = _with_ca_bundles(with_keys(desired, live, (*allowed, *_left_behind(desired, live))), live)
         replicas = self.permitted_replicas(desired, live)
         return expected if replicas is None else {**expected, "spec": {**expected["spec"], "replicas": replicas}}
@@ -107,7 +107,7 @@ class Writers:
     def kept_keys(self, desired: Manifest, live: Manifest, ignored: IgnoredFields = NOTHING_IGNORED) -> list[Path]:
         """The keys of others, and those of earlier revisions, that a deployment leaves as they are."""
         filled = _filled(desired, live)
-        kept = [p for p in filled if ignored.covers(p) or self.origin(desired, live, p) is not Origin.FOREIGN]
+        kept = [p for p in filled if ignored.covers(p) or self.origin(desired, live, p) is not KeyWriter.FOREIGN]
         return [*kept, *_left_behind(desired, live)]
 
 

@@ -232,7 +232,7 @@ class Settings:
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
-class Owed:
+class OwedByEmergency:
     """What an emergency makes up for later. Its debts are judged by the gates that it has skipped."""
 
     sign_offs: frozenset[str] = frozenset()
@@ -364,7 +364,7 @@ class GateInput[
     objects: RelatedObjects = RelatedObjects()
     observed: Observed = Observed()
     settings: Settings = Settings()
-    owed: Owed = Owed()
+    owed: OwedByEmergency = OwedByEmergency()
     assumed: Assumption = Assumption.NONE
     other_clusters: tuple[Self, ...] = ()
     """Before the first deployment to an environment with several clusters: the input for each further one."""
@@ -464,7 +464,7 @@ class _Updater[**Fields]:
 
 with_objects = _Updater("objects", RelatedObjects)
 with_observed = _Updater("observed", Observed)
-with_owed = _Updater("owed", Owed)
+with_owed = _Updater("owed", OwedByEmergency)
 
 
 def once_per_snapshot[Question: Callable[..., Any]](question: Question) -> Question:

@@ -20,7 +20,7 @@ from lockflight.policy.targets.access.selftest import AdmissionStatus
 from lockflight.policy.targets.drift.manifest_comparison import Drift
 
 if TYPE_CHECKING:
-    from lockflight.policy.targets.deployers.settings.judgment import Judgment
+    from lockflight.policy.targets.deployers.settings.judgment import SettingsJudgment
 
 NOT_READ = sentinel("NOT_READ")
 """Nobody has looked. It stands wherever None or an empty value means that somebody has, and found nothing."""
@@ -123,7 +123,7 @@ class Observed:
     """Why today's cluster cannot hold the objects of the way back."""
     tool_problem: PlanProblem | NOT_READ | None = NOT_READ
     """Before each cluster: why Argo CD or Flux cannot deploy the plan."""
-    tool_settings: Judgment | NOT_READ | None = NOT_READ
+    tool_settings: SettingsJudgment | NOT_READ | None = NOT_READ
     """Before each cluster: what the settings of Argo CD or Flux mean for it."""
 
     @property

@@ -18,7 +18,7 @@ from lockflight.api.release import Release
 _VERIFIED: Final = (Phase.SUCCEEDED, Phase.AWAITING_SIGN_OFF)
 
 
-class Progress(Enum):
+class ProgressInGroup(Enum):
     """How far a release of a group is."""
 
     NOT_PROMOTED = auto()
@@ -33,7 +33,7 @@ class Companion:
     """Another application of the group."""
 
     release: Release
-    progress: Progress
+    progress: ProgressInGroup
     promotion: Promotion | None = None
     is_retry: bool = False
     """Whether an earlier deployment has begun, and has not stayed."""
@@ -121,23 +121,25 @@ def find_companion(
     _, last, deployed = max(reversed(begun), key=lambda each: each[0], default=(None, None, named))
     # A rollback or a removal stops the rest of the group as soon as it is ordered.
     if last is not None and any(each.spec.action is not Action.DEPLOY and _is_wanted(each) for each in promotions):
-        return Companion(release=deployed, promotion=last, progress=Progress.FAILED)
+        return Companion(release=deployed, promotion=last, progress=ProgressInGroup.FAILED)
     if last is not None and not has_ended(last) and last.status.phase not in _VERIFIED:
-        return Companion(release=deployed, promotion=last, progress=Progress.UNDER_WAY)
+        return Companion(release=deployed, promotion=last, progress=ProgressInGroup.UNDER_WAY)
     # What runs decides, because the promotion may have been deleted, or a later attempt may have backed out to a
     # release that counts as well.
     is_in_place = bool(targets) and all(each.verified_at and counts(each.release) for each in targets)
     if is_in_place and (last is None or last.status.phase is Phase.ROLLED_BACK or _has_passed(last)):
-        return Companion(release=deployed, promotion=last, progress=Progress.DONE)
+        return Companion(release=deployed, promotion=last, progress=ProgressInGroup.DONE)
     # A new attempt takes the place of a failed one. Of several, the one that is closest to its start counts.
     if waiting := [(p, release) for p, release in deployments if _is_wanted(p) and not p.status.execution]:
         promotion, release = min(waiting, key=lambda each: len(closed_gates(each[0].status.gates)))
-        return Companion(release=release, promotion=promotion, progress=Progress.WAITING, is_retry=last is not None)
+        return Companion(
+            release=release, promotion=promotion, progress=ProgressInGroup.WAITING, is_retry=last is not None
+        )
     # A deployment has begun and has not stayed, and nobody is trying again.
     if last is not None:
-        return Companion(release=deployed, promotion=last, progress=Progress.FAILED)
+        return Companion(release=deployed, promotion=last, progress=ProgressInGroup.FAILED)
     ended, release = deployments[-1] if deployments else (None, named)
-    return Companion(release=release, promotion=ended, progress=Progress.NOT_PROMOTED)
+    return Companion(release=release, promotion=ended, progress=ProgressInGroup.NOT_PROMOTED)
 
 
 def ended_at(obj: Promotion | ChangeRequest) -> datetime | None:

@@ -9,7 +9,7 @@ from typing import Final
 
 from lockflight.api.auditrecord import AuditAction, AuditRecordSpec, AuditSubject, record_name
 from lockflight.api.changerequest import ChangeRequest
-from lockflight.api.common import MOST_IMAGES, Reason
+from lockflight.api.common import MOST_IMAGES, StatedReason
 from lockflight.api.environment import Environment
 from lockflight.api.failures import MAX_EARLIER_FAILURES, EvidenceFailure
 from lockflight.api.release import EarlierPassage, Release
@@ -164,11 +164,11 @@ def names_with_hold(release: Release, applications: Iterable[str] = ()) -> tuple
     return tuple(dict.fromkeys((release.metadata.name, *(name.lower().replace("+", "-") for name in usual))))
 
 
-def recorded_hold(last: AuditRecordSpec | None) -> Reason | None:
+def recorded_hold(last: AuditRecordSpec | None) -> StatedReason | None:
     """The hold that stands after this record of a release."""
     if last is None or last.action is not AuditAction.PUT_ON_HOLD:
         return None
     try:
-        return Reason(reason=Event.of(last).comment or "on hold according to the audit trail")
+        return StatedReason(reason=Event.of(last).comment or "on hold according to the audit trail")
     except UnreadableRecordError as error:
-        return Reason(reason=str(error))
+        return StatedReason(reason=str(error))

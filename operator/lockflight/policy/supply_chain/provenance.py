@@ -64,7 +64,7 @@ _WORST_FIRST: Final = (
 
 
 @dataclass(frozen=True, slots=True)
-class Judgment:
+class ProvenanceJudgment:
     """The signatures that count for an artifact, and everything that keeps it out."""
 
     checked: CheckedArtifact
@@ -77,7 +77,7 @@ def worst_first(problems: Iterable[Verdict]) -> list[Verdict]:
     return sorted(distinct, key=lambda each: (each.outcome is not Outcome.DENIED, _WORST_FIRST.index(each.reason)))
 
 
-def judge_artifacts(inputs: GateInput, artifacts: Iterable[Artifact], now: datetime) -> tuple[Judgment, ...]:
+def judge_artifacts(inputs: GateInput, artifacts: Iterable[Artifact], now: datetime) -> tuple[ProvenanceJudgment, ...]:
     """Return the judgment of each artifact; none if the environment has no rules for them."""
     return tuple(map(_Judge(inputs, now).judge, artifacts)) if artifact_rules(inputs.effective) else ()
 
@@ -113,7 +113,7 @@ class _Judge:
     def _is_full(self) -> bool:
         return facts.is_full(self._inputs.release)
 
-    def judge(self, artifact: Artifact) -> Judgment:
+    def judge(self, artifact: Artifact) -> ProvenanceJudgment:
         results = list(self._results(artifact))
         problems = worst_first(each for each in results if isinstance(each, Verdict))
         signatures = tuple(dict.fromkeys(each for each in results if isinstance(each, ArtifactSignature)))
@@ -126,7 +126,7 @@ class _Judge:
             is_own = self._built is not None and commit == revision_of(self._built)
             built_for = None if is_own else owner.metadata.name
             checked = checked.with_fields(repository=repository, commit=commit, built_for=built_for)
-        return Judgment(checked, tuple(problems))
+        return ProvenanceJudgment(checked, tuple(problems))
 
     def _results(self, artifact: Artifact) -> Iterator[ArtifactSignature | Verdict]:
         """For everything that the rules ask of the artifact: the signature that meets it, or what is wrong."""

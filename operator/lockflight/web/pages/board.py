@@ -10,7 +10,7 @@ from aiohttp import web
 from lockflight.api.changerequest import ChangeRequest
 from lockflight.api.environment import Environment
 from lockflight.insight.promotions.board import Cell, Stack
-from lockflight.insight.promotions.pipeline import Pipeline, Place
+from lockflight.insight.promotions.pipeline import Pipeline, PipelineTarget
 from lockflight.policy.changes.background.collecting import releases_of
 from lockflight.web import offers, waiting
 from lockflight.web.pipelines import banners, pipeline_of
@@ -30,7 +30,7 @@ class Row:
     stack: str
     application: str
     cells: tuple[Cell | None, ...]
-    places: tuple[Place, ...] = ()
+    places: tuple[PipelineTarget, ...] = ()
     """What the cells say."""
 
     @property

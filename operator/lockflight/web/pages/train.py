@@ -14,7 +14,7 @@ from lockflight.api.next_steps import NextStep, StepAction
 from lockflight.insight.approvals.roles import required_roles
 from lockflight.insight.calendar.train import AT_RISK_MEANS, Standing
 from lockflight.insight.calendar.train_dates import name_or_day
-from lockflight.insight.calendar.train_meeting import Meeting, Point
+from lockflight.insight.calendar.train_meeting import Meeting, MeetingPoint
 from lockflight.insight.calendar.train_steps import AFTER_TROUBLE, TrainStep
 from lockflight.operations.calendar.train.listing import Step
 from lockflight.operations.calendar.train.steps import STEPS
@@ -118,9 +118,9 @@ def _is_hold(placed: TrainStep) -> bool:
     return placed.step.action is StepAction.UNHOLD and placed.step.object.kind == "Release"
 
 
-async def _own_step(visit: Visit, readable: ReadableObjects, meeting: Meeting) -> tuple[Point, Offer] | None:
+async def _own_step(visit: Visit, readable: ReadableObjects, meeting: Meeting) -> tuple[MeetingPoint, Offer] | None:
     """The first point that the person can end now, and its button. Raises PortError."""
-    steps: dict[NextStep, tuple[Point, TrainStep]] = {}
+    steps: dict[NextStep, tuple[MeetingPoint, TrainStep]] = {}
     for point in meeting.points:
         for placed in point.due:
             steps.setdefault(placed.step, (point, placed))
@@ -133,7 +133,7 @@ async def _own_step(visit: Visit, readable: ReadableObjects, meeting: Meeting) -
     return point, _for_all(visit, meeting, point, placed) or main.button
 
 
-def _for_all(visit: Visit, meeting: Meeting, point: Point, placed: TrainStep) -> Offer | None:
+def _for_all(visit: Visit, meeting: Meeting, point: MeetingPoint, placed: TrainStep) -> Offer | None:
     """The button that takes the step for all releases of the point, if there is one."""
     step = placed.step
     if placed.is_own and step.action is StepAction.APPROVE:

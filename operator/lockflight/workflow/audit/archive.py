@@ -45,7 +45,7 @@ from lockflight.policy.audit.archive import (
 )
 from lockflight.policy.audit.backup.proof import revived
 from lockflight.policy.audit.chain import AuditEntry, Head, checkpoint_content, genesis, head_of
-from lockflight.policy.audit.losses import Gap, Loss, unaccepted, with_loss
+from lockflight.policy.audit.losses import AcceptedGaps, Gap, unaccepted, with_loss
 from lockflight.policy.audit.release_records import ReleaseRecords
 from lockflight.policy.releases.groups import ended_at
 from lockflight.ports.audit import Archive, ChainStore, Checkpoints, Span, archived_numbers
@@ -147,7 +147,7 @@ class Archiver:
             if (span := (await self.trail.spans()).get(stack)) is not None:
                 await self._check(stack, span)
 
-    async def accept(self, stack: str, loss: Loss) -> None:
+    async def accept(self, stack: str, loss: AcceptedGaps) -> None:
         """Put a loss on record. The lock keeps a record Archived from repeating the list without it."""
         async with self._working:
             span = (await self.trail.spans())[stack]

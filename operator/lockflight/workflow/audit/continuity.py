@@ -18,9 +18,9 @@ from lockflight.policy.audit.archive import (
 )
 from lockflight.policy.audit.chain import Head, genesis, head_of
 from lockflight.policy.audit.losses import (
+    AcceptedGaps,
     Gap,
     GapFinder,
-    Loss,
     describe_gaps,
     file_number,
     is_accepted,
@@ -144,7 +144,7 @@ class ContinuityCheck:
             specs.append(spec)
         return specs
 
-    async def _read_files(self, spec: AuditRecordSpec, losses: Sequence[Loss]) -> int:
+    async def _read_files(self, spec: AuditRecordSpec, losses: Sequence[AcceptedGaps]) -> int:
         """Returns how many files the record names."""
         entries = pruned_entries(spec)
         for index, entry in enumerate(entries):
@@ -195,7 +195,7 @@ async def find_gaps(deps: Deps, archive: Archive, spans: Mapping[str, Span]) -> 
 class _MissingFiles:
     """Joins the missing files of one chain into gaps. No gap reaches across a file that exists, or may exist."""
 
-    def __init__(self, paths: set[str], losses: Sequence[Loss]) -> None:
+    def __init__(self, paths: set[str], losses: Sequence[AcceptedGaps]) -> None:
         self._paths, self._losses = paths, losses
         self._sequence, self._is_in_gap = 0, False
         self.gaps: list[Gap] = []

@@ -72,7 +72,7 @@ from lockflight.policy.audit.due_entries import (
 )
 from lockflight.policy.audit.events import Compared, read
 from lockflight.policy.audit.facts import LOST_KEY, describe_unreadable
-from lockflight.policy.audit.losses import Loss, losses_after
+from lockflight.policy.audit.losses import AcceptedGaps, losses_after
 from lockflight.policy.audit.record_comparison import FirstDeployments
 from lockflight.policy.audit.release_records import ReleaseRecords
 from lockflight.policy.audit.retention.descriptions import description_entry, is_worth_describing, state_of
@@ -98,7 +98,7 @@ class _Chain:
     """The number of its first record in the cluster."""
     link: ArchiveLink | None = None
     hold: LegalHold = LegalHold()
-    losses: tuple[Loss, ...] = ()
+    losses: tuple[AcceptedGaps, ...] = ()
     compared_at: datetime | None = None
     compared_up_to: int = 0
     findings: int = 0

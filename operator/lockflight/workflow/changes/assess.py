@@ -19,8 +19,8 @@ from lockflight.api.replacing import ImmutableChange
 from lockflight.api.rollbacks import RollbackWay
 from lockflight.policy.changes import risk as policy
 from lockflight.policy.changes.risk import (
-    Facts,
     Risk,
+    RiskFacts,
     compute_risk,
     failed_watch_in,
     failure_history,
@@ -397,7 +397,7 @@ async def _assess_target(  # noqa: PLR0913
     if isinstance(removals, PlanProblem):
         difference, removals = difference if isinstance(difference, str) else removals.message, ()
     removals += await find_removed_fields(deps, environment, effective.spec, application, planned, running_revisions)
-    facts = Facts(
+    facts = RiskFacts(
         removals=removals,
         immutable=immutable,
         digest_version=planned.plan.digest_version,
@@ -482,7 +482,7 @@ async def _assess_adoption(  # noqa: PLR0913
     recorded = await recorded_in_target(deps, environment, release)
     failed, ended = failure_history(promotions, meta.name, ignored_promotions, recorded)
     difference = nothing_changes(release)
-    facts = Facts(
+    facts = RiskFacts(
         tier=environment.spec.tier, delta=difference, irreversible=plan.irreversible, failed=failed, ended=ended
     )
     return Assessment(

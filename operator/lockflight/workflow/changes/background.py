@@ -16,7 +16,7 @@ from lockflight.policy.calendar.on_train import stops_in_force
 from lockflight.policy.calendar.times import InvalidTime
 from lockflight.policy.changes.adverse_events import is_passed_on
 from lockflight.policy.changes.background.collecting import (
-    Past,
+    BackgroundIndex,
     decision_events,
     recorded_rejections,
     recorded_resumption,
@@ -192,7 +192,9 @@ async def _recorded_events(deps: Deps, change: ChangeRequest, releases: Sequence
     return events
 
 
-def _past(deps: Deps, change: ChangeRequest, releases: Sequence[Release], related: Sequence[ChangeRequest]) -> Past:
+def _past(
+    deps: Deps, change: ChangeRequest, releases: Sequence[Release], related: Sequence[ChangeRequest]
+) -> BackgroundIndex:
     store, changes = deps.store, list(related)
     promotions = {
         each.metadata.uid: each
@@ -209,7 +211,7 @@ def _past(deps: Deps, change: ChangeRequest, releases: Sequence[Release], relate
                 versions += store.siblings(stack, application).values()
                 names = (each.status.change for each in rollbacks if each.status.change)
                 changes += filter(None, (store.get(ChangeRequest, stack, name) for name in names))
-    return Past(changes, promotions.values(), versions)
+    return BackgroundIndex(changes, promotions.values(), versions)
 
 
 def _related_changes(deps: Deps, change: ChangeRequest, replaced: Sequence[str]) -> Iterator[ChangeRequest]:

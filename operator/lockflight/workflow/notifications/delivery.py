@@ -51,7 +51,7 @@ from lockflight.policy.notifications.outbox import (
     origin_of_next,
 )
 from lockflight.policy.notifications.payloads import Post
-from lockflight.policy.notifications.readers import EVERYTHING, Reach
+from lockflight.policy.notifications.readers import EVERYTHING, ReceiverRights
 from lockflight.policy.notifications.requests import REVIEW_REQUESTED, environments_of, ticket_link
 from lockflight.ports.audit import ChainStore, Span
 from lockflight.ports.errors import BusyError, PartlyDeliveredError, PortError, RecipientsRefusedError
@@ -251,7 +251,7 @@ class Delivery:
         notifier: Notifier,
         requested: Mapping[str, list[Item]],
         spans: Mapping[str, Span],
-        reach: Reach,
+        reach: ReceiverRights,
         state: NotifierStatus,
     ) -> NotifierStatus:
         """The status after sending one deferred mail, if one is due. Raises PortError."""
@@ -266,7 +266,7 @@ class Delivery:
         return state
 
     async def _send_deferred(
-        self, notifier: Notifier, mail: DeferredMail, items: list[Item], reach: Reach, state: NotifierStatus
+        self, notifier: Notifier, mail: DeferredMail, items: list[Item], reach: ReceiverRights, state: NotifierStatus
     ) -> NotifierStatus:
         """The status after another attempt for a recipient whom the mail server has deferred. Raises PortError."""
         now, root = self.deps.clock.now(), self.deps.options.root_namespace
@@ -308,7 +308,7 @@ class Delivery:
         self.deps.metrics.count("notifications_total", channel=channel, result="delivered")
         return outcome
 
-    def _completed(self, notifier: Notifier, message: Message, reach: Reach = EVERYTHING) -> Message:
+    def _completed(self, notifier: Notifier, message: Message, reach: ReceiverRights = EVERYTHING) -> Message:
         """The message with what holds now: the releases that freezes hold back and, for mails, calendar entries.
 
         Receivers learn nothing about stacks that they may not read.
@@ -409,7 +409,7 @@ class Delivery:
                 "news_dropped_total", stack=notifier.metadata.namespace, notifier=notifier.metadata.name
             )
 
-    def _wanted(self, notifier: Notifier, requested: Mapping[str, list[Item]], reach: Reach) -> list[Item]:
+    def _wanted(self, notifier: Notifier, requested: Mapping[str, list[Item]], reach: ReceiverRights) -> list[Item]:
         """The requests and announcements for a notifier that its receiver may read, the oldest first."""
         person, persons = notifier.spec.person, self.deps.options.persons
         items = [

@@ -9,7 +9,7 @@ from lockflight.api.common import MAX_GROUPS
 from lockflight.api.kinds import CHANGE_REQUEST
 from lockflight.api.notifier import Account, Notifier, NotifierStatus
 from lockflight.policy.approvals.rights import Question
-from lockflight.policy.notifications.readers import EVERYTHING, Bound, Reach, creator_account, latest_accounts
+from lockflight.policy.notifications.readers import EVERYTHING, Bound, ReceiverRights, creator_account, latest_accounts
 from lockflight.ports.audit import Span
 from lockflight.ports.errors import PortError
 from lockflight.workflow.notifications import requests
@@ -26,7 +26,7 @@ _ALL_STACKS_AGAIN_AFTER: Final = timedelta(minutes=10)
 
 @dataclass(frozen=True, slots=True)
 class _Answer:
-    reach: Reach
+    reach: ReceiverRights
     generation: int
     at: datetime
 
@@ -45,7 +45,7 @@ class Readers:
 
     async def expect(
         self, notifier: Notifier, state: NotifierStatus, spans: Mapping[str, Span]
-    ) -> tuple[Reach, NotifierStatus]:
+    ) -> tuple[ReceiverRights, NotifierStatus]:
         """What its receiver was last allowed to be told, and the status that says so.
 
         That is good for choosing what to send. Call ``confirm`` before sending it.
@@ -61,7 +61,7 @@ class Readers:
             return last.reach if last else EVERYTHING, state
 
     async def confirm(
-        self, notifier: Notifier, state: NotifierStatus, spans: Mapping[str, Span], expected: Reach
+        self, notifier: Notifier, state: NotifierStatus, spans: Mapping[str, Span], expected: ReceiverRights
     ) -> tuple[bool, NotifierStatus]:
         """Whether the API server allows just that now. Raises PortError if it cannot tell."""
         reach, state = await self._check(notifier, state, spans)
@@ -69,7 +69,7 @@ class Readers:
 
     async def _check(
         self, notifier: Notifier, state: NotifierStatus, spans: Mapping[str, Span]
-    ) -> tuple[Reach, NotifierStatus]:
+    ) -> tuple[ReceiverRights, NotifierStatus]:
         meta, person, now = notifier.metadata, notifier.spec.person, self.deps.clock.now()
         if person is None:
             self._answers.pop(meta.uid, None)
@@ -86,7 +86,7 @@ class Readers:
 
     async def _ask(
         self, notifier: Notifier, person: str, known: tuple[Account, ...]
-    ) -> tuple[Reach, tuple[Account, ...]]:
+    ) -> tuple[ReceiverRights, tuple[Account, ...]]:
         """The reach, and the accounts to remember."""
         deps, persons = self.deps, self.deps.options.persons
         accounts = latest_accounts(person, (*creator_account(notifier), *known), persons)
@@ -106,12 +106,12 @@ class Readers:
         # "Any group" is not worth remembering, and would keep a later binding by name from being learned.
         return reach, assumed if bound.deciders and not reach.is_empty and len(groups) <= MAX_GROUPS else ()
 
-    async def _reach(self, notifier: Notifier, accounts: tuple[Account, ...]) -> Reach:
+    async def _reach(self, notifier: Notifier, accounts: tuple[Account, ...]) -> ReceiverRights:
         is_for_all = self._is_for_all(notifier)
         if await self._may_read(accounts, "" if is_for_all else notifier.metadata.namespace):
             return EVERYTHING
         stacks = self._stacks(notifier) if is_for_all else ()
-        return Reach(frozenset([stack for stack in stacks if await self._may_read(accounts, stack)]))
+        return ReceiverRights(frozenset([stack for stack in stacks if await self._may_read(accounts, stack)]))
 
     async def _may_read(self, accounts: Iterable[Account], namespace: str) -> bool:
         """Whether one of the accounts may read changes there; without a namespace, in the whole cluster."""

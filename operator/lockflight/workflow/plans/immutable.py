@@ -10,7 +10,7 @@ import structlog
 
 from lockflight.api.common import Manifest, shown
 from lockflight.api.release import Release
-from lockflight.api.replacing import MAX_FIELDS, ImmutableChange, Replacement
+from lockflight.api.replacing import MAX_FIELDS, ImmutableChange, ReplacementPolicy
 from lockflight.policy.history.revisions import revision_for_charts
 from lockflight.policy.history.target_status import obsolete_helm_releases
 from lockflight.policy.plans.approved_objects import Objects, PackedApproval
@@ -40,7 +40,7 @@ log = structlog.get_logger()
 _CACHE_FOR: Final = timedelta(seconds=30)
 """How long the answer of a dry run is used, because somebody may delete the object meanwhile."""
 _NUMBER: Final = re.compile(r"\d")
-_NO_OBSTACLE: Final = (Replacement.ALLOWED, Replacement.KEPT)
+_NO_OBSTACLE: Final = (ReplacementPolicy.ALLOWED, ReplacementPolicy.KEPT)
 
 
 async def find_immutable_changes(
@@ -171,7 +171,7 @@ async def _dry_run(
             return None
         has_data = is_data(obj, refusal.live, deps.options.stateless_kinds)
         change = immutable_change(candidate, refusal.fields, allowed, is_data=has_data)
-        if rollback and change.replacement is not Replacement.ALLOWED:
+        if rollback and change.replacement is not ReplacementPolicy.ALLOWED:
             change = await _in_rollback(deps, namespace, obj, refusal, change)
     except PortError as error:
         # The message may quote secret values.
@@ -187,8 +187,8 @@ async def _in_rollback(
     kept = () if deps.options.helm_program else await find_kept_values(deps, namespace, obj, refusal)
     if kept:
         fields = shown((each.status.field for each in kept), MAX_FIELDS)
-        return change.with_fields(fields=fields, replacement=Replacement.KEPT)
-    return change.with_fields(replacement=Replacement.ALLOWED) if is_replaced_to_return(refusal.live) else change
+        return change.with_fields(fields=fields, replacement=ReplacementPolicy.KEPT)
+    return change.with_fields(replacement=ReplacementPolicy.ALLOWED) if is_replaced_to_return(refusal.live) else change
 
 
 # Find out by dry runs which fields of an object a rollback has to leave as they are.

@@ -24,7 +24,7 @@ from lockflight.policy.gates import evaluate_all
 from lockflight.policy.plans.model import Ref
 from lockflight.policy.promotions.attesting import reports
 from lockflight.policy.promotions.canaries import flagger, following
-from lockflight.policy.promotions.canaries.progress import Goal, Patch, Progress
+from lockflight.policy.promotions.canaries.progress import CanaryPatch, Goal, Progress
 from lockflight.policy.promotions.gate_input import PartialInput
 from lockflight.policy.promotions.queue import CALENDAR_GATES
 from lockflight.policy.promotions.status_text import describe_canary
@@ -306,7 +306,7 @@ def _judge(run: Run, canary: CanaryStatus, live: Objects, goal: Goal) -> Progres
     return replace(progress, message=run.shown(progress.message))
 
 
-async def _patch(run: Run, canary: CanaryStatus, patch: Patch | None) -> None:
+async def _patch(run: Run, canary: CanaryStatus, patch: CanaryPatch | None) -> None:
     if patch is None:
         return
     ref = following.ref_of_canary(canary)

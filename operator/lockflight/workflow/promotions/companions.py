@@ -9,7 +9,7 @@ from lockflight.policy.common.request import Request
 from lockflight.policy.common.verdicts import without_rechecks
 from lockflight.policy.gates import evaluate_all
 from lockflight.policy.promotions.gate_input import PartialInput, with_objects
-from lockflight.policy.releases.groups import Progress
+from lockflight.policy.releases.groups import ProgressInGroup
 from lockflight.ports.errors import GoneError
 from lockflight.workflow.gates import gatherer
 from lockflight.workflow.gates.gatherer import Gathered
@@ -26,10 +26,12 @@ async def check_companions(deps: Deps, snapshot: PartialInput) -> CheckedGates:
     For the first release of the group, all is read from the API server. Later, that would take quadratic time.
     """
     others = snapshot.objects.companions.others if snapshot.objects.companions else ()
-    has_begun = any(each.progress is Progress.DONE for each in others)
+    has_begun = any(each.progress is ProgressInGroup.DONE for each in others)
     checked = {}
     with deps.shared_reads.step():
-        for promotion in (each.promotion for each in others if each.promotion and each.progress is Progress.WAITING):
+        for promotion in (
+            each.promotion for each in others if each.promotion and each.progress is ProgressInGroup.WAITING
+        ):
             with suppress(GoneError):
                 read = (
                     gatherer.gather_cached(deps, Request.of(promotion))

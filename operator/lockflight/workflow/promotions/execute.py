@@ -31,7 +31,7 @@ from lockflight.policy.history.revisions import (
 from lockflight.policy.history.running_revisions import settled_revision
 from lockflight.policy.history.starting_point import describe_loss
 from lockflight.policy.history.target_status import obsolete_helm_releases
-from lockflight.policy.plans.approved_objects import Difference
+from lockflight.policy.plans.approved_objects import DifferenceFromPlan
 from lockflight.policy.plans.data_objects import allowed_deletions
 from lockflight.policy.plans.model import PlannedComponent, Revision, short_digest
 from lockflight.policy.plans.one_way import describe_kept_fields
@@ -464,7 +464,7 @@ async def _note_deployed(
         )
     approval = run.planned.approved[component.name]
 
-    def difference_from(number: int) -> Difference | None:
+    def difference_from(number: int) -> DifferenceFromPlan | None:
         # With secret values, all fields were compared before they were applied.
         approved = replace(approval.of(number), all_fields=not run.planned.stand_ins)
         return approved.find_difference(recorded.objects, namespace_in(run.namespace), revision)

@@ -14,7 +14,7 @@ from lockflight.policy.releases.fixes.undoing import stands_in_for
 from lockflight.policy.releases.groups import (
     Companion,
     Companions,
-    Progress,
+    ProgressInGroup,
     can_wait_for_others,
     find_companion,
     group_of,
@@ -71,7 +71,7 @@ def _with_progress(
         for each, release in sorted(named.items())
     }
     own = found.pop(application, None)
-    if own is not None and own.progress is Progress.DONE:
+    if own is not None and own.progress is ProgressInGroup.DONE:
         return None
     return Companions(
         others=tuple(_with_current_release(store, each) for each in found.values()),

@@ -11,7 +11,7 @@ from typing import Final
 from lockflight.api import reasons
 from lockflight.api.auditrecord import AuditRecordSpec
 from lockflight.api.changerequest import ChangeRequest
-from lockflight.api.common import API_VERSION, Reason, Tier, condition, find, merge, shortened
+from lockflight.api.common import API_VERSION, StatedReason, Tier, condition, find, merge, shortened
 from lockflight.api.environment import Environment
 from lockflight.api.next_steps import Meaning
 from lockflight.api.promotion import Action, Phase, Promotion
@@ -378,7 +378,7 @@ async def _last_record_of_digest(deps: Deps, release: Release, application: str 
     return record.spec if record is not None else None
 
 
-async def _earlier_hold(deps: Deps, release: Release) -> Reason | None:
+async def _earlier_hold(deps: Deps, release: Release) -> StatedReason | None:
     with deps.store.without_tracking():
         services = [service_of(each, release) for each in deps.store.list(Environment, release.metadata.namespace)]
     # A version does not tell services apart, so a name that another one has reused does not count.

@@ -13,7 +13,7 @@ from lockflight.api.promotion import Promotion
 from lockflight.memory import MIB
 from lockflight.memory.caches import PackedCache, SizedCache, size_of
 from lockflight.memory.places import Work, current_work, working_for
-from lockflight.policy.changes.unauthorized import Finding
+from lockflight.policy.changes.unauthorized import UnauthorizedWrite
 from lockflight.policy.plans.model import PlanProblem, Ref
 from lockflight.policy.promotions.analysis.servers import MetricsServer
 from lockflight.policy.promotions.observed import Observed
@@ -162,7 +162,7 @@ class DriftResults:
     def __init__(self) -> None:
         self._checks: dict[TargetKey, DriftCheck] = {}
         self._differences: dict[TargetKey, tuple[Difference, ...]] = {}
-        self._findings: dict[TargetKey, dict[Finding, str]] = {}
+        self._findings: dict[TargetKey, dict[UnauthorizedWrite, str]] = {}
 
     def last_check(self, target: TargetKey) -> DriftCheck | None:
         """The last drift check; None if there was none, or if it was invalidated."""
@@ -184,11 +184,11 @@ class DriftResults:
         """Keep how the target differs from what was applied."""
         self._differences[target] = differences
 
-    def findings(self, target: TargetKey) -> Mapping[Finding, str] | None:
+    def findings(self, target: TargetKey) -> Mapping[UnauthorizedWrite, str] | None:
         """The unauthorized changes, and since when each exists; None if this process has not looked yet."""
         return self._findings.get(target)
 
-    def record_findings(self, target: TargetKey, findings: dict[Finding, str]) -> None:
+    def record_findings(self, target: TargetKey, findings: dict[UnauthorizedWrite, str]) -> None:
         """Keep the unauthorized changes that exist now."""
         self._findings[target] = findings
 

@@ -6,7 +6,7 @@ import pytest
 
 from lockflight.api.approval_conditions import ApprovalCondition
 from lockflight.api.changerequest import Approval
-from lockflight.api.common import Reason
+from lockflight.api.common import StatedReason
 from lockflight.api.delegation import Delegation
 from lockflight.api.in_force import InForce
 from lockflight.api.promotion import Attestation
@@ -96,7 +96,7 @@ def test_an_approval_counts(entry, given, until):
         (delegation(end=ago(1)), False),
         (delegation(created=ago(1) + SECOND), False),
         (delegation(created=None), False),
-        (delegation(revoke=Reason(reason="back")), False),
+        (delegation(revoke=StatedReason(reason="back")), False),
         (delegation(creator=BOB), False),
         (delegation(**{"from": BOB}), False),
         (delegation(to=CAT), False),

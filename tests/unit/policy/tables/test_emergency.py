@@ -21,7 +21,7 @@ from lockflight.policy.changes.debts import acceptance
 from lockflight.policy.common.verdicts import NamedVerdict, SkippedGate, denied, not_applicable, passed, waiting
 from lockflight.policy.gates import GATES, evaluate_all, evaluate_as_approved, may_read_secrets
 from lockflight.policy.gates.bypass import earlier_sign_offs, emergency_bypass, skips
-from lockflight.policy.promotions.gate_input import Owed
+from lockflight.policy.promotions.gate_input import OwedByEmergency
 from lockflight.policy.rules.effective import merge_baseline
 from lockflight.policy.rules.tightening import emergency_terms
 from tests.unit.policy.builders import (
@@ -476,7 +476,12 @@ def test_a_bypass_skips_only_the_listed_gates_and_owes_their_images_and_commits(
     target = environment(
         changeControl=lenient(bypass=bypass, orderDownTo=None).spec.change_control, soak="99h", entry=entry
     )
-    s = world(environment=target, changes=(emergency(),), release=COMMITTED, owed=Owed(replaced_commits=("a" * 40,)))
+    s = world(
+        environment=target,
+        changes=(emergency(),),
+        release=COMMITTED,
+        owed=OwedByEmergency(replaced_commits=("a" * 40,)),
+    )
     skipped = (skip for each in evaluate_all(s, NOW) for skip in each.verdict.skipped_gates)
     assert [(each.gate, each.images, each.replaced_commits) for each in skipped] == owed
 
@@ -536,7 +541,7 @@ def test_a_bypass_of_unreviewed_commits_owes_their_reviews(monkeypatch):
     pushed = ReviewException(commits=("b" * 40,), state="Unreviewed", problem="pushed")
     found = ReviewedRange(repository=REPOSITORY, revision="b" * 40, exceptions=(pushed,))
     monkeypatch.setattr("lockflight.policy.gates.bypass.reviews_of", lambda _: (found,))
-    s = world(environment=RULES, changes=(emergency(),), owed=Owed(replaced_commits=("a" * 40,)))
+    s = world(environment=RULES, changes=(emergency(),), owed=OwedByEmergency(replaced_commits=("a" * 40,)))
     verdicts = dict.fromkeys(GATES, passed()) | {reasons.EVIDENCE: waiting(reasons.REVIEW_MISSING, "")}
     (owed,) = emergency_bypass(s, passed()).apply(verdicts, GATES.values(), NOW, judge)[reasons.EVIDENCE].skipped_gates
     assert owed.replaced_commits == ("a" * 40,)

@@ -20,7 +20,7 @@ from lockflight.policy.history.way_back import WayBack
 from lockflight.policy.plans.model import HelmStatus, PlannedCanary, PlanProblem
 from lockflight.policy.promotions.gate_input import Assumption
 from lockflight.policy.targets.deployers.settings.cron import parse_schedule
-from lockflight.policy.targets.deployers.settings.judgment import Effect, Flaw, Judgment
+from lockflight.policy.targets.deployers.settings.judgment import Effect, FlawedSetting, SettingsJudgment
 from lockflight.policy.targets.deployers.settings.windows import Window
 from lockflight.policy.targets.drift.manifest_comparison import Drift
 from tests.unit.policy.builders import (
@@ -110,7 +110,7 @@ def test_gate_binding_needs_a_target_that_the_deployer_can_change_as_planned(giv
     ],
 )
 def test_tool_settings_stop_an_emergency_later_than_a_deployment_and_a_rollback_last(effect, stopped):
-    flawed = Judgment((Flaw(effect, reasons.TOOL_MISCONFIGURED, "it is open", "close it"),))
+    flawed = SettingsJudgment((FlawedSetting(effect, reasons.TOOL_MISCONFIGURED, "it is open", "close it"),))
     verdicts = [
         judge(reasons.BINDING, world(tool_settings=flawed, **given)) for given in ({}, REMOVAL, EMERGENCY, ROLLBACK)
     ]
@@ -119,7 +119,9 @@ def test_tool_settings_stop_an_emergency_later_than_a_deployment_and_a_rollback_
 
 
 def denying(schedule):
-    return Judgment(windows=((Window("argocd", "shop", 0, "deny", False, parse_schedule(schedule), hours(1)),),))
+    return SettingsJudgment(
+        windows=((Window("argocd", "shop", 0, "deny", False, parse_schedule(schedule), hours(1)),),)
+    )
 
 
 IN_B = {"environment": environment(target={"cluster": "b"})}

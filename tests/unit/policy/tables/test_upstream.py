@@ -23,7 +23,7 @@ from lockflight.policy.history.passed_environments import (
     upstream_path,
     withdrawn_sign_off,
 )
-from lockflight.policy.promotions.gate_input import Owed
+from lockflight.policy.promotions.gate_input import OwedByEmergency
 from tests.unit.policy.builders import (
     FIVE,
     IMAGE,
@@ -153,7 +153,7 @@ def checked(*proofs, promotions=(), environments=(UAT,), **given):
     return check_environment(s, "uat").reason
 
 
-OWED = {"owed": Owed(sign_offs=frozenset({"uat"}))}
+OWED = {"owed": OwedByEmergency(sign_offs=frozenset({"uat"}))}
 RETIRED = {"environments": (with_spec(UAT, retired=True),)}
 WHOLE_PATH = {"upstream": {each.metadata.name: effective(each) for each in FIVE[1:4]}}
 FAILED_WATCH = with_status(in_uat(), watch=watch())

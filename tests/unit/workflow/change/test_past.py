@@ -4,7 +4,7 @@ import pytest
 
 from lockflight.api.auditrecord import AuditAction
 from lockflight.api.changerequest import ChangePhase
-from lockflight.api.common import Reason
+from lockflight.api.common import StatedReason
 from lockflight.api.coverage import Coverage
 from lockflight.api.history import ChangeHistory, ChangeTrain, HistoryEvent
 from lockflight.api.promotion import Phase
@@ -231,7 +231,7 @@ async def test_approvers_see_that_their_train_is_held(made, is_told):
     [
         pytest.param([], False, id="it stands"),
         pytest.param([calendar(timeZone="Nowhere/Land")], False, id="an invalid calendar ends no hold"),
-        pytest.param([with_spec(HOLD, lift=Reason(reason="go"))], True, id="lifted"),
+        pytest.param([with_spec(HOLD, lift=StatedReason(reason="go"))], True, id="lifted"),
     ],
 )
 async def test_a_hold_is_only_shown_as_ended_once_it_is_lifted(objects, has_ended):

@@ -7,7 +7,7 @@ from typing import Any
 import pytest
 
 from lockflight.api.auditrecord import AuditAction
-from lockflight.api.common import CANARY, Reason
+from lockflight.api.common import CANARY, StatedReason
 from lockflight.api.delegation import Delegation
 from lockflight.api.promotion import Phase, SignOff
 from lockflight.policy.audit.chain import AuditEntry
@@ -159,7 +159,7 @@ async def test_only_objects_that_have_changed_are_read_again() -> None:
 async def test_past_builds_are_confirmed_only_if(own: bool, is_read: bool) -> None:
     stack, labels = Stack(), {PAST_LABEL: "Ordinary", PAST_OF_LABEL: "payments"}
     past = stack.put(with_meta(stack.new if own else OLD, labels=labels))
-    stack.cluster.put(past.with_fields(spec=past.spec.with_fields(hold=Reason(reason="It leaks data"))))
+    stack.cluster.put(past.with_fields(spec=past.spec.with_fields(hold=StatedReason(reason="It leaks data"))))
     assert bool((await stack.objects()).objects.releases_by_name[past.metadata.name].hold) == is_read
 
 

@@ -13,7 +13,7 @@ from lockflight.policy.plans.approved_objects import ApprovedObjects, PackedAppr
 from lockflight.policy.plans.model import HelmStatus, PlanProblem, helm_labels, short_digest
 from lockflight.policy.rules.effective import merge_baseline
 from lockflight.policy.targets.deployers.argocd import APPLICATION
-from lockflight.policy.targets.deployers.objects import Patch, Pending, Request, Step
+from lockflight.policy.targets.deployers.objects import ApplyRequest, Patch, Pending, Step
 from lockflight.policy.targets.drift.facts import ref_of
 from lockflight.ports.charts import PulledChart
 from lockflight.ports.errors import RefusedError
@@ -178,7 +178,7 @@ class Pin:
     pinned: str = ""
     applied: str = ""
     repository: str = "oci://registry.example/earlier"
-    request: Request | None = None
+    request: ApplyRequest | None = None
     trouble: PlanProblem | None = None
     sync: Step = None
     """How a sync goes."""

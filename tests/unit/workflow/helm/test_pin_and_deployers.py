@@ -10,7 +10,7 @@ from lockflight.api.deployer import DeployerType, ToolStatus
 from lockflight.api.promotion import ComponentStatus, WaveStatus
 from lockflight.policy.plans.model import HelmStatus, PlanProblem
 from lockflight.policy.targets.deployers.artifact import TOOL_LABELS
-from lockflight.policy.targets.deployers.central import Delivery, stamped
+from lockflight.policy.targets.deployers.central import DeliveredObjects, stamped
 from lockflight.policy.targets.deployers.objects import Failed, Pending
 from lockflight.ports.deployer import Rollback
 from lockflight.ports.errors import ConflictError, RefusedError, UnreachableError
@@ -153,7 +153,7 @@ async def test_nothing_is_pinned_after_an_abort_during_the_read():
 
     bench.tools.observe = observe_and_abort
     with acting(bench) as steps, pytest.raises(ActionError, match="canceled"):
-        await steps.deliver(ARGO, APP, request_for(bench.deps, REPOSITORY, NEW), Delivery([ref(WEB)], "stamp"))
+        await steps.deliver(ARGO, APP, request_for(bench.deps, REPOSITORY, NEW), DeliveredObjects([ref(WEB)], "stamp"))
     assert not bench.changes
 
 
@@ -188,7 +188,7 @@ DELIVERIES = {
 
 async def deliver(bench, artifact):
     with acting(bench) as steps:
-        delivery = Delivery([ref(WEB), ref(SETTINGS)], "stamp")
+        delivery = DeliveredObjects([ref(WEB), ref(SETTINGS)], "stamp")
         await steps.deliver(ARGO, APP, request_for(bench.deps, REPOSITORY, artifact), delivery)
 
 

@@ -5,7 +5,7 @@ from dataclasses import replace
 import pytest
 
 from lockflight.api.auditrecord import AuditAction
-from lockflight.policy.changes.unauthorized import MAX_FINDINGS, Finding
+from lockflight.policy.changes.unauthorized import MAX_FINDINGS, UnauthorizedWrite
 from lockflight.ports.errors import ConflictError
 from lockflight.workflow.targets.access.openings import environment_of
 from lockflight.workflow.targets.access.unauthorized import (
@@ -22,7 +22,7 @@ from tests.unit.policy.builders import NOW, change, hours
 from .scene import API, MINUTE, RECORD, REGIONS, SECOND, SESSION, WEB, Scene, activity, opening, record
 
 APP, OTHER, GUARD = "Deployment app", "Deployment other", f"Namespace/{API}"
-SCALED = Finding(APP, "/spec/replicas is 5")
+SCALED = UnauthorizedWrite(APP, "/spec/replicas is 5")
 FORMER, SECOND_RECORD = "unauthorised-production-api", f"{RECORD}-2"
 ELSE = {"object": OTHER}
 FULL = [{"object": OTHER, "revision": str(number)} for number in range(MAX_FINDINGS)]

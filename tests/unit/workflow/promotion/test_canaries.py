@@ -11,7 +11,7 @@ from lockflight.api.canaries import CanaryStatus
 from lockflight.api.promotion import Phase
 from lockflight.policy.plans.model import Ref
 from lockflight.policy.promotions.canaries.flagger import SKIPPED_ANNOTATION
-from lockflight.policy.promotions.canaries.progress import Goal, Patch, Progress
+from lockflight.policy.promotions.canaries.progress import CanaryPatch, Goal, Progress
 from lockflight.ports.errors import NotLeaderError, RefusedError, UnreachableError
 from lockflight.ports.helm import Rendered
 from lockflight.workflow.promotions import canaries
@@ -346,7 +346,7 @@ async def test_it_is_polled_quickly_for_as_long_as_one_canary_runs():
     ("goal", "progress", "is_settled"),
     [
         (Goal.STOP, Progress(State.ABORTED), True),
-        (Goal.STOP, Progress(State.ABORTED, patch=Patch({})), False),
+        (Goal.STOP, Progress(State.ABORTED, patch=CanaryPatch({})), False),
         (Goal.RETURN, Progress(State.ABORTED), False),
         (Goal.RETURN, Progress(State.COMPLETED), True),
     ],

@@ -6,23 +6,25 @@ import pytest
 
 from lockflight.api import reasons
 from lockflight.policy.common.request import Request
-from lockflight.policy.releases.groups import Companion, Companions, Progress
+from lockflight.policy.releases.groups import Companion, Companions, ProgressInGroup
 from lockflight.workflow.gates.gatherer import gather_cached
 from lockflight.workflow.promotions.companions import check_companions, with_checked_gates
 from tests.unit.policy.builders import altered
 from tests.unit.workflow.promotion.site import site_with
 
 
-@pytest.mark.parametrize(("third", "sees_freeze"), [(Progress.NOT_PROMOTED, True), (Progress.DONE, False)])
+@pytest.mark.parametrize(
+    ("third", "sees_freeze"), [(ProgressInGroup.NOT_PROMOTED, True), (ProgressInGroup.DONE, False)]
+)
 async def test_those_that_wait_are_checked_and_before_the_first_start_with_fresh_reads(third, sees_freeze):
     site = await site_with(place="production")
     waiting = await site.seen()
     read = await gather_cached(site.deps, Request.of(waiting))
     members = (
-        (Progress.WAITING, waiting),
-        (Progress.UNDER_WAY, site.get("old")),
+        (ProgressInGroup.WAITING, waiting),
+        (ProgressInGroup.UNDER_WAY, site.get("old")),
         (third, None),
-        (Progress.WAITING, None),
+        (ProgressInGroup.WAITING, None),
     )
     group = Companions(
         others=tuple(Companion(release=read.snapshot.release, progress=a, promotion=b) for a, b in members)

@@ -45,7 +45,7 @@ from lockflight.cli.targets.adoption.documents import change_for, checked_spec, 
 from lockflight.cli.targets.adoption.reader import Reader
 from lockflight.cli.targets.adoption.services import Place, Verdict, services_in
 from lockflight.cli.targets.adoption.stack import Stack, pattern_of
-from lockflight.insight.plans.needs.environments import Installation, chart_needs
+from lockflight.insight.plans.needs.environments import ChartInEnvironment, chart_needs
 from lockflight.insight.targets.deployers.objects import Placement, tool_objects
 from lockflight.operations.common.errors import ForbiddenError
 from lockflight.policy.plans.values.file import write_values_file
@@ -299,7 +299,7 @@ def _stack_values(
     environment["spec"] |= {"deployer": deployer.dump()} if deployer else {}
     values["operator"] = {"namespace": options.root, "serviceAccount": "lockflight"}
     objects = [obj for component in draft.components for obj in component.objects]
-    installation = Installation(goal.environment, options.tier, frozenset({goal.cluster}), draft.target, objects)
+    installation = ChartInEnvironment(goal.environment, options.tier, frozenset({goal.cluster}), draft.target, objects)
     needs = chart_needs([installation], default_values()["deployer"]["rules"], alone=True)
     if needs.environments:
         entry = {"application": goal.application, "environments": needs.environments}

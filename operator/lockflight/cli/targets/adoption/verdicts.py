@@ -21,7 +21,7 @@ from lockflight.cli.targets.adoption.documents import checked_spec, component_na
 from lockflight.cli.targets.adoption.reader import Reader
 from lockflight.cli.targets.adoption.services import Service
 from lockflight.cli.targets.adoption.stack import Stack
-from lockflight.insight.plans.needs.environments import Installation, chart_needs
+from lockflight.insight.plans.needs.environments import ChartInEnvironment, chart_needs
 from lockflight.insight.plans.needs.rules import missing_rules
 from lockflight.operations.common.errors import CliError
 from lockflight.policy.common.digests import IgnoredFields, to_pointer
@@ -97,7 +97,7 @@ class Examiner:
         objects = [obj for record in service.records for obj in (*record.objects, *record.hooks)]
         missing = missing_rules(objects, granted, place.namespace)
         service.refusals += missing.remarks
-        installation = Installation("", rules.tier, frozenset({place.cluster}), place.namespace, objects)
+        installation = ChartInEnvironment("", rules.tier, frozenset({place.cluster}), place.namespace, objects)
         service.needs = chart_needs([installation], granted, alone=False).environments.get("", {})
         if missing.rules:
             resources = dict.fromkeys(name for rule in missing.rules for name in rule["resources"])

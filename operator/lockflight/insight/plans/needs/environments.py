@@ -12,7 +12,7 @@ from lockflight.policy.targets.access.ladder import HIGHEST_LEVEL
 
 
 @dataclass(frozen=True, slots=True)
-class Installation:
+class ChartInEnvironment:
     """The chart in one environment."""
 
     environment: str
@@ -35,7 +35,7 @@ class Needs:
     """Lines for the guard of other namespaces, in which the controllers of the last environment work."""
 
 
-def chart_needs(installations: Sequence[Installation], granted_rules: Sequence[Rule], *, alone: bool) -> Needs:
+def chart_needs(installations: Sequence[ChartInEnvironment], granted_rules: Sequence[Rule], *, alone: bool) -> Needs:
     """What the chart needs besides ``granted_rules``. ``alone``: its application is the only one of the stack."""
     environments: dict[str, Mapping[str, Any]] = {}
     remarks: list[str] = []
@@ -76,7 +76,7 @@ def chart_needs(installations: Sequence[Installation], granted_rules: Sequence[R
 
 
 def _accounts_with_access(
-    target: Installation, installations: Sequence[Installation], *, alone: bool
+    target: ChartInEnvironment, installations: Sequence[ChartInEnvironment], *, alone: bool
 ) -> Iterator[dict[str, str]]:
     """The chart's service accounts that would close gate AccessLadder in the environment of ``target``."""
     upstream = [other for other in installations if Tier.LOCAL.rank < other.tier.rank < target.tier.rank]

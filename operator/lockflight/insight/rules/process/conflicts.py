@@ -46,7 +46,7 @@ SIGN_OFF: Final = "sign-off"
 
 
 @dataclass(frozen=True, slots=True)
-class Finding:
+class RuleConflict:
     """Something that is wrong with a rule, and what to do."""
 
     rule: str
@@ -70,7 +70,7 @@ Holders = Callable[[str, str, str], Sequence[Holder]]
 """Who may do something in a namespace: the arguments are namespace, verb, and role."""
 
 
-def find_conflicts(process: Process, holders: Holders | None) -> list[Finding]:
+def find_conflicts(process: Process, holders: Holders | None) -> list[RuleConflict]:
     """Everything that is wrong now or in the next 12 months, each once. Without ``holders``, quorums are left out."""
     findings = [finding for rule in process.rules for finding in _of_rule(process, rule)]
     findings += [finding for stage in process.stages for finding in _of_environment(process, stage)]
@@ -82,27 +82,27 @@ def find_conflicts(process: Process, holders: Holders | None) -> list[Finding]:
     return list(dict.fromkeys(findings))
 
 
-def _of_rule(process: Process, rule: Rule) -> Iterator[Finding]:
+def _of_rule(process: Process, rule: Rule) -> Iterator[RuleConflict]:
     name = name_of(rule)
     if is_rejected(rule):
-        yield Finding(name, "this version was rejected: edit it, and have it approved again")
+        yield RuleConflict(name, "this version was rejected: edit it, and have it approved again")
     if isinstance(rule, StandardChange) and valid_until(rule) <= process.now:
-        yield Finding(name, f"it expired after {rule.spec.valid_until}: extend spec.validUntil, or delete it")
+        yield RuleConflict(name, f"it expired after {rule.spec.valid_until}: extend spec.validUntil, or delete it")
     for end in rule_ends(rule, process.now):
-        yield Finding(name, f"it {end.what}: {end.fix}", is_conflict=False)
+        yield RuleConflict(name, f"it {end.what}: {end.fix}", is_conflict=False)
     if isinstance(rule, ReleaseCalendar) and (missing := _missing_holidays(rule, process.now)):
-        yield Finding(name, missing, is_conflict=False)
+        yield RuleConflict(name, missing, is_conflict=False)
     if isinstance(rule, FreezeWindow) and not is_lifted(rule):
         try:
             freeze_occurrences(rule)
         except InvalidTime as error:
-            yield Finding(name, str(error))
+            yield RuleConflict(name, str(error))
     if isinstance(rule, Environment) and rule.metadata.namespace == process.root:
-        yield from (Finding(name, problem) for problem in baseline_problems(rule.spec))
+        yield from (RuleConflict(name, problem) for problem in baseline_problems(rule.spec))
         oldest = baseline_for_tier(process.baselines, rule.spec.tier)
         if oldest is not None and oldest is not rule:
             baseline = f"{oldest.metadata.name} is the baseline of tier {rule.spec.tier}"
-            yield Finding(name, f"it has no effect, because {baseline}: keep only one of them")
+            yield RuleConflict(name, f"it has no effect, because {baseline}: keep only one of them")
 
 
 def _missing_holidays(calendar: ReleaseCalendar, now: datetime) -> str | None:
@@ -118,22 +118,22 @@ def _missing_holidays(calendar: ReleaseCalendar, now: datetime) -> str | None:
     )
 
 
-def _of_environment(process: Process, stage: Stage) -> Iterator[Finding]:
+def _of_environment(process: Process, stage: Stage) -> Iterator[RuleConflict]:
     name, effective = name_of(stage.environment), stage.effective
     if effective.problems:
         baseline = effective.baseline
         advice = f"; what it leaves out comes from the baseline {name_of(baseline)}" if baseline else ""
-        yield Finding(name, f"it is not ready, so no release can enter: {'; '.join(effective.problems)}{advice}")
+        yield RuleConflict(name, f"it is not ready, so no release can enter: {'; '.join(effective.problems)}{advice}")
     if effective.spec.calendar_ref is not None and stage.calendar is None:
         namespaces = " or ".join(effective.calendar_namespaces(stage.stack, process.root))
-        yield Finding(
+        yield RuleConflict(
             name,
             f"spec.calendarRef names {effective.spec.calendar_ref.name}, which does not exist: create the "
             f"ReleaseCalendar in {namespaces}",
         )
 
 
-def _of_emergencies(process: Process) -> Iterator[Finding]:
+def _of_emergencies(process: Process) -> Iterator[RuleConflict]:
     for stack, stages in groupby(process.stages, key=lambda stage: stage.stack):
         for each in earlier_sign_offs({stage.effective.name: stage.effective for stage in stages}):
             if each.stop_emergency:
@@ -142,13 +142,13 @@ def _of_emergencies(process: Process) -> Iterator[Finding]:
                     f"{', '.join(each.given_in)}, because this environment's own change control comes first: to skip "
                     "them, list SignOffs in its changeControl.emergency.bypass, and name it in the emergency"
                 )
-                yield Finding(f"Environment {stack}/{each.entered.name}", message, is_conflict=False)
+                yield RuleConflict(f"Environment {stack}/{each.entered.name}", message, is_conflict=False)
 
 
 # Calendars
 
 
-def _of_calendars(process: Process) -> Iterator[Finding]:
+def _of_calendars(process: Process) -> Iterator[RuleConflict]:
     """Compare each calendar with the freezes of its namespace, and with those of each production that follows it."""
     for calendar in (rule for rule in process.rules if isinstance(rule, ReleaseCalendar)):
         following = [stage for stage in process.stages if stage.calendar and key_of(stage.calendar) == key_of(calendar)]
@@ -167,7 +167,7 @@ def _of_calendars(process: Process) -> Iterator[Finding]:
             for freezes in {tuple(map(key_of, each)): each for each in freeze_sets}.values():
                 yield from _inside_freezes(calendar, freezes, process.now)
         except InvalidTime as error:
-            yield Finding(name_of(calendar), str(error))
+            yield RuleConflict(name_of(calendar), str(error))
 
 
 def _coming_trains(calendar: ReleaseCalendar, now: datetime) -> list[Train]:
@@ -179,12 +179,12 @@ def _coming_trains(calendar: ReleaseCalendar, now: datetime) -> list[Train]:
     return [train for train in in_time if now < train.until]
 
 
-def _of_trains(calendar: ReleaseCalendar, coming: Sequence[Train], now: datetime) -> Iterator[Finding]:
+def _of_trains(calendar: ReleaseCalendar, coming: Sequence[Train], now: datetime) -> Iterator[RuleConflict]:
     schedule, cab = trains(calendar), calendar.spec.cab
     schedule.check_moves()
     for unknown in schedule.unknown_moves(now):
         names = listed([train.name for train in coming])
-        yield Finding(name_of(calendar), f"spec.movedTrains names {unknown.name}, but the next trains are {names}")
+        yield RuleConflict(name_of(calendar), f"spec.movedTrains names {unknown.name}, but the next trains are {names}")
     lead_time = cab.min_lead_time.get(ChangeType.NORMAL) if cab else None
     if lead_time is None:
         return
@@ -194,7 +194,7 @@ def _of_trains(calendar: ReleaseCalendar, coming: Sequence[Train], now: datetime
         if add_time_span(train.cut_off, lead_time, schedule.zone, schedule.is_business_day) >= train.until
     ]
     if missed:
-        yield Finding(
+        yield RuleConflict(
             name_of(calendar),
             f"with the lead time of {lead_time}, a change that is raised at the cut-off misses "
             f"{_which(missed, coming)}: shorten spec.cab.minLeadTime.Normal, or set an earlier cutOff",
@@ -212,12 +212,12 @@ def _follows_uat(production: Stage, stages: Sequence[Stage]) -> bool:
     )
 
 
-def _of_soak(stage: Stage, coming: Sequence[Train]) -> Iterator[Finding]:
+def _of_soak(stage: Stage, coming: Sequence[Train]) -> Iterator[RuleConflict]:
     """A release that enters UAT with its train has to run there long enough before the train's time ends."""
     soak = stage.effective.spec.soak or "0s"
     missed = [train for train in coming if train.candidate + parse_duration(soak) >= train.until]
     if missed:
-        yield Finding(
+        yield RuleConflict(
             name_of(stage.environment),
             f"with a soak of {soak}, a release that enters UAT on time misses {_which(missed, coming)}: shorten "
             "spec.soak, or set an earlier candidate in the calendar",
@@ -229,9 +229,11 @@ def _which(missed: Sequence[Train], coming: Sequence[Train]) -> str:
     return "every train" if len(missed) == len(coming) else f"train {listed([train.name for train in missed])}"
 
 
-def _inside_freezes(calendar: ReleaseCalendar, freezes: Sequence[FreezeWindow], now: datetime) -> Iterator[Finding]:
+def _inside_freezes(
+    calendar: ReleaseCalendar, freezes: Sequence[FreezeWindow], now: datetime
+) -> Iterator[RuleConflict]:
     frozen = frozen_trains(calendar, freezes, now)
-    yield from (Finding(name_of(calendar), describe_frozen_train(train, calendar)) for train in frozen)
+    yield from (RuleConflict(name_of(calendar), describe_frozen_train(train, calendar)) for train in frozen)
     everything = Target("", Tier.PRODUCTION, "")
     # A freeze without an end is an incident, not a plan.
     planned = [
@@ -246,19 +248,21 @@ def _inside_freezes(calendar: ReleaseCalendar, freezes: Sequence[FreezeWindow], 
         yield from _of_window(calendar, window, planned, now)
 
 
-def _of_shortened_train(calendar: ReleaseCalendar, train: Train, freezes: Sequence[FreezeWindow]) -> Iterator[Finding]:
+def _of_shortened_train(
+    calendar: ReleaseCalendar, train: Train, freezes: Sequence[FreezeWindow]
+) -> Iterator[RuleConflict]:
     period = Span(train.production, train.until)
     stopping = (freeze for freeze in freezes if not _exempts_all(freeze, [ChangeType.NORMAL]))
     causes = dict.fromkeys(time.name for freeze in stopping for time in freeze_times(freeze, period))
     if causes:
         day = train.production.astimezone(trains(calendar).zone).date()
         message = f"train {train.name} on {day} lies partly inside freeze {listed(list(causes))}"
-        yield Finding(name_of(calendar), message, is_conflict=False)
+        yield RuleConflict(name_of(calendar), message, is_conflict=False)
 
 
 def _of_window(
     calendar: ReleaseCalendar, window: ChangeWindow, freezes: Sequence[FreezeWindow], now: datetime
-) -> Iterator[Finding]:
+) -> Iterator[RuleConflict]:
     """A weekly window meets every long freeze, so only one that is never open is a conflict."""
     name, zone = f"change window {window.name}", trains(calendar).zone
     stopping = [each for each in freezes if not _exempts_all(each, window.types)]
@@ -266,22 +270,22 @@ def _of_window(
     frozen = {span: covering for span in times if (covering := covering_freezes(span, stopping))}
     causes = listed(list(dict.fromkeys(time.name for covering in frozen.values() for time in covering)))
     if not times:
-        yield Finding(name_of(calendar), f"{name} does not open in the next 12 months", is_conflict=False)
+        yield RuleConflict(name_of(calendar), f"{name} does not open in the next 12 months", is_conflict=False)
     elif len(frozen) == len(times):
-        yield Finding(name_of(calendar), f"{name} always lies inside freeze {causes}: change its rrule")
+        yield RuleConflict(name_of(calendar), f"{name} always lies inside freeze {causes}: change its rrule")
     elif frozen:
         first = min(frozen).start.astimezone(zone).date()
         message = (
             f"{name} lies inside freeze {causes} on {len(frozen)} of its next {len(times)} dates, first on {first}"
         )
-        yield Finding(name_of(calendar), message, is_conflict=False)
+        yield RuleConflict(name_of(calendar), message, is_conflict=False)
 
 
 def _exempts_all(freeze: FreezeWindow, types: Sequence[ChangeType]) -> bool:
     return freeze.spec.exempt is not None and set(types) <= set(freeze.spec.exempt.change_types)
 
 
-def _of_reporters(stage: Stage, holders: Holders) -> Iterator[Finding]:
+def _of_reporters(stage: Stage, holders: Holders) -> Iterator[RuleConflict]:
     """Results that nobody may report. The chart of a stack does not know what its baselines require."""
     baseline, spec = stage.effective.baseline, stage.effective.spec
     if spec.retired:
@@ -294,7 +298,7 @@ def _of_reporters(stage: Stage, holders: Holders) -> Iterator[Finding]:
     )
     if missing := [role for role in dict.fromkeys(roles) if not holders(stage.stack, "attest", role)]:
         message = f"nobody may report {listed(missing)}: name somebody in people.attesters of the stack's values"
-        yield Finding(name_of(stage.environment), message)
+        yield RuleConflict(name_of(stage.environment), message)
 
 
 # Quorums
@@ -313,7 +317,7 @@ class _Quorum:
     bars_releasers: bool = False
 
 
-def _of_quorums(process: Process, holders: Holders) -> Iterator[Finding]:
+def _of_quorums(process: Process, holders: Holders) -> Iterator[RuleConflict]:
     persons = persons_of(rule for rule in process.rules if isinstance(rule, Environment))
     for quorum in _quorums(process):
         seats = sum(need.count for need in quorum.needs)
@@ -330,7 +334,7 @@ def _of_quorums(process: Process, holders: Holders) -> Iterator[Finding]:
                     people.append(identity.id)
         available = len(assign_roles(by_role, quorum.needs))
         if available < seats:
-            yield Finding(name_of(quorum.rule), _describe_shortfall(quorum, available, barred))
+            yield RuleConflict(name_of(quorum.rule), _describe_shortfall(quorum, available, barred))
 
 
 def _describe_shortfall(quorum: _Quorum, available: int, barred: Sequence[str]) -> str:

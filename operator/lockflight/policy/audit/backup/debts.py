@@ -35,13 +35,13 @@ from lockflight.policy.audit.backup.proof import Trail
 from lockflight.policy.audit.due_entries import activity_was_started, audit_subject, change_entries
 from lockflight.policy.audit.events import (
     Applied,
+    Began,
     ChangeEnded,
     Decided,
     Event,
     Finished,
     ListEntry,
     Measured,
-    Start,
     Unauthorized,
 )
 from lockflight.policy.audit.facts import UnreadableRecordError
@@ -49,7 +49,7 @@ from lockflight.policy.audit.retention.descriptions import read_description
 from lockflight.policy.changes.bulk import qualified_name
 from lockflight.policy.changes.debts import debt_title, open_debts
 from lockflight.policy.changes.openings import with_opening
-from lockflight.policy.changes.unauthorized import Finding, new_record_spec
+from lockflight.policy.changes.unauthorized import UnauthorizedWrite, new_record_spec
 
 UNKNOWN_REASON: Final = "Not known: the hub was lost, and the archive has only the audit records of this change."
 _STARTS: Final = (AuditAction.APPLIED, AuditAction.STARTED)
@@ -70,9 +70,9 @@ class LaterChange:
         return sorted((each for each in self.records if each.action in actions), key=lambda each: each.at)
 
     @property
-    def starts(self) -> list[Start]:
+    def starts(self) -> list[Began]:
         """Of its promotions, or of its activity, oldest first."""
-        return [*filter(None, map(Start.at, self.of(*_STARTS)))]
+        return [*filter(None, map(Began.at, self.of(*_STARTS)))]
 
     @property
     def is_closed(self) -> bool:
@@ -163,14 +163,14 @@ def _from_first_record(later: LaterChange) -> ChangeRequest:
     else:
         rows = [*map(Unauthorized.of, later.of(AuditAction.UNAUTHORIZED))]
         rows[0].require("environment", "application")
-        findings = [Finding(each.object, each.what, each.changed_by or "") for each in rows]
+        findings = [UnauthorizedWrite(each.object, each.what, each.changed_by or "") for each in rows]
         spec = new_record_spec(rows[0].environment, rows[0].application, findings)
     created = min(each.at for each in later.records)
     metadata = {"name": name, "namespace": namespace, "uid": later.uid, "creationTimestamp": created}
     return ChangeRequest.model_validate({"metadata": metadata, "spec": spec, "status": {}})
 
 
-def _spec_in(start: Start) -> dict[str, Any]:
+def _spec_in(start: Began) -> dict[str, Any]:
     """The fields of its spec that the record of a start has."""
     change = start.under
     spec = change.only(*_SPEC_FACTS)
@@ -185,7 +185,7 @@ def _spec_in(start: Start) -> dict[str, Any]:
     return spec
 
 
-def _with_start(change: ChangeRequest, start: Start, later: LaterChange, since: datetime) -> ChangeRequest:
+def _with_start(change: ChangeRequest, start: Began, later: LaterChange, since: datetime) -> ChangeRequest:
     """The change after a deployment or an activity has begun under it, unless it shows that already."""
     status, spec, permit = change.status, start.record, start.authorization or Authorization()
     counted = None if permit.approvals is None else tuple(each.index for each in permit.approvals)
@@ -226,7 +226,7 @@ def _index(spec: AuditRecordSpec) -> int:
     return entry.index or 0
 
 
-def _as_edited(change: ChangeRequest, start: Start) -> ChangeRequest:
+def _as_edited(change: ChangeRequest, start: Began) -> ChangeRequest:
     """The change with the authors and the generation that it had at this start."""
     meta, then, spec = change.metadata, start.under, change.spec
     then.require("generation")

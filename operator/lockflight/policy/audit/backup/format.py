@@ -20,7 +20,7 @@ from typing import Any, Final
 from lockflight.api.common import Manifest
 from lockflight.policy.audit.backup.serialized import Page, Serialized, compact
 from lockflight.policy.audit.chain import Head
-from lockflight.policy.audit.losses import Loss, dump_losses, read_losses
+from lockflight.policy.audit.losses import AcceptedGaps, dump_losses, read_losses
 
 FORMAT: Final = "lockflight.dev/backup/v2"
 _FIRST_FORMAT: Final = "lockflight.dev/backup/v1"
@@ -47,7 +47,7 @@ class ChainRange:
 
     first: int
     head: Head
-    losses: tuple[Loss, ...] = ()
+    losses: tuple[AcceptedGaps, ...] = ()
     """Those that were accepted by then. A restore believes no other list, because only this one is signed."""
 
 

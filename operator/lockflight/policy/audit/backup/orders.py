@@ -11,7 +11,7 @@ from typing import Final
 from lockflight.api.common import GROUP, shown
 from lockflight.policy.audit.archive import HOLD_ALL, RESTORE_PREFIX
 from lockflight.policy.audit.backup.format import BackupError
-from lockflight.policy.audit.losses import Gap, Loss, describe_gaps, loss_code
+from lockflight.policy.audit.losses import AcceptedGaps, Gap, describe_gaps, loss_code
 
 BACKUP_PREFIX: Final = f"backup.{GROUP}/"
 BACKUP_ORDER: Final = BACKUP_PREFIX + HOLD_ALL
@@ -35,7 +35,7 @@ _MAX_MESSAGE: Final = 16_384
 
 
 @dataclass(frozen=True, slots=True)
-class Order:
+class BackupOrder:
     """A request for a backup or a restore. The API server makes sure that ``user`` wrote it, and may."""
 
     user: str
@@ -52,15 +52,15 @@ class Order:
         return f"{self.user}: {self.id} {self.backup}{' dry-run' if self.dry_run else ''}{accepts}"
 
 
-def parse_order(text: str) -> Order | None:
+def parse_order(text: str) -> BackupOrder | None:
     """The order in an annotation; None if it is not one."""
     accepts = rf"(?: accepts ({CODE_PATTERN}) (\S.{{0,{MAX_REASON - 1}}}))?"
     # The shortest name counts, because the reason can look like another order.
     match = re.fullmatch(rf"(.{{1,253}}?): ([0-9a-f]{{1,32}}) ({NAME_PATTERN})( dry-run)?{accepts}", text)
-    return Order(match[1], match[2], match[3], bool(match[4]), match[5] or "", match[6] or "") if match else None
+    return BackupOrder(match[1], match[2], match[3], bool(match[4]), match[5] or "", match[6] or "") if match else None
 
 
-def accepted_by(order: Order, gaps: Mapping[str, Sequence[Gap]], now: datetime) -> dict[str, Loss]:
+def accepted_by(order: BackupOrder, gaps: Mapping[str, Sequence[Gap]], now: datetime) -> dict[str, AcceptedGaps]:
     """The gaps as losses, by stack. Raises BackupError, which lists them, unless the order accepts exactly these."""
     code = loss_code(gaps)
     if gaps and order.loss != code:
@@ -73,10 +73,10 @@ def accepted_by(order: Order, gaps: Mapping[str, Sequence[Gap]], now: datetime) 
             *(f"Gap: {describe_gaps(stack, own, _MAX_LISTED_GAPS)}" for stack, own in sorted(gaps.items())),
         ]
         raise BackupError("\n".join(lines))
-    return {stack: Loss(order.user, now, order.reason, tuple(own)) for stack, own in gaps.items()}
+    return {stack: AcceptedGaps(order.user, now, order.reason, tuple(own)) for stack, own in gaps.items()}
 
 
-class State(StrEnum):
+class OrderState(StrEnum):
     """What became of an order."""
 
     STARTED = "Started"
@@ -89,7 +89,7 @@ class Answer:
     """The operator's answer to an order."""
 
     order: str
-    state: State
+    state: OrderState
     message: str = ""
     backup: str = ""
     notes: tuple[str, ...] = ()
@@ -106,6 +106,6 @@ def parse_answer(text: str) -> Answer | None:
     """The answer in an annotation; None if it is not one."""
     try:
         data = json.loads(text)
-        return Answer(**data | {"state": State(data["state"]), "notes": tuple(data["notes"])})
+        return Answer(**data | {"state": OrderState(data["state"]), "notes": tuple(data["notes"])})
     except ValueError, KeyError, TypeError:
         return None

@@ -28,7 +28,7 @@ from lockflight.policy.audit.backup.debts import (
 )
 from lockflight.policy.audit.backup.format import Backup, BackupError
 from lockflight.policy.audit.backup.objects import ManifestsByKey, ObjectKey, parse
-from lockflight.policy.audit.backup.proof import EFFECTS, Effect, Trail, describe
+from lockflight.policy.audit.backup.proof import EFFECTS, EffectOfRecord, Trail, describe
 from lockflight.policy.audit.backup.serialized import Serialized
 from lockflight.policy.audit.backup.what_ran import WhatRan, last_deployments, of_promotions
 from lockflight.policy.audit.chain import DELETED_RULE_KEY, RULE_KINDS, rule_spec
@@ -65,7 +65,7 @@ _MAX_PROBLEMS: Final = 20
 
 
 @dataclass(frozen=True, slots=True)
-class Note:
+class RestoreNote:
     """Something that is not restored as it was, or that ran in an environment."""
 
     stack: str
@@ -85,7 +85,7 @@ class Owing:
     """Why there is no manifest."""
 
     @property
-    def note(self) -> Note:
+    def note(self) -> RestoreNote:
         """What it owes, and where to go on."""
         _, namespace, name = self.key
         owes = f"still owes {', '.join(self.debts)}" if self.debts else "was carried out, and is not closed"
@@ -94,7 +94,7 @@ class Owing:
             if self.manifest is not None
             else f"It cannot be restored ({self.problem}), so the CAB has to settle that outside of Lockflight"
         )
-        return Note(namespace, f"{object_name(self.key)} {owes}. {result}")
+        return RestoreNote(namespace, f"{object_name(self.key)} {owes}. {result}")
 
 
 @dataclass(slots=True)
@@ -105,7 +105,7 @@ class Survey:
     """Targets on the hub whose Helm releases no longer exist."""
     revisions: dict[tuple[str, str], list[Revision]] = field(default_factory=dict)
     """By stack and environment: Helm's storage in other clusters."""
-    notes: list[Note] = field(default_factory=list)
+    notes: list[RestoreNote] = field(default_factory=list)
     problems: list[str] = field(default_factory=list)
     """Why nothing can be restored yet."""
     copies: dict[str, tuple[ChangeRequest, datetime]] = field(default_factory=dict)
@@ -119,11 +119,11 @@ class RestorePlan:
     objects: Serialized = field(default_factory=Serialized)
     """With their origin, status, and generation."""
     owing: list[Owing] = field(default_factory=list)
-    production: list[Note] = field(default_factory=list)
+    production: list[RestoreNote] = field(default_factory=list)
     """What ran there."""
     removals: list[ObjectKey] = field(default_factory=list)
     """Objects in the cluster that are outdated."""
-    notes: list[Note] = field(default_factory=list)
+    notes: list[RestoreNote] = field(default_factory=list)
     lost: dict[str, list[dict[str, str]]] = field(default_factory=dict)
     """By stack: namespace and name of the Helm releases that were lost with the hub."""
 
@@ -132,7 +132,7 @@ class RestorePlan:
         yield from self.objects
         yield from (each.manifest for each in self.owing if each.manifest is not None)
 
-    def all_notes(self) -> list[Note]:
+    def all_notes(self) -> list[RestoreNote]:
         """Production and the debts come first, because a long answer is cut off."""
         return [*self.production, *(each.note for each in self.owing), *self.notes]
 
@@ -167,7 +167,7 @@ class _Planner:
         self._restrictions = {
             (spec.subject.kind, spec.subject.namespace, spec.subject.name): spec
             for spec in trail.later
-            if EFFECTS.get(spec.action) is Effect.RESTRICTS
+            if EFFECTS.get(spec.action) is EffectOfRecord.RESTRICTS
         }
         """The last record of each hold that was set or ended after the backup, and of evidence that failed."""
         self._promotions: dict[str, tuple[str, str, str]] = {}
@@ -276,7 +276,7 @@ class _Planner:
             releases = [obj for obj in self._manifests.parsed("Release", stack) if isinstance(obj, Release)]
             where = f"revision {revision.revision} of {revision.helm_release} in {environment}"
             self._plan.notes.append(
-                Note(stack, f"Helm has {where} of stack {stack}, but the archive has no record of it")
+                RestoreNote(stack, f"Helm has {where} of stack {stack}, but the archive has no record of it")
             )
             applications = {r.spec.application for r in releases}
             owners = [name for name in applications if revision.helm_release.startswith(f"{name}-")]
@@ -531,7 +531,7 @@ class _Planner:
                     found={each.helm_release for each in self._revisions.get((stack, name), ())},
                 )
                 notes = self._plan.production if rules.tier is Tier.PRODUCTION else self._plan.notes
-                notes.extend(Note(stack, f"Environment {stack}/{name} {line}") for line in ran.lines())
+                notes.extend(RestoreNote(stack, f"Environment {stack}/{name} {line}") for line in ran.lines())
 
     def _is_held_by_people(self, release: Release) -> bool:
         last = self._restrictions.get(("Release", release.metadata.namespace, release.metadata.name))
@@ -557,7 +557,7 @@ class _Planner:
         )
 
     def _note(self, key: ObjectKey, text: str) -> None:
-        self._plan.notes.append(Note(key[1], f"{object_name(key)} {text}"))
+        self._plan.notes.append(RestoreNote(key[1], f"{object_name(key)} {text}"))
 
 
 def _place(promotion: Promotion) -> tuple[str, str, str]:

@@ -29,7 +29,7 @@ from lockflight.policy.audit.chain import AuditEntry, ChainVerifier, genesis, id
 from lockflight.policy.audit.due_entries import change_entries, promotion_entries, rule_entries
 from lockflight.policy.audit.events import AdverseEventRecorded, Applied, Decided, Event, Finished, RulesChanged
 from lockflight.policy.audit.facts import UnreadableRecordError
-from lockflight.policy.audit.losses import Gap, GapFinder, Loss
+from lockflight.policy.audit.losses import AcceptedGaps, Gap, GapFinder
 
 _DECISIVE_FACTS: Final = (
     "role", "generation", "plan_digest", "on_behalf_of", "ticket", "confirms", "takes_back", "accepts_loss_of",
@@ -40,7 +40,7 @@ _PROVING_FACTS: Final = (*_DECISIVE_FACTS, "phase", "application", "environment"
 """All that is kept of a signed record."""
 
 
-class Effect(Enum):
+class EffectOfRecord(Enum):
     """What a record from after the backup means for the object that it names."""
 
     OUTDATES = auto()
@@ -51,55 +51,55 @@ class Effect(Enum):
     """No decision about it has changed. Any later record of a promotion still leaves its result in doubt."""
 
 
-EFFECTS: Final[Mapping[AuditAction, Effect]] = {
-    AuditAction.SUBMITTED: Effect.OUTDATES,
-    AuditAction.APPROVED: Effect.OUTDATES,
-    AuditAction.REFUSED: Effect.OUTDATES,
-    AuditAction.WITHDRAWN: Effect.OUTDATES,
-    AuditAction.DEFERRED: Effect.OUTDATES,
-    AuditAction.APPLIED: Effect.OUTDATES,
-    AuditAction.STARTED: Effect.OUTDATES,
-    AuditAction.ROLLED_BACK: Effect.OUTDATES,
-    AuditAction.ATTESTED: Effect.OUTDATES,
-    AuditAction.VERIFIED: Effect.OUTDATES,
-    AuditAction.SIGNED_OFF: Effect.OUTDATES,
-    AuditAction.REVIEWED: Effect.OUTDATES,
-    AuditAction.FINISHED: Effect.OUTDATES,
-    AuditAction.UNAUTHORIZED: Effect.OUTDATES,
-    AuditAction.RULES_CHANGED: Effect.OUTDATES,
-    AuditAction.TOOK_EFFECT: Effect.OUTDATES,
-    AuditAction.ACCESS_GRANTED: Effect.OUTDATES,
-    AuditAction.ACCESS_ENDED: Effect.OUTDATES,
-    AuditAction.ABORTED: Effect.OUTDATES,
-    AuditAction.TICKET_UPDATED: Effect.OUTDATES,
-    AuditAction.PUT_ON_HOLD: Effect.RESTRICTS,
-    AuditAction.RESUMED: Effect.RESTRICTS,
-    AuditAction.EVIDENCE_FAILED: Effect.RESTRICTS,
-    AuditAction.SCANNED: Effect.RESTRICTS,
+EFFECTS: Final[Mapping[AuditAction, EffectOfRecord]] = {
+    AuditAction.SUBMITTED: EffectOfRecord.OUTDATES,
+    AuditAction.APPROVED: EffectOfRecord.OUTDATES,
+    AuditAction.REFUSED: EffectOfRecord.OUTDATES,
+    AuditAction.WITHDRAWN: EffectOfRecord.OUTDATES,
+    AuditAction.DEFERRED: EffectOfRecord.OUTDATES,
+    AuditAction.APPLIED: EffectOfRecord.OUTDATES,
+    AuditAction.STARTED: EffectOfRecord.OUTDATES,
+    AuditAction.ROLLED_BACK: EffectOfRecord.OUTDATES,
+    AuditAction.ATTESTED: EffectOfRecord.OUTDATES,
+    AuditAction.VERIFIED: EffectOfRecord.OUTDATES,
+    AuditAction.SIGNED_OFF: EffectOfRecord.OUTDATES,
+    AuditAction.REVIEWED: EffectOfRecord.OUTDATES,
+    AuditAction.FINISHED: EffectOfRecord.OUTDATES,
+    AuditAction.UNAUTHORIZED: EffectOfRecord.OUTDATES,
+    AuditAction.RULES_CHANGED: EffectOfRecord.OUTDATES,
+    AuditAction.TOOK_EFFECT: EffectOfRecord.OUTDATES,
+    AuditAction.ACCESS_GRANTED: EffectOfRecord.OUTDATES,
+    AuditAction.ACCESS_ENDED: EffectOfRecord.OUTDATES,
+    AuditAction.ABORTED: EffectOfRecord.OUTDATES,
+    AuditAction.TICKET_UPDATED: EffectOfRecord.OUTDATES,
+    AuditAction.PUT_ON_HOLD: EffectOfRecord.RESTRICTS,
+    AuditAction.RESUMED: EffectOfRecord.RESTRICTS,
+    AuditAction.EVIDENCE_FAILED: EffectOfRecord.RESTRICTS,
+    AuditAction.SCANNED: EffectOfRecord.RESTRICTS,
     # A later waiver is lost, and a later withdrawal is added: see policy.scans.keeping.
-    AuditAction.WAIVED: Effect.NONE,
-    AuditAction.OVERRIDDEN: Effect.NONE,
-    AuditAction.DRIFT_CORRECTED: Effect.NONE,
-    AuditAction.MEASURED: Effect.NONE,
-    AuditAction.PREPARED: Effect.NONE,
-    AuditAction.DESCRIBED: Effect.NONE,
-    AuditAction.SOURCE_READ: Effect.NONE,
-    AuditAction.COMPARED: Effect.NONE,
-    AuditAction.OPERATED: Effect.NONE,
-    AuditAction.GUARD_OPENED: Effect.NONE,
-    AuditAction.GUARD_CLOSED: Effect.NONE,
-    AuditAction.RESTORED: Effect.NONE,
+    AuditAction.WAIVED: EffectOfRecord.NONE,
+    AuditAction.OVERRIDDEN: EffectOfRecord.NONE,
+    AuditAction.DRIFT_CORRECTED: EffectOfRecord.NONE,
+    AuditAction.MEASURED: EffectOfRecord.NONE,
+    AuditAction.PREPARED: EffectOfRecord.NONE,
+    AuditAction.DESCRIBED: EffectOfRecord.NONE,
+    AuditAction.SOURCE_READ: EffectOfRecord.NONE,
+    AuditAction.COMPARED: EffectOfRecord.NONE,
+    AuditAction.OPERATED: EffectOfRecord.NONE,
+    AuditAction.GUARD_OPENED: EffectOfRecord.NONE,
+    AuditAction.GUARD_CLOSED: EffectOfRecord.NONE,
+    AuditAction.RESTORED: EffectOfRecord.NONE,
     # Gates read these in the audit trail, which is restored whole.
-    AuditAction.RELEASE_REJECTED: Effect.NONE,
-    AuditAction.ADVERSE_EVENT: Effect.NONE,
+    AuditAction.RELEASE_REJECTED: EffectOfRecord.NONE,
+    AuditAction.ADVERSE_EVENT: EffectOfRecord.NONE,
     # These are about the audit trail or the installation, which no backup contains.
-    AuditAction.POLICY_TAMPERED: Effect.NONE,
-    AuditAction.ARCHIVED: Effect.NONE,
-    AuditAction.LOSS_ACCEPTED: Effect.NONE,
-    AuditAction.PRUNED: Effect.NONE,
-    AuditAction.IMPORTED: Effect.NONE,
-    AuditAction.HELD: Effect.NONE,
-    AuditAction.RELEASED: Effect.NONE,
+    AuditAction.POLICY_TAMPERED: EffectOfRecord.NONE,
+    AuditAction.ARCHIVED: EffectOfRecord.NONE,
+    AuditAction.LOSS_ACCEPTED: EffectOfRecord.NONE,
+    AuditAction.PRUNED: EffectOfRecord.NONE,
+    AuditAction.IMPORTED: EffectOfRecord.NONE,
+    AuditAction.HELD: EffectOfRecord.NONE,
+    AuditAction.RELEASED: EffectOfRecord.NONE,
 }
 
 
@@ -203,7 +203,7 @@ class TrailDivider:
             chains[stack] = replace(chains[stack], first=min(chains[stack].first, self._linked.get(stack, 0) + 1))
         return replace(self._backup, chains=chains)
 
-    def trail(self, accepted: Mapping[str, Loss] | None = None) -> Trail:
+    def trail(self, accepted: Mapping[str, AcceptedGaps] | None = None) -> Trail:
         """The result, after the last record. ``accepted`` are further losses, by stack. Raises BackupError."""
         for stack, verifier in sorted(self._verifiers.items()):
             losses = [
@@ -267,7 +267,7 @@ def describe(spec: AuditRecordSpec) -> str:
 
 def _concerned(spec: AuditRecordSpec) -> Iterator[str]:
     """The UIDs of the objects that are no longer as they were before this record."""
-    if EFFECTS.get(spec.action, Effect.OUTDATES) is Effect.OUTDATES:
+    if EFFECTS.get(spec.action, EffectOfRecord.OUTDATES) is EffectOfRecord.OUTDATES:
         yield spec.subject.uid
     if (adverse := AdverseEventRecorded.at(spec)) and adverse.held_change:
         # The hold of a change has no other record.

@@ -17,7 +17,7 @@ _WITHOUT_SCHEDULE: Final = timedelta(days=1)
 
 
 @dataclass(slots=True)
-class Schedule:
+class BackupSchedule:
     """The schedule of one process."""
 
     interval: timedelta = timedelta()

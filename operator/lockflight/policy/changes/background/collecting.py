@@ -15,7 +15,7 @@ from typing import Final
 from lockflight.api.auditrecord import AuditAction, AuditRecordSpec
 from lockflight.api.change_records import ReviewOutcome
 from lockflight.api.changerequest import Approval, ChangeRequest
-from lockflight.api.common import Reason
+from lockflight.api.common import StatedReason
 from lockflight.api.history import MAX_EVENTS, ChangeHistory, EventType, HistoryEvent, StageResult
 from lockflight.api.promotion import Action, Phase, Promotion
 from lockflight.api.release import Release
@@ -71,7 +71,7 @@ def replaced_by_change(change: ChangeRequest, release: Release | None) -> list[s
     return [each.release for each in places]
 
 
-class Past:
+class BackgroundIndex:
     """An index of changes, promotions, and releases, which is built once for any number of histories."""
 
     def __init__(
@@ -174,7 +174,7 @@ def stamped(user: str | None) -> str | None:
     return user[:_MAX_NAME] if user else None
 
 
-def hold_event(release: Release, hold: Reason) -> HistoryEvent:
+def hold_event(release: Release, hold: StatedReason) -> HistoryEvent:
     """That the release is on hold."""
     meta = release.metadata
     by = stamped(meta.last_editor) if release.spec.hold else None

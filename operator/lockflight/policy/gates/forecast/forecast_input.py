@@ -49,7 +49,7 @@ _FORECAST_FROM_STATUS: Final = gates_where(lambda gate: gate.forecasts_from_stat
 
 
 @dataclass(frozen=True, slots=True)
-class Target:
+class ReadableTarget:
     """What the person could read about a target."""
 
     namespace: TargetNamespace | None
@@ -126,7 +126,7 @@ def _exceeded_pattern(change: ChangeRequest | None) -> Verdict | None:
     return waiting(approved.reason, approved.message)
 
 
-class Stack(Protocol):
+class ReadableStack(Protocol):
     """The objects of a stack that a person can read."""
 
     @property
@@ -146,7 +146,7 @@ class Stack(Protocol):
         """Return the input for the gates. ``release`` may carry assumed proofs of passing."""
 
 
-def outlook(s: PartialInput, target: Target) -> Outlook:
+def outlook(s: PartialInput, target: ReadableTarget) -> Outlook:
     """Complete ``s`` with what could be read about the target and what the operator wrote to status."""
     release, environment, effective = s.release, s.environment, s.effective
     if release is None or environment is None or effective is None:
@@ -255,7 +255,7 @@ def _admission(environment: Environment) -> AdmissionStatus | None:
 
 
 def _ladder(
-    environment: Environment, effective: EffectiveEnvironment, application: str, target: Target
+    environment: Environment, effective: EffectiveEnvironment, application: str, target: ReadableTarget
 ) -> Ladder | None:
     """Return who has access, from the status of this environment and those upstream, or None."""
     stages = (environment, *target.upstream.values())

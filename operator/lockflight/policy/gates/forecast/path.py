@@ -43,7 +43,7 @@ from lockflight.policy.gates.forecast.forecast import (
     steps_of,
     unique_steps,
 )
-from lockflight.policy.gates.forecast.forecast_input import Outlook, Stack
+from lockflight.policy.gates.forecast.forecast_input import Outlook, ReadableStack
 from lockflight.policy.history.passed_environments import find_passage, with_passage
 from lockflight.policy.history.soak_time import soaked_time
 from lockflight.policy.promotions.gate_input import (
@@ -251,7 +251,7 @@ def _asks_the_same(one: NextStep, other: NextStep) -> bool:
 class _Forecaster:
     """Forecasts a release, and each release that it waits for once, so that a cycle of them ends."""
 
-    def __init__(self, objects: Stack, now: datetime) -> None:
+    def __init__(self, objects: ReadableStack, now: datetime) -> None:
         self.effective_environments, self.open_promotion = objects.effective_environments, objects.open_promotion
         self.release_of, self._objects, self._now = objects.release_of, objects, now
         self.changes_of = objects.changes_of
@@ -291,12 +291,12 @@ class _Forecaster:
         return Followed(until, stage.steps)
 
 
-def forecast_path(objects: Stack, release: Release, target: str, now: datetime) -> ReleasePath:
+def forecast_path(objects: ReadableStack, release: Release, target: str, now: datetime) -> ReleasePath:
     """Forecast the path of ``release`` to ``target``, which has to exist."""
     return ReleasePath(release.metadata.name, now, _Forecaster(objects, now).stages(release, target))
 
 
-def forecast_return(objects: Stack, release: Release, target: str, now: datetime) -> ReleasePath | None:
+def forecast_return(objects: ReadableStack, release: Release, target: str, now: datetime) -> ReleasePath | None:
     """Forecast new values or a rollback in an environment that the release has passed; None if nobody asks for one."""
     s = objects.outlook(release, target).snapshot
     passage = find_passage(s, target)
@@ -329,7 +329,7 @@ def _under_unused_change(s: PartialInput, release: Release) -> Request | None:
     return replace(s.request, action=Action.ROLLBACK, change=ChangeRef(name=change.metadata.name))
 
 
-def _order(objects: Stack, release: Release, target: str, now: datetime) -> Iterator[str]:
+def _order(objects: ReadableStack, release: Release, target: str, now: datetime) -> Iterator[str]:
     """Yield the environments on the path, ``target`` last. Cycles are followed only once."""
     ordered: list[str] = []
 
@@ -344,7 +344,7 @@ def _order(objects: Stack, release: Release, target: str, now: datetime) -> Iter
     yield from ordered
 
 
-def _before(objects: Stack, release: Release, name: str, now: datetime) -> Sequence[str]:
+def _before(objects: ReadableStack, release: Release, name: str, now: datetime) -> Sequence[str]:
     """Return the environments that must be passed directly before ``name``. Its route may skip some."""
     s = objects.outlook(release, name).snapshot
     if not is_complete(s) or release.spec.adopts is not None:
@@ -481,7 +481,7 @@ class GatesAtTime:
 
 
 def gates_at_time(
-    objects: Stack, release: Release, name: str, at: datetime, stage: PathStage | None = None
+    objects: ReadableStack, release: Release, name: str, at: datetime, stage: PathStage | None = None
 ) -> GatesAtTime:
     """Return whether the release could start in ``name`` at ``at``. ``stage`` is an existing forecast to reuse."""
     outlook = objects.outlook(release, name)

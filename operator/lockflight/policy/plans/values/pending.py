@@ -30,7 +30,7 @@ Values = Mapping[str, Any]
 
 
 @dataclass(frozen=True, slots=True)
-class Outcome:
+class ValuesOutcome:
     """The result for one target."""
 
     state: ConfigurationState = ConfigurationState.CURRENT
@@ -140,7 +140,9 @@ def _as_stored(value: Any) -> Any:
     return int(value) if isinstance(value, float) and value.is_integer() and abs(value) < 1e21 else value
 
 
-def configuration_status(application: str, outcomes: Sequence[Outcome], request: str) -> ConfigurationStatus | None:
+def configuration_status(
+    application: str, outcomes: Sequence[ValuesOutcome], request: str
+) -> ConfigurationStatus | None:
     """The status of an application, from the outcomes in its clusters; None if there is nothing to report."""
     state = _overall(outcome.state for outcome in outcomes)
     if state is ConfigurationState.CURRENT and not request:

@@ -41,7 +41,7 @@ _READS_ONLY_THE_END: Final = re.compile(r"\b(irate|idelta|ideriv|last_over_time)
 
 
 @dataclass(frozen=True, slots=True)
-class Reach:
+class QueryReach:
     """What the value of a query for one point in time depends on."""
 
     range: timedelta
@@ -66,7 +66,7 @@ class _Selector:
 
 
 @lru_cache(maxsize=1024)
-def reach_of(query: str) -> Reach:
+def reach_of(query: str) -> QueryReach:
     """The reach of the selectors that judge the present.
 
     One whose offset is more than five minutes beyond the smallest is left out: it is meant to compare with the past.
@@ -75,7 +75,7 @@ def reach_of(query: str) -> Reach:
     latest = min((each.offset for each in selectors), default=0)
     judging = [each for each in selectors if each.offset - latest <= LOOKBACK.total_seconds()]
     covered = 0 if _READS_ONLY_THE_END.search(query) else min((each.range for each in judging), default=0)
-    return Reach(
+    return QueryReach(
         range=_duration(max((each.reach for each in judging), default=0)),
         has_instant_selector=any(each.is_instant for each in judging),
         covered=_duration(covered),

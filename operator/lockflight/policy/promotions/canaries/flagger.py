@@ -24,7 +24,7 @@ from lockflight.policy.plans.canaries import (
     flagger_weights,
 )
 from lockflight.policy.plans.model import Ref
-from lockflight.policy.promotions.canaries.progress import Goal, Patch, Progress, is_after, status_patch
+from lockflight.policy.promotions.canaries.progress import CanaryPatch, Goal, Progress, is_after, status_patch
 from lockflight.policy.targets.drift.canary_objects import PRIMARY, primary_of, tracked_configs, workload_of
 
 SKIPPED_ANNOTATION: Final = f"{GROUP}/skip-analysis-was"
@@ -60,7 +60,7 @@ def judge(canary: Manifest, live: Mapping[Ref, Manifest], goal: Goal, started_at
     return progress
 
 
-def end_skipping(canary: Manifest) -> Patch | None:
+def end_skipping(canary: Manifest) -> CanaryPatch | None:
     """Switches the analysis on again, if an earlier promotion ended before it could."""
     was = at(canary, "metadata", "annotations", SKIPPED_ANNOTATION)
     return None if was is None else _restore(was)
@@ -172,7 +172,7 @@ def _is_rolled_out(deployment: Manifest) -> bool:
     return is_observed and counts == {at(deployment, "spec", "replicas")}
 
 
-def _fail(canary: Manifest) -> Patch | None:
+def _fail(canary: Manifest) -> CanaryPatch | None:
     """Flagger has no command to abort. It takes the traffic back when enough checks have failed."""
     phase, threshold = at(canary, "status", "phase"), at(flagger_analysis(canary), "threshold") or 1
     if phase == "Waiting":
@@ -181,11 +181,11 @@ def _fail(canary: Manifest) -> Patch | None:
     return status_patch(failedChecks=threshold) if is_needed else None
 
 
-def _skip(canary: Manifest) -> Patch:
+def _skip(canary: Manifest) -> CanaryPatch:
     was = json.dumps(at(canary, "spec", "skipAnalysis"))
-    return Patch({"metadata": {"annotations": {SKIPPED_ANNOTATION: was}}, "spec": {"skipAnalysis": True}})
+    return CanaryPatch({"metadata": {"annotations": {SKIPPED_ANNOTATION: was}}, "spec": {"skipAnalysis": True}})
 
 
-def _restore(was: str) -> Patch:
+def _restore(was: str) -> CanaryPatch:
     value = {"true": True, "false": False}.get(was)
-    return Patch({"metadata": {"annotations": {SKIPPED_ANNOTATION: None}}, "spec": {"skipAnalysis": value}})
+    return CanaryPatch({"metadata": {"annotations": {SKIPPED_ANNOTATION: None}}, "spec": {"skipAnalysis": value}})

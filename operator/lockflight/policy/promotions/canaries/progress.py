@@ -26,7 +26,7 @@ class Goal(Enum):
 
 
 @dataclass(frozen=True, slots=True)
-class Patch:
+class CanaryPatch:
     """A merge patch for a Rollout or a Canary."""
 
     body: Mapping[str, Any]
@@ -43,14 +43,14 @@ class Progress:
     steps: int | None = None
     weight: int | None = None
     skipping: bool = False
-    patch: Patch | None = None
+    patch: CanaryPatch | None = None
     is_gated: bool = False
     """Whether a webhook can hold this step without the controller's status saying so."""
 
 
-def status_patch(**fields: Any) -> Patch:
+def status_patch(**fields: Any) -> CanaryPatch:
     """A patch of these fields of the status."""
-    return Patch({"status": fields}, "status")
+    return CanaryPatch({"status": fields}, "status")
 
 
 def is_after(timestamp: object, moment: datetime) -> bool:

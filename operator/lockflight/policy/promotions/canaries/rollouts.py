@@ -8,7 +8,7 @@ from lockflight.api.canaries import CanaryState
 from lockflight.api.common import Manifest
 from lockflight.api.schema import at
 from lockflight.policy.plans.model import Ref
-from lockflight.policy.promotions.canaries.progress import Goal, Patch, Progress, is_after, status_patch
+from lockflight.policy.promotions.canaries.progress import CanaryPatch, Goal, Progress, is_after, status_patch
 from lockflight.policy.targets.drift.canary_objects import ROLLOUT_HASH, workload_of
 
 
@@ -50,7 +50,9 @@ def judge(rollout: Manifest, live: Mapping[Ref, Manifest], goal: Goal, started_a
     if goal is Goal.RESUME and state is CanaryState.PAUSED:
         # With the version that was judged, so that it cannot end a later pause.
         version = {"resourceVersion": at(rollout, "metadata", "resourceVersion")}
-        return replace(progress, patch=Patch({"metadata": version, "status": {"pauseConditions": None}}, "status"))
+        return replace(
+            progress, patch=CanaryPatch({"metadata": version, "status": {"pauseConditions": None}}, "status")
+        )
     return progress
 
 

@@ -65,7 +65,7 @@ class _Commits:
         return self.nodes[commit].parents if commit in self.nodes else None
 
 
-class History:
+class CommitHistory:
     """What is known of the commits of a release. ``others`` are the readings of the same application.
 
     Earlier versions of Lockflight stored only first parents. Their readings are joined only with each other.
@@ -187,7 +187,7 @@ def is_answered(request: SourceRequest, reading: SourceReading | None, others: I
     """Whether nothing is left to read."""
     if reading is None or not set(request.refs) <= set(reading.refs):
         return False
-    history = History(reading, others)
+    history = CommitHistory(reading, others)
     return all(history.chain(since).gap is not GapCause.UNREAD for since in request.since)
 
 

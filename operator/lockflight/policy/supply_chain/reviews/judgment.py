@@ -20,12 +20,12 @@ from lockflight.policy.promotions.gate_input import EffectiveEnvironment, Partia
 from lockflight.policy.promotions.waves import environment_targets
 from lockflight.policy.releases.evidence import counted_waivers
 from lockflight.policy.supply_chain.git import matches_branch, repository_name
-from lockflight.policy.supply_chain.reviews.chain import Chain, History
+from lockflight.policy.supply_chain.reviews.chain import Chain, CommitHistory
 from lockflight.policy.supply_chain.reviews.claims import development_branches, review_branches
 from lockflight.policy.supply_chain.reviews.commits import JudgedCommit, dropping_pull_requests, judge_commits
 from lockflight.policy.supply_chain.reviews.origin import (
     Releases,
-    Start,
+    StartOfReviews,
     claimed_commit,
     running_commits,
     source_of,
@@ -71,11 +71,11 @@ def reading_of(release: Release, releases: Releases) -> SourceReading | None:
     return reading if (reading.repository, reading.revision) == claimed else None
 
 
-def history_of(release: Release, releases: Releases) -> History | None:
+def history_of(release: Release, releases: Releases) -> CommitHistory | None:
     """The reading of the release, joined with those of its application; None if it has none."""
     reading = reading_of(release, releases)
     others = (each.status.source for _, each in sorted(releases.items()) if each.status.source is not None)
-    return History(reading, others) if reading else None
+    return CommitHistory(reading, others) if reading else None
 
 
 @dataclass(frozen=True, slots=True)
@@ -114,7 +114,7 @@ class _Judge:
         is_from_develop = source is not None and matches_branch(source.branch, development_branches(entry))
         return is_from_develop and self.effective.spec.tier is not Tier.PRODUCTION
 
-    def _findings(self, history: History, chain: Chain, rule: Reviews, entry: Entry) -> dict[str, Any]:
+    def _findings(self, history: CommitHistory, chain: Chain, rule: Reviews, entry: Entry) -> dict[str, Any]:
         # A reading with only first parents keeps its verdict.
         has_all_parents = all(merge.parents is not None for merge in chain.added)
         branches = review_branches(entry, with_default=has_all_parents)
@@ -148,7 +148,7 @@ class _Judge:
         }
 
 
-def _first_in_history(history: History, start: Start) -> Chain:
+def _first_in_history(history: CommitHistory, start: StartOfReviews) -> Chain:
     chains = [history.chain(since) for since in start.candidates]
     return next((chain for chain in chains if chain.gap is not GapCause.DIVERGED), chains[0])
 
@@ -163,7 +163,7 @@ def _covers_gap(waiver: EvidenceWord, chain: Chain) -> bool:
     return names_only_known or chain.gap is GapCause.DIVERGED
 
 
-def _covered_by(waiver: EvidenceWord, history: History, judged: Mapping[str, JudgedCommit]) -> list[str]:
+def _covered_by(waiver: EvidenceWord, history: CommitHistory, judged: Mapping[str, JudgedCommit]) -> list[str]:
     """The commits that the waiver's author has seen: those after ``since`` that it names, and no others."""
     merges = history.added_to(waiver.since) if waiver.since else None
     seen = [commit for merge in merges or () for commit in merge.commits if commit in judged]

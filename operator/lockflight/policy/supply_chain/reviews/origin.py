@@ -12,7 +12,7 @@ from lockflight.policy.promotions.gate_input import EffectiveEnvironment
 from lockflight.policy.releases.builds import bases_of
 from lockflight.policy.releases.versions import version_order
 from lockflight.policy.supply_chain.git import is_fix_branch
-from lockflight.policy.supply_chain.reviews.chain import History
+from lockflight.policy.supply_chain.reviews.chain import CommitHistory
 
 _MAX_PATCHED = 4
 """How many earlier versions are tried as the base of a fix."""
@@ -69,7 +69,7 @@ def _deployed_commit(release: Release, releases: Releases, environment: str) -> 
 
 
 @dataclass(frozen=True, slots=True)
-class Start:
+class StartOfReviews:
     """Where the commits that need a review begin."""
 
     running: str | None
@@ -79,13 +79,15 @@ class Start:
 
 def starts_in(
     effective: EffectiveEnvironment, release: Release, releases: Releases, running: Sequence[str]
-) -> tuple[Start, ...]:
+) -> tuple[StartOfReviews, ...]:
     """One start for each commit that runs. The starting commit counts only without any, so it cannot skip commits."""
     if running:
-        return tuple(Start(each, (each, *_detours(effective, release, releases, each))) for each in running)
+        return tuple(StartOfReviews(each, (each, *_detours(effective, release, releases, each))) for each in running)
     rule = effective.spec.entry.reviews if effective.spec.entry else None
     commits = (rule.starting_commits if rule else None) or ()
-    return (Start(None, tuple(each.commit for each in commits if each.application == release.spec.application)),)
+    return (
+        StartOfReviews(None, tuple(each.commit for each in commits if each.application == release.spec.application)),
+    )
 
 
 def _detours(effective: EffectiveEnvironment, release: Release, releases: Releases, running: str) -> tuple[str, ...]:
@@ -133,5 +135,7 @@ def _hotfix_read_after(release: Release) -> list[str]:
 def _merged_from(running: Release, release: Release, releases: Releases) -> str | None:
     """If develop was merged into main to make what runs, and the release is not from main: that commit of develop."""
     source, others = source_of(release, releases), (each.status.source for each in releases.values())
-    pull = History(running.status.source, filter(None, others)).last_pull_request if running.status.source else None
+    pull = (
+        CommitHistory(running.status.source, filter(None, others)).last_pull_request if running.status.source else None
+    )
     return pull.head if pull and source and source.branch != pull.branch else None

@@ -144,7 +144,7 @@ def findings_of(images: Iterable[ScannedImage]) -> Tally:
 
 
 @dataclass(frozen=True, slots=True)
-class Judgment:
+class ScanJudgment:
     """How some images fare under a rule."""
 
     rule: ScanRule
@@ -166,7 +166,7 @@ def judge(  # noqa: PLR0913
     rights: Rights,
     now: datetime,
     began: datetime | None = None,
-) -> Judgment:
+) -> ScanJudgment:
     """Judge the images of ``release``. Nothing expires once a deployment ``began``."""
     scanned, at = scanned_images(images, release, siblings, rights), began or now
     oldest = at - parse_duration(rule.max_age)
@@ -193,7 +193,7 @@ def judge(  # noqa: PLR0913
             blocking = blocking.without(names)
     scanned = _with_doubts(scanned, release, rule, waived)
     unscanned = tuple(image for image in scanned if image.scanned_at is None or image.scanned_at <= oldest)
-    return Judgment(rule, scanned, unscanned, blocking, tuple(waivers), tuple(dict.fromkeys(ignored)))
+    return ScanJudgment(rule, scanned, unscanned, blocking, tuple(waivers), tuple(dict.fromkeys(ignored)))
 
 
 def _waivers_for(

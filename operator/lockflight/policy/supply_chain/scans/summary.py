@@ -14,7 +14,7 @@ from lockflight.policy.history.running_revisions import running_revisions
 from lockflight.policy.plans.model import Revision
 from lockflight.policy.promotions.gate_input import ApplicationReleases
 from lockflight.policy.supply_chain.scans.findings import Tally, describe_findings
-from lockflight.policy.supply_chain.scans.judgment import Judgment, ScannedImage, findings_of
+from lockflight.policy.supply_chain.scans.judgment import ScanJudgment, ScannedImage, findings_of
 
 
 def running_images(environment: str, revisions: Iterable[Revision], siblings: Mapping[str, Release]) -> set[str] | None:
@@ -28,7 +28,7 @@ def running_images(environment: str, revisions: Iterable[Revision], siblings: Ma
     return images
 
 
-def summarize(environment: str, judgment: Judgment, running: Sequence[ScannedImage] | None) -> ScanSummary:
+def summarize(environment: str, judgment: ScanJudgment, running: Sequence[ScannedImage] | None) -> ScanSummary:
     """Compare the plan's findings with those of the ``running`` images, as far as both are completely known."""
     planned = findings_of(judgment.images)
     summary = ScanSummary(

@@ -12,11 +12,11 @@ from lockflight.api.deployer import IN_CLUSTER, NO_ARTIFACT, NOT_PINNED, PIN_ANN
 from lockflight.api.schema import at
 from lockflight.policy.plans.model import PlanProblem
 from lockflight.policy.targets.deployers.objects import (
+    ApplyRequest,
     Failed,
     FoundObjects,
     Patch,
     Pending,
-    Request,
     Site,
     Step,
     ToolKind,
@@ -124,7 +124,7 @@ class Application(FoundObjects):
         messages = (str(each.get("message")) for each in conditions if each.get("type") != "SyncError")
         return next(filter(None, map(self._destination_problem, messages)), None)
 
-    def pin(self, request: Request) -> Step:
+    def pin(self, request: ApplyRequest) -> Step:
         """The next step until a sync of the artifact has succeeded."""
         if annotation(self.obj, PIN_ANNOTATION) != request.token:
             return self._claim_sync(request) or self._move_pin(request) or self._end_sync() or self._start_sync(request)
@@ -190,7 +190,7 @@ class Application(FoundObjects):
         )
         return PlanProblem(reason, message)
 
-    def _after_failed_sync(self, request: Request) -> Step:
+    def _after_failed_sync(self, request: ApplyRequest) -> Step:
         """One that has not reached the destination is repeated when Argo CD has seen that again."""
         cause = self._destination_problem(self._messages())
         if cause is None or not request.waits_for_destination:
@@ -200,7 +200,7 @@ class Application(FoundObjects):
             return self._start_sync(request, repeated_because=cause.message)
         return Pending(cause.message)
 
-    def _claim_sync(self, request: Request) -> Patch | None:
+    def _claim_sync(self, request: ApplyRequest) -> Patch | None:
         """End a sync that has not been reported as begun, instead of replacing it: Argo CD may have read it already.
 
         The policy would refuse its report of a replaced sync, and Argo CD would repeat that forever.
@@ -213,7 +213,7 @@ class Application(FoundObjects):
         # The state of the sync before goes first, or the two would be merged.
         return Patch(APPLICATION, self.obj, {"status": {"operationState": None if self._state else state}})
 
-    def _move_pin(self, request: Request) -> Patch | None:
+    def _move_pin(self, request: ApplyRequest) -> Patch | None:
         """The pin does not wait for a sync to end: if Argo CD is down, it would apply the old digest afterward."""
         is_moved = (self.repository, self.pinned) == (request.repository, request.digest)
         if is_moved or not self.pinned or self._end_sync() is None:
@@ -237,7 +237,7 @@ class Application(FoundObjects):
         cause = "a sync window blocks it" if is_blocked else "check that it runs"
         return Pending(f"it has not ended the sync before: {cause}") if is_ending else None
 
-    def _start_sync(self, request: Request, repeated_because: str = "") -> Patch:
+    def _start_sync(self, request: ApplyRequest, repeated_because: str = "") -> Patch:
         source = {"repoURL": request.repository, "targetRevision": request.digest, "path": "."}
         sync = {"revision": request.digest, "prune": True, "syncOptions": list(self._options) or None}
         notes = {"info": [{"name": _REPEATED_BECAUSE, "value": repeated_because}]} if repeated_because else {}

@@ -30,7 +30,7 @@ def stamped(obj: Manifest, stamp: str) -> Manifest:
 
 
 @dataclass(frozen=True, slots=True)
-class Delivery:
+class DeliveredObjects:
     """What an artifact leaves in the target."""
 
     refs: Sequence[Ref]

@@ -11,11 +11,11 @@ from lockflight.api.deployer import NOT_PINNED, PIN_ANNOTATION, tool_account
 from lockflight.api.schema import at
 from lockflight.policy.plans.model import PlanProblem
 from lockflight.policy.targets.deployers.objects import (
+    ApplyRequest,
     Failed,
     FoundObjects,
     Patch,
     Pending,
-    Request,
     Site,
     Step,
     ToolKind,
@@ -108,7 +108,7 @@ class Kustomization(FoundObjects):
             or unwanted_fields(SOURCE, self.source, ("spec.ignore", "spec.layerSelector"), _NOT_THE_PLAN)
         )
 
-    def pin(self, request: Request) -> Step:
+    def pin(self, request: ApplyRequest) -> Step:
         """The source comes first: a Kustomization that is resumed applies whatever that has."""
         requested = marked(request.token, _REQUESTED_AT)
         if annotation(self.source, PIN_ANNOTATION) != request.token:
@@ -140,7 +140,7 @@ class Kustomization(FoundObjects):
     def _pulled(self) -> str:
         return _digest(at(self.source, "status", "artifact", "revision"))
 
-    def _result(self, request: Request) -> Step:
+    def _result(self, request: ApplyRequest) -> Step:
         ready, status = _ready(self.obj), self.obj.get("status") or {}
         # Somebody may have asked for another reconciliation since.
         is_handled = status.get("lastHandledReconcileAt") in (request.token, annotation(self.obj, _REQUESTED_AT))

@@ -63,7 +63,7 @@ class Site:
 
 
 @dataclass(frozen=True, slots=True)
-class Request:
+class ApplyRequest:
     """Apply this artifact."""
 
     repository: str
@@ -135,7 +135,7 @@ class ToolObjects(Protocol):
         """Why the tool would not apply exactly the artifact that is pinned next."""
         ...
 
-    def pin(self, request: Request) -> Step:
+    def pin(self, request: ApplyRequest) -> Step:
         """The next step until the tool has applied the artifact."""
         ...
 

@@ -11,7 +11,7 @@ from lockflight.api.notifier import Notifier
 from lockflight.policy.audit.archive import ALL_STACKS, last_legal_hold
 from lockflight.policy.audit.backup.format import DIGEST_KEY, Backup
 from lockflight.policy.audit.backup.objects import object_key, parse
-from lockflight.policy.audit.backup.plan import Note, object_name
+from lockflight.policy.audit.backup.plan import RestoreNote, object_name
 from lockflight.ports.errors import RefusedError
 from lockflight.workflow.audit.backup.store import BackupStore
 from lockflight.workflow.runtime.deps import Deps
@@ -38,14 +38,14 @@ async def lost_legal_holds(deps: Deps, backup: Backup, archived: Mapping[str, Se
     return problems
 
 
-async def lacking(store: BackupStore, backup: Backup, absent_stacks: Sequence[str]) -> list[Note]:
+async def lacking(store: BackupStore, backup: Backup, absent_stacks: Sequence[str]) -> list[RestoreNote]:
     """What can still be added after the restore, because whatever needs it waits. Raises PortError."""
-    notes = [Note(backup.root, text) for text in _other_values(backup.chart_values, store.chart_values)]
+    notes = [RestoreNote(backup.root, text) for text in _other_values(backup.chart_values, store.chart_values)]
     for manifest in backup.objects:
         if manifest["kind"] in _REFERRING and (obj := parse(manifest)) is not None:
             stack, user = obj.metadata.namespace, object_name(object_key(manifest))
             problems = _missing_sources(store.deps, obj, has_namespace=stack not in absent_stacks)
-            notes += [Note(stack, f"{user} needs {problem}") async for problem in problems]
+            notes += [RestoreNote(stack, f"{user} needs {problem}") async for problem in problems]
     return notes
 
 

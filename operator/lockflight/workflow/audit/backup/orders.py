@@ -17,13 +17,13 @@ from lockflight.policy.audit.backup.orders import (
     RESTORE_ANSWER,
     RESTORE_ORDER,
     Answer,
-    Order,
-    State,
+    BackupOrder,
+    OrderState,
     accepted_by,
     parse_answer,
     parse_order,
 )
-from lockflight.policy.audit.backup.schedule import RETRY, SOON, Schedule, backup_age
+from lockflight.policy.audit.backup.schedule import RETRY, SOON, BackupSchedule, backup_age
 from lockflight.policy.audit.losses import describe_losses
 from lockflight.ports.backup import Manifests, SigningKey
 from lockflight.ports.errors import PortError, TamperedError
@@ -51,7 +51,7 @@ class BackupOrders:
     key: SigningKey | None
     restoring: bool = False
     """Whether the operator was installed for a restore."""
-    schedule: Schedule = field(default_factory=Schedule)
+    schedule: BackupSchedule = field(default_factory=BackupSchedule)
     chart_values: Callable[[], Mapping[str, str]] = dict
     """See ``Backup``."""
     _last: str | None = None
@@ -90,12 +90,12 @@ class BackupOrders:
         annotations: Mapping[str, str],
         order_key: str,
         answer_key: str,
-        work: Callable[[Order, Answer], Awaitable[Answer]],
+        work: Callable[[BackupOrder, Answer], Awaitable[Answer]],
     ) -> None:
         order, last = parse_order(annotations.get(order_key, "")), parse_answer(annotations.get(answer_key, ""))
-        if order is None or (last is not None and last.order == str(order) and last.state is not State.STARTED):
+        if order is None or (last is not None and last.order == str(order) and last.state is not OrderState.STARTED):
             return
-        started = Answer(str(order), State.STARTED, unfinished=last.unfinished if last else "")
+        started = Answer(str(order), OrderState.STARTED, unfinished=last.unfinished if last else "")
         answer = await self._attempt(work(order, started), started, answer_key)
         log.info("an order was answered", order=order_key, by=order.user, state=answer.state, message=answer.message)
         await self._answer(answer_key, answer)
@@ -111,7 +111,7 @@ class BackupOrders:
             # The answer is also where the hub remembers its last backup.
             backup = current.backup if answer_key == BACKUP_ANSWER else ""
             return replace(
-                started, state=State.FAILED, message=str(error), backup=backup, unfinished=current.unfinished
+                started, state=OrderState.FAILED, message=str(error), backup=backup, unfinished=current.unfinished
             )
 
     async def _back_up_on_schedule(self) -> None:
@@ -119,14 +119,14 @@ class BackupOrders:
         self._is_empty = False
         last = parse_answer((await self._annotations()).get(BACKUP_ANSWER, ""))
         # The last order stays answered.
-        started = Answer(last.order if last else "", State.STARTED)
+        started = Answer(last.order if last else "", OrderState.STARTED)
         answer = await self._attempt(self._back_up(None, started), started, BACKUP_ANSWER)
-        if answer.state is State.FAILED:
+        if answer.state is OrderState.FAILED:
             log.error("could not make a backup", problem=answer.message)
         if answer != last:
             await self._answer(BACKUP_ANSWER, answer)
 
-    async def _back_up(self, order: Order | None, started: Answer) -> Answer:
+    async def _back_up(self, order: BackupOrder | None, started: Answer) -> Answer:
         archiver, store = self._store()
         if await self.is_paused():
             msg = "the hub is being restored: finish that, and set restoring to false in the operator's chart"
@@ -138,7 +138,7 @@ class BackupOrders:
             # It would become the latest, if the archive of a lost hub is copied here later.
             self._is_empty = True
             self.schedule.postpone(self.deps.clock.now(), SOON)
-            return replace(started, state=State.DONE, message="there is nothing to back up yet")
+            return replace(started, state=OrderState.DONE, message="there is nothing to back up yet")
         # A full volume takes neither records nor a backup before there is room.
         await self._remove_old_backups(archiver)
         backup = await store.collect(spans)
@@ -163,13 +163,13 @@ class BackupOrders:
         log.info("a backup is in the archive", backup=backup.name, content=message)
         if any(span.first > 1 for span in spans.values()):
             message += "; only a part of the older archive was checked, and lockflight audit accept-loss lists all gaps"
-        return replace(started, state=State.DONE, backup=backup.name, message=message)
+        return replace(started, state=OrderState.DONE, backup=backup.name, message=message)
 
     async def _remove_old_backups(self, archiver: Archiver) -> None:
         if self.old_backups is not None:
             await self.old_backups.remove(archiver.archive, self.deps.clock.now())
 
-    async def _accept_loss(self, order: Order, started: Answer) -> Answer:
+    async def _accept_loss(self, order: BackupOrder, started: Answer) -> Answer:
         if self.archiver is None:
             msg = "the operator has no archive: set archive.kind in its chart"
             raise BackupError(msg)
@@ -187,9 +187,9 @@ class BackupOrders:
             raise BackupError("\n".join([*notes, *remaining]))
         self.schedule.postpone(self.deps.clock.now(), SOON)
         message = "the loss is on record" if losses else "the archive has no gap to accept"
-        return replace(started, state=State.DONE, message=message, notes=notes)
+        return replace(started, state=OrderState.DONE, message=message, notes=notes)
 
-    async def _restore(self, order: Order, started: Answer) -> Answer:
+    async def _restore(self, order: BackupOrder, started: Answer) -> Answer:
         if order.backup == LOSS:
             return await self._accept_loss(order, started)
         if not self.restoring:
@@ -198,7 +198,7 @@ class BackupOrders:
         try:
             restore = await Restore.prepare(self.deps, self._store()[1], order, started.unfinished)
         except AlreadyRestoredError as error:
-            return replace(started, state=State.DONE, backup=str(error), message="nothing more")
+            return replace(started, state=OrderState.DONE, backup=str(error), message="nothing more")
         answer = replace(
             started, backup=restore.backup.name, notes=tuple(note.text for note in restore.plan.all_notes())
         )
@@ -207,7 +207,7 @@ class BackupOrders:
             await restore.write()
             await compare_restored(self.deps, restore.backup)
             answer = replace(answer, unfinished="")
-        return replace(answer, state=State.DONE, message=restore.summary)
+        return replace(answer, state=OrderState.DONE, message=restore.summary)
 
     def _store(self) -> tuple[Archiver, BackupStore]:
         if self.archiver is None or self.key is None:

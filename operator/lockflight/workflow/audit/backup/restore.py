@@ -15,13 +15,13 @@ from lockflight.policy.audit.archive import last_legal_hold
 from lockflight.policy.audit.backup.debts import later_changes
 from lockflight.policy.audit.backup.format import SNAPSHOT_PREFIX, Backup, BackupError
 from lockflight.policy.audit.backup.objects import ManifestsByKey, ObjectKey, object_key
-from lockflight.policy.audit.backup.orders import LATEST, SNAPSHOT, Order, accepted_by
-from lockflight.policy.audit.backup.plan import Note, RestorePlan, object_name, plan_restore
+from lockflight.policy.audit.backup.orders import LATEST, SNAPSHOT, BackupOrder, accepted_by
+from lockflight.policy.audit.backup.plan import RestoreNote, RestorePlan, object_name, plan_restore
 from lockflight.policy.audit.backup.proof import Trail, TrailDivider, describe
 from lockflight.policy.audit.backup.serialized import Serialized
 from lockflight.policy.audit.chain import AuditEntry
 from lockflight.policy.audit.events import Lost, Owed, Restored
-from lockflight.policy.audit.losses import Loss, describe_losses, dump_losses, with_loss
+from lockflight.policy.audit.losses import AcceptedGaps, describe_losses, dump_losses, with_loss
 from lockflight.ports.audit import Span
 from lockflight.ports.errors import GoneError, RefusedError
 from lockflight.workflow.audit.backup.lacks import lacking, lost_legal_holds, missing_stacks
@@ -43,17 +43,17 @@ class Restore:
 
     deps: Deps
     store: BackupStore
-    order: Order
+    order: BackupOrder
     backup: Backup
     plan: RestorePlan
     existing: Mapping[ObjectKey, Manifest]
     records: Sequence[AuditRecord]
     """Those that the cluster lacks."""
-    accepted: Mapping[str, Loss] = field(default_factory=dict)
+    accepted: Mapping[str, AcceptedGaps] = field(default_factory=dict)
     """By stack: the loss that the order accepts."""
 
     @classmethod
-    async def prepare(cls, deps: Deps, store: BackupStore, order: Order, unfinished: str) -> Self:
+    async def prepare(cls, deps: Deps, store: BackupStore, order: BackupOrder, unfinished: str) -> Self:
         """Check the backup against the archive and the cluster. ``unfinished`` is a partly restored backup."""
         in_cluster = _trail(deps)
         spans = await in_cluster.spans()
@@ -110,7 +110,7 @@ class Restore:
             if chain is None or not await trail.resume(stack, chain.head, entry):
                 await trail.seal(stack, entry)
 
-    def _losses(self, stack: str) -> tuple[Loss, ...]:
+    def _losses(self, stack: str) -> tuple[AcceptedGaps, ...]:
         signed = self.backup.chains[stack].losses if stack in self.backup.chains else ()
         return with_loss(signed, self.accepted[stack]) if stack in self.accepted else signed
 
@@ -128,17 +128,17 @@ class Restore:
         is_interrupted = any(chain.first < start <= chain.head.sequence for start in starts)
         return chain.first - 1 if is_interrupted else chain.head.sequence
 
-    def _notes_on_losses(self, trail: Trail) -> Iterator[Note]:
+    def _notes_on_losses(self, trail: Trail) -> Iterator[RestoreNote]:
         for stack in sorted({*self.backup.chains, *self.accepted}):
-            yield from (Note(stack, text) for text in describe_losses(stack, self._losses(stack)))
+            yield from (RestoreNote(stack, text) for text in describe_losses(stack, self._losses(stack)))
             if self._unknown_record(stack):
-                yield Note(
+                yield RestoreNote(
                     stack,
                     f"nobody knows what the lost records of {stack} said, so earlier approvals no longer count: repeat "
                     "the holds, freezes, and changes of rules from that time",
                 )
         for spec in (each for each in trail.later if each.action is AuditAction.LOSS_ACCEPTED):
-            yield Note(spec.stack, f"{describe(spec)} does not count, because the backup has not signed it")
+            yield RestoreNote(spec.stack, f"{describe(spec)} does not count, because the backup has not signed it")
 
     async def _check_accepted(self) -> None:
         """Raise BackupError if the API server would refuse an object."""
@@ -210,7 +210,7 @@ async def _hub_uid(store: BackupStore) -> str:
     return str((metadata or {})["uid"])
 
 
-async def _backup(store: BackupStore, order: Order, unfinished: str, spans: Mapping[str, Span]) -> Backup:
+async def _backup(store: BackupStore, order: BackupOrder, unfinished: str, spans: Mapping[str, Span]) -> Backup:
     if order.backup == SNAPSHOT and not spans:
         msg = "this cluster has no audit records, so it is not a snapshot of the hub: leave out --snapshot"
         raise BackupError(msg)

@@ -12,7 +12,7 @@ from lockflight.api.environment import Environment
 from lockflight.api.models import Living
 from lockflight.policy.audit.backup.format import Backup, BackupError
 from lockflight.policy.audit.backup.objects import parse
-from lockflight.policy.audit.backup.plan import Note, Survey
+from lockflight.policy.audit.backup.plan import RestoreNote, Survey
 from lockflight.ports.clusters import Contact
 from lockflight.ports.errors import PortError
 from lockflight.workflow.audit.helm_comparison import RecordComparer
@@ -39,7 +39,7 @@ async def survey_targets(deps: Deps, backup: Backup, absent_stacks: Container[st
                     survey.revisions.setdefault(place, []).extend(await deps.helm.revisions(namespace.name, None))
             except PortError as error:
                 text = f"Cluster {cluster.metadata.name} was not asked for deployments that the archive lacks: {error}"
-                survey.notes.append(Note(backup.root, text))
+                survey.notes.append(RestoreNote(backup.root, text))
             except BackupError as error:
                 survey.problems.append(str(error))
     return survey

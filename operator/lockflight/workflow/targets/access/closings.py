@@ -9,7 +9,7 @@ from lockflight.api.common import Manifest
 from lockflight.api.environment import Environment
 from lockflight.api.routine import MAX_WRITES, Opening, Write
 from lockflight.policy.changes.openings import is_opening_of, latest_end, with_opening, writes_between
-from lockflight.policy.changes.unauthorized import WRITTEN_UNTIL, Finding, owner_of
+from lockflight.policy.changes.unauthorized import WRITTEN_UNTIL, UnauthorizedWrite, owner_of
 from lockflight.policy.targets.access.grants import until_text
 from lockflight.policy.targets.access.guard import TargetNamespace
 from lockflight.ports.errors import RefusedError
@@ -74,7 +74,7 @@ async def _close(
     if record is not None:
         # What has no mark was written by somebody whom the guard lets in anyway.
         findings = [
-            Finding(write.object, f"{write.what} with emergency access", write.changed_by, _revision(opening))
+            UnauthorizedWrite(write.object, f"{write.what} with emergency access", write.changed_by, _revision(opening))
             for write in new
             if write.changed_by
         ]

@@ -13,7 +13,7 @@ from lockflight.api.common import Tier
 from lockflight.api.environment import Environment
 from lockflight.api.routine import MAX_WRITES, Opening, Write
 from lockflight.policy.changes.openings import is_opening_of
-from lockflight.policy.changes.unauthorized import Finding
+from lockflight.policy.changes.unauthorized import UnauthorizedWrite
 from lockflight.policy.targets.access.guard import TargetNamespace
 from lockflight.workflow.history.passed_environments import current_targets_and_copies
 from lockflight.workflow.runtime.deps import Deps
@@ -104,5 +104,5 @@ async def _record_unless_planned(deps: Deps, environment: Environment, name: str
     targets, copies = current_targets_and_copies(deps, environment)
     lost = (row for row in (*targets, *copies) if row.namespace == name)
     for index, row in enumerate(row for row in lost if all(since < row.deployed_at for since in planned)):
-        finding = Finding(f"Namespace/{name}", _DELETED, revision=row.promotion_uid)
+        finding = UnauthorizedWrite(f"Namespace/{name}", _DELETED, revision=row.promotion_uid)
         await record_findings(deps, environment, row.application, [finding], warn=index == 0)

@@ -19,7 +19,7 @@ from lockflight.policy.changes.openings import (
     with_opening,
     write_of,
 )
-from lockflight.policy.changes.unauthorized import Finding, continued_finding
+from lockflight.policy.changes.unauthorized import UnauthorizedWrite, continued_finding
 from lockflight.policy.common.digests import canonical_digest
 from lockflight.policy.targets.access.grants import until_text
 from lockflight.policy.targets.access.guard import BreakGlassSession, TargetNamespace, closed_sessions
@@ -123,7 +123,7 @@ async def without_work_of_activities(
     environment: Environment,
     application: str,
     differences: Sequence[Difference],
-    recorded: Collection[Finding],
+    recorded: Collection[UnauthorizedWrite],
 ) -> Sequence[Difference]:
     """The differences that no activity has made. New ones are added to the activity under which the guard is open.
 

@@ -17,7 +17,7 @@ from lockflight.policy.approvals.decisions import reviews
 from lockflight.policy.approvals.rights import AssumedRights
 from lockflight.policy.changes.openings import has_times_of, why_not_covered
 from lockflight.policy.changes.unauthorized import (
-    Finding,
+    UnauthorizedWrite,
     is_record_of,
     merge_findings,
     missing_findings,
@@ -61,7 +61,7 @@ def stored_record_name(deps: Deps, environment: Environment, application: str, n
 
 
 async def record_findings(
-    deps: Deps, environment: Environment, application: str, findings: Sequence[Finding], *, warn: bool = True
+    deps: Deps, environment: Environment, application: str, findings: Sequence[UnauthorizedWrite], *, warn: bool = True
 ) -> None:
     """Add findings to the target's open record, or open another one. Those that are recorded cost no request.
 
@@ -97,7 +97,7 @@ async def record_findings(
         findings = missing if record_is_full(record) else findings
 
 
-def _is_recorded(deps: Deps, environment: Environment, application: str, findings: Sequence[Finding]) -> bool:
+def _is_recorded(deps: Deps, environment: Environment, application: str, findings: Sequence[UnauthorizedWrite]) -> bool:
     """Whether the store has all findings: in the newest record, or in a full one that a later one continues."""
     records = list(_records_of(deps, environment, application))
     recorded = [row for each in records if each is records[-1] or record_is_full(each) for row in each.status.findings]
@@ -127,7 +127,7 @@ def _is_finished(deps: Deps, record: ChangeRequest) -> bool:
 
 
 async def _add_findings(
-    deps: Deps, environment: Environment, record: ChangeRequest, findings: Sequence[Finding], *, warn: bool
+    deps: Deps, environment: Environment, record: ChangeRequest, findings: Sequence[UnauthorizedWrite], *, warn: bool
 ) -> ChangeRequest:
     """Returns the record with those that fit. Raises ConflictError if it was changed meanwhile."""
     rows = merge_findings(record.status.findings, findings, deps.clock.now())
@@ -211,7 +211,7 @@ async def _record_guard_changes(
         if current is None:
             continue
         seen_at = f"{deps.clock.now():%Y-%m-%dT%H:%M:%SZ}"
-        finding = Finding(f"Namespace/{namespace.name}", str(change), change.by, seen_at)
+        finding = UnauthorizedWrite(f"Namespace/{namespace.name}", str(change), change.by, seen_at)
         # The status may not show a handover yet.
         targets, copies = current_targets_and_copies(deps, current)
         promotions = deps.store.by_index(Promotion, Index.PROMOTIONS_INTO, stack, environment)
@@ -282,7 +282,7 @@ async def _record_break_glass(
     """Add a finding to the record of each application in the namespace, and return the first record. Opening or
     extending access again is a new finding."""
     until = f"{session.until:%Y-%m-%dT%H:%M:%SZ}" if session.until else ""
-    finding = Finding(f"Namespace/{namespace}", f"emergency access: {session}", session.by, until)
+    finding = UnauthorizedWrite(f"Namespace/{namespace}", f"emergency access: {session}", session.by, until)
     running = {row.application for row in environment.installed if row.namespace == namespace}
     applications = sorted(running) or [_application_of(environment, namespace)]
     for index, application in enumerate(applications):

@@ -16,9 +16,14 @@ from lockflight.memory.places import mostly_waiting
 from lockflight.policy.history.running_revisions import running_revision
 from lockflight.policy.plans.model import HelmStatus, PlanProblem, Ref, Revision
 from lockflight.policy.promotions.pruning import annotations_to_unspare, metadata_to_spare
-from lockflight.policy.targets.deployers.central import Delivery, misdirected, nothing_arrived, returns_from_failure
+from lockflight.policy.targets.deployers.central import (
+    DeliveredObjects,
+    misdirected,
+    nothing_arrived,
+    returns_from_failure,
+)
 from lockflight.policy.targets.deployers.handover import managed_by, revisions_in_effect
-from lockflight.policy.targets.deployers.objects import Failed, Patch, Pending, Request, Site, Step, ToolObjects
+from lockflight.policy.targets.deployers.objects import ApplyRequest, Failed, Patch, Pending, Site, Step, ToolObjects
 from lockflight.policy.targets.drift.facts import FIELD_MANAGERS
 from lockflight.policy.targets.drift.ownership import metadata_to_adopt, owner_of
 from lockflight.ports.errors import ConflictError, GoneError, RefusedError, UnreachableError
@@ -162,7 +167,7 @@ class Action:
         self._state.subject = self._state.waits_for = ""
         return result
 
-    async def pin(self, tool: Tool, name: str, request: Request) -> None:
+    async def pin(self, tool: Tool, name: str, request: ApplyRequest) -> None:
         """Pin an artifact in the object ``name``, and wait until the tool has applied it."""
 
         def step(objects: ToolObjects | PlanProblem) -> Step:
@@ -177,7 +182,7 @@ class Action:
         site = replace(self._component.site(tool), name=name)
         await self._drive(site, f"{tool.type.product} ({tool.namespace}/{name})", step)
 
-    async def deliver(self, tool: Tool, name: str, request: Request, delivery: Delivery) -> None:
+    async def deliver(self, tool: Tool, name: str, request: ApplyRequest, delivery: DeliveredObjects) -> None:
         """Pin an artifact. With a central Argo CD, only what is seen in the target counts."""
         if not (delivery.stamp and delivery.refs):
             await self.pin(tool, name, request)
@@ -270,16 +275,16 @@ class Action:
                 raise
             return Pending(str(error))
 
-    async def _arrived(self, delivery: Delivery) -> int:
+    async def _arrived(self, delivery: DeliveredObjects) -> int:
         live = await self._deps.target.live(self._component.namespace, delivery.refs, pods=False)
         return delivery.arrived(live.objects)
 
-    async def _is_untouched(self, request: Request, delivery: Delivery) -> bool:
+    async def _is_untouched(self, request: ApplyRequest, delivery: DeliveredObjects) -> bool:
         """Whether the request takes back a revision that has changed none of the objects."""
         is_return = returns_from_failure(self._component.in_effect, request.digest)
         return is_return and await self._arrived(delivery) == len(delivery.refs)
 
-    async def _has_tried(self, site: Site, request: Request) -> bool:
+    async def _has_tried(self, site: Site, request: ApplyRequest) -> bool:
         """Whether the tool is done with all earlier requests, and can only apply this one."""
         found = await observe_tool(self._deps, site)
         return not isinstance(found, PlanProblem) and found.pinned == found.applied == request.digest
@@ -315,7 +320,7 @@ def action_on(deps: Deps, component: Component, timeout: timedelta) -> Iterator[
         deps.tool_actions.pop(key, None)
 
 
-def request_for(deps: Deps, repository: str, digest: str) -> Request:
+def request_for(deps: Deps, repository: str, digest: str) -> ApplyRequest:
     """A request that differs from all earlier ones."""
     now = f"{deps.clock.now():%Y-%m-%dT%H:%M:%SZ}"
-    return Request(repository, digest, f"{now}-{token_hex(4)}", now)
+    return ApplyRequest(repository, digest, f"{now}-{token_hex(4)}", now)

@@ -21,7 +21,7 @@ from lockflight.policy.targets.deployers.central import account_problem
 from lockflight.policy.targets.deployers.objects import Site, ToolObjects
 from lockflight.policy.targets.deployers.outside import applied_by_tool
 from lockflight.policy.targets.deployers.settings.installation import ArgoSettings
-from lockflight.policy.targets.deployers.settings.judgment import Flaw, Judgment, judge, unreadable
+from lockflight.policy.targets.deployers.settings.judgment import FlawedSetting, SettingsJudgment, judge, unreadable
 from lockflight.ports.errors import PortError, RefusedError
 from lockflight.ports.tools import HasApplicationSets
 from lockflight.workflow.plans.planning import plan_for
@@ -133,7 +133,7 @@ async def _set_problem(deps: Deps, application: Application) -> PlanProblem | No
 # Read and judge the settings of Argo CD or Flux.
 
 
-async def judge_before_start(deps: Deps, s: PartialInput, planned: Planned, *, fresh: bool) -> Judgment | None:
+async def judge_before_start(deps: Deps, s: PartialInput, planned: Planned, *, fresh: bool) -> SettingsJudgment | None:
     """For the gate Binding, before each cluster. No request is made for Helm."""
     is_before_start = not s.request.has_begun or is_between_clusters(s.request)
     sites = sites_to_pin(s, planned) if is_before_start else []
@@ -149,7 +149,7 @@ async def judge_before_start(deps: Deps, s: PartialInput, planned: Planned, *, f
     return judge(sites[0], settings, usable, _applied(s, planned) if isinstance(settings, ArgoSettings) else ())
 
 
-async def read_settings(deps: Deps, site: Site, *, fresh: bool) -> ArgoSettings | Flaw | None:
+async def read_settings(deps: Deps, site: Site, *, fresh: bool) -> ArgoSettings | FlawedSetting | None:
     """The settings of Argo CD, or why they cannot be read; None for Flux."""
     if site.tool.type is not DeployerType.ARGO_CD:
         return None

@@ -34,7 +34,7 @@ from lockflight.policy.targets.deployers.artifact import (
     tool_labels,
     unsupported_objects,
 )
-from lockflight.policy.targets.deployers.central import Delivery
+from lockflight.policy.targets.deployers.central import DeliveredObjects
 from lockflight.policy.targets.deployers.handover import leftovers
 from lockflight.policy.targets.deployers.leaks import find_copied_secret, with_keyed_checksums
 from lockflight.policy.targets.deployers.objects import Failed, Pending, one_line
@@ -313,7 +313,7 @@ class ToolDeployer:
         await self._clear_failures(steps, live, action.options.no_wait_for)
         await outside.apply_before_pin()
         request = request_for(self._deps, status.repository, status.artifact)
-        await steps.deliver(self._tool, status.name, request, Delivery(refs, prepared.artifact.stamp))
+        await steps.deliver(self._tool, status.name, request, DeliveredObjects(refs, prepared.artifact.stamp))
         await self._delete_leftovers(before, prepared.revision.objects)
         await outside.apply_after_pin()
         awaited = [ref for ref in refs if is_awaited(ref, action.options.no_wait_for)]

@@ -12,7 +12,7 @@ from lockflight.api.changerequest import ChangeRequest
 from lockflight.api.common import Condition, Tier, condition, find, merge
 from lockflight.api.environment import Environment, TargetStatus
 from lockflight.api.environment_rules import DriftMode, DriftRevert, DriftState, DriftStatus
-from lockflight.policy.changes.unauthorized import WRITTEN_UNTIL, Finding, continued_finding, finding_outcome
+from lockflight.policy.changes.unauthorized import WRITTEN_UNTIL, UnauthorizedWrite, continued_finding, finding_outcome
 from lockflight.policy.gates.revert_decision import tries_may_reset
 from lockflight.policy.plans.model import PlanProblem, Ref
 from lockflight.policy.promotions.gate_input import EffectiveEnvironment
@@ -251,15 +251,15 @@ async def record_differences(
     last_check = deps.drift.last_check(target)
     complete = complete and not (last_check is not None and isinstance(last_check.drift, PlanProblem))
     deps.drift.record_findings(target, present if complete else {**recorded, **present})
-    rows = [Finding(f.object, f.what, f.by, revision) for f, revision in present.items()]
+    rows = [UnauthorizedWrite(f.object, f.what, f.by, revision) for f, revision in present.items()]
     await record_findings(deps, environment, application, rows)
     row = environment.target_of(application)
     if row is not None and complete and was_compared(deps, environment, row):
         await settle_findings(deps, environment, row, present)
 
 
-def _recorded_findings(deps: Deps, environment: Environment, application: str) -> dict[Finding, str]:
-    recorded: dict[Finding, str] = {}
+def _recorded_findings(deps: Deps, environment: Environment, application: str) -> dict[UnauthorizedWrite, str]:
+    recorded: dict[UnauthorizedWrite, str] = {}
     for number in count(1):
         called = stored_record_name(deps, environment, application, number)
         change = deps.store.get(ChangeRequest, environment.metadata.namespace, called)
@@ -267,12 +267,14 @@ def _recorded_findings(deps: Deps, environment: Environment, application: str) -
             return recorded
         compared = (row for row in change.status.findings if not row.revision.startswith(WRITTEN_UNTIL))
         open_findings = (row for row in compared if row.settled is None)
-        recorded |= {Finding(row.object, row.what, row.changed_by or ""): row.revision for row in open_findings}
+        recorded |= {
+            UnauthorizedWrite(row.object, row.what, row.changed_by or ""): row.revision for row in open_findings
+        }
     raise AssertionError
 
 
 async def settle_findings(
-    deps: Deps, environment: Environment, target: TargetStatus, present: Collection[Finding]
+    deps: Deps, environment: Environment, target: TargetStatus, present: Collection[UnauthorizedWrite]
 ) -> None:
     """Write how findings of the open record ended that no longer exist.
 
@@ -288,7 +290,7 @@ async def settle_findings(
     covering_change = deps.store.get(ChangeRequest, environment.metadata.namespace, change) if change else None
 
     def with_ending(finding: FindingStatus) -> FindingStatus:
-        stands = Finding(finding.object, finding.what, finding.changed_by or "") in present
+        stands = UnauthorizedWrite(finding.object, finding.what, finding.changed_by or "") in present
         is_compared = not finding.object.startswith("Namespace/") and not finding.revision.startswith(WRITTEN_UNTIL)
         if finding.settled is not None or stands or not is_compared:
             return finding

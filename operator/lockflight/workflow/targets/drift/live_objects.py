@@ -15,7 +15,7 @@ from lockflight.api.promotion import Promotion
 from lockflight.api.release import Release
 from lockflight.policy.common.digests import IgnoredFields, canonical_digest
 from lockflight.policy.history.target_status import (
-    Baseline,
+    NewestRevisions,
     RevisionLedger,
     baselines,
     installed_components,
@@ -283,11 +283,11 @@ class _UnreadableError(Exception):
 async def _compare_releases(
     deps: Deps,
     namespace: str,
-    releases: Iterable[Baseline],
+    releases: Iterable[NewestRevisions],
     spec: EnvironmentSpec,
     live: dict[Ref, Mapping[str, Any]],
     revisions: Sequence[Revision],
-) -> Sequence[tuple[Baseline, Sequence[Difference]]]:
+) -> Sequence[tuple[NewestRevisions, Sequence[Difference]]]:
     """The differences of each Helm release. Adds the objects that it reads to ``live``."""
     recorded = [(base, *await _promoted_objects(deps, namespace, base)) for base in releases]
     refs = dict.fromkeys(
@@ -295,7 +295,7 @@ async def _compare_releases(
     )
     if refs:
         live |= (await deps.target.live(namespace, tuple(refs), pods=False)).objects
-    results: list[tuple[Baseline, Sequence[Difference]]] = []
+    results: list[tuple[NewestRevisions, Sequence[Difference]]] = []
     writers = writers_in(deps, namespace, spec, (obj for _, _, objects in recorded for obj in objects))
     for base, other, objects in recorded:
         fields = [other] if other is not None else []
@@ -351,7 +351,7 @@ async def compare_object(
 
 
 async def _promoted_objects(
-    deps: Deps, namespace: str, base: Baseline
+    deps: Deps, namespace: str, base: NewestRevisions
 ) -> tuple[Difference | None, Sequence[Mapping[str, Any]]]:
     """The promoted objects of one Helm release, and a difference if its newest revision is not the promoted one."""
     newest = await _objects_of_revision(deps, namespace, base.newest)
@@ -369,13 +369,15 @@ async def _promoted_objects(
     return _unknown_revision(base.newest, _digest(newest) if newest is not None else ""), promoted or ()
 
 
-async def _returned_to(deps: Deps, namespace: str, base: Baseline, revisions: Sequence[Revision]) -> Baseline:
+async def _returned_to(
+    deps: Deps, namespace: str, base: NewestRevisions, revisions: Sequence[Revision]
+) -> NewestRevisions:
     """The baseline if nobody recorded the last rollback: a promoted revision with the same objects as the newest."""
     newest = await _objects_of_revision(deps, namespace, base.newest) if base.newest != base.promoted else None
     promoted = (each for each in revisions if each.promotion_uid and each.helm_release == base.newest.helm_release)
     for revision in promoted if newest is not None else ():
         if _digest(await _objects_of_revision(deps, namespace, revision) or ()) == _digest(newest or ()):
-            return Baseline(base.newest, revision)
+            return NewestRevisions(base.newest, revision)
     return base
 
 

@@ -27,7 +27,7 @@ from lockflight.policy.plans.difference import compare_with_plan
 from lockflight.policy.plans.model import Footprint, PlanProblem, short_digest
 from lockflight.policy.plans.values.merging import ValuesSourceError
 from lockflight.policy.plans.values.pending import (
-    Outcome,
+    ValuesOutcome,
     ValuesOverTime,
     changed_deployer,
     changed_values,
@@ -73,14 +73,14 @@ class _Check:
 class _Sources:
     """The values from ConfigMaps and Secrets. A list that cannot be read has the outcome for those who need it."""
 
-    shared: Sequence[Source] | Outcome
-    own: Mapping[str, Sequence[Source] | Outcome]
+    shared: Sequence[Source] | ValuesOutcome
+    own: Mapping[str, Sequence[Source] | ValuesOutcome]
 
-    def of(self, application: str) -> Sequence[Source] | Outcome:
-        if isinstance(self.shared, Outcome):
+    def of(self, application: str) -> Sequence[Source] | ValuesOutcome:
+        if isinstance(self.shared, ValuesOutcome):
             return self.shared
         own = self.own.get(application, ())
-        return own if isinstance(own, Outcome) else (*self.shared, *own)
+        return own if isinstance(own, ValuesOutcome) else (*self.shared, *own)
 
 
 async def check_configuration(
@@ -112,10 +112,10 @@ async def check_configuration(
     digest = hashlib.blake2b(ascii(sources).encode(), key=deps.process_key).digest()
     if last is not None and last.sources == digest and last.is_complete:
         return last.statuses
-    outcomes: dict[str, list[Outcome]] = defaultdict(list)
+    outcomes: dict[str, list[ValuesOutcome]] = defaultdict(list)
     for target in targets:
         outcome = sources.of(target.application)
-        if not isinstance(outcome, Outcome):
+        if not isinstance(outcome, ValuesOutcome):
             outcome = await _compare(deps, environment.in_cluster_of(target), effective, target, outcome)
         outcomes[target.application].append(outcome)
     found = (configuration_status(name, outcomes[name], requests[name]) for name in sorted(outcomes))
@@ -194,13 +194,13 @@ async def _read_sources(
     )
 
 
-async def _or_outcome(reading: Awaitable[Sequence[Source]]) -> Sequence[Source] | Outcome:
+async def _or_outcome(reading: Awaitable[Sequence[Source]]) -> Sequence[Source] | ValuesOutcome:
     try:
         return await reading
     except ValuesSourceError as error:
-        return Outcome(ConfigurationState.PENDING, f"the new values cannot be used: {error.problem.message}")
+        return ValuesOutcome(ConfigurationState.PENDING, f"the new values cannot be used: {error.problem.message}")
     except PortError as error:
-        return Outcome(ConfigurationState.UNKNOWN, f"valuesFrom cannot be read: {error}")
+        return ValuesOutcome(ConfigurationState.UNKNOWN, f"valuesFrom cannot be read: {error}")
 
 
 async def _compare(
@@ -209,29 +209,29 @@ async def _compare(
     effective: EffectiveEnvironment,
     target: TargetStatus,
     sources: Sequence[Source],
-) -> Outcome:
+) -> ValuesOutcome:
     release = deps.store.get(Release, environment.metadata.namespace, target.release)
     if release is None or release.spec.adopts is not None:
-        return Outcome()
+        return ValuesOutcome()
     promotion = deps.store.promotion(target.promotion_uid)
     if promotion is not None and (switch := changed_deployer(promotion_in(environment, promotion), effective, target)):
-        return Outcome(ConfigurationState.PENDING, switch)
+        return ValuesOutcome(ConfigurationState.PENDING, switch)
     parts = release.spec.parts(environment.metadata.name)
     real, public = current_values(release, effective, sources)
     as_planned = promotion is not None and deployed_these(promotion_in(environment, promotion), public)
     if as_planned and real == public and not _request(deps, target):
-        return Outcome()
+        return ValuesOutcome()
     # Only Helm's storage has the values from Secrets. It also shows whether the release still runs.
     running = await _read_running(deps, environment, target, release)
     if isinstance(running, str):
-        return Outcome(ConfigurationState.UNKNOWN, running)
+        return ValuesOutcome(ConfigurationState.UNKNOWN, running)
     changed = changed_values(
         (running[part.helm_release(target.application)], real[part.name], public[part.name]) for part in parts
     )
     if not (changed.secret if as_planned else changed):
-        return Outcome()
+        return ValuesOutcome()
     objects = await _changed_objects(deps, environment, effective, target, release, tuple(running.values()))
-    return Outcome(ConfigurationState.PENDING, f"{changed}; objects {objects}" if objects else str(changed))
+    return ValuesOutcome(ConfigurationState.PENDING, f"{changed}; objects {objects}" if objects else str(changed))
 
 
 async def _read_running(
@@ -319,7 +319,7 @@ async def _earlier_values(
         releases = deps.store.siblings(meta.namespace, application)
     history = HelmHistory(environment, TargetPromotions(promotions_at(target.namespace, promotions)), releases)
     for release in history.recent_releases(target):
-        if isinstance(todays := sources.of(release.spec.application), Outcome):
+        if isinstance(todays := sources.of(release.spec.application), ValuesOutcome):
             yield release, None
             continue
         real, public = current = current_values(release, effective, todays)

@@ -38,7 +38,7 @@ from lockflight.policy.plans.hooks import is_hook
 from lockflight.policy.plans.model import Ref, Revision
 from lockflight.policy.plans.one_way import with_kept
 from lockflight.policy.plans.removals import volumes_lost_by_revert
-from lockflight.policy.plans.repair import Repair, spared_values
+from lockflight.policy.plans.repair import DriftRepair, spared_values
 from lockflight.policy.promotions.gate_input import EffectiveEnvironment
 from lockflight.policy.rules.tightening import drift_interval, drift_mode
 from lockflight.policy.targets.deployers.outside import runs_once
@@ -202,7 +202,7 @@ async def _plan_repairs(
     target: TargetStatus,
     drift: Drift,
     revisions: tuple[Revision, ...],
-) -> Mapping[tuple[str, int], Repair] | str:
+) -> Mapping[tuple[str, int], DriftRepair] | str:
     """What is applied of each revision in ``drift.to_roll_back``, or why that would do more than people were shown."""
     namespace, has_engine, repairs = target.namespace, not deps.options.helm_program, {}
     drifted = {each.ref for each in drift.differences}
@@ -222,7 +222,7 @@ async def _plan_repairs(
         ignored, writers = ignored_in(effective.spec), writers_in(deps, namespace, effective.spec, objects)
         spared = (each for ref, obj in live.items() for each in spared_values(touched[ref], obj, ignored, writers))
         names = tuple(object_name(obj, namespace) for obj in touched.values())
-        repair = repairs[name, number] = Repair(names, tuple(spared) if is_limited else ())
+        repair = repairs[name, number] = DriftRepair(names, tuple(spared) if is_limited else ())
         applied = {ref: with_kept(obj, repair.spared) for ref, obj in touched.items()}
         if data_loss := _describe_data_loss(applied, live, namespace, has_engine=has_engine):
             return data_loss
@@ -308,7 +308,7 @@ async def _roll_back_drifted(  # noqa: PLR0913
     environment: Environment,
     effective: EffectiveEnvironment,
     target: TargetStatus,
-    repairs: Mapping[tuple[str, int], Repair],
+    repairs: Mapping[tuple[str, int], DriftRepair],
     revisions: tuple[Revision, ...],
     timeout: timedelta,
 ) -> list[str]:

@@ -19,7 +19,7 @@ _BEFORE_A_LEAP_YEAR: Final = datetime.combine(date(1999, 12, 31), time.max)
 
 
 @dataclass(frozen=True, slots=True)
-class Schedule:
+class CronSchedule:
     """When something starts. All times are readings of a clock, without a time zone."""
 
     times: tuple[time, ...]
@@ -58,12 +58,12 @@ class Schedule:
                 yield day
 
 
-def parse_schedule(text: str) -> Schedule:
+def parse_schedule(text: str) -> CronSchedule:
     """Raises ValueError."""
     match text.lower().split():
         case [minute, hour, day, month, weekday]:
             minutes, hours = sorted(_values(minute, 0, 59)), sorted(_values(hour, 0, 23))
-            return Schedule(
+            return CronSchedule(
                 times=tuple(time(each_hour, each_minute) for each_hour in hours for each_minute in minutes),
                 days=_values(day, 1, 31),
                 months=_values(month, 1, 12, _MONTHS),

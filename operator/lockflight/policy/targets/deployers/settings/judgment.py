@@ -57,7 +57,7 @@ class Effect(IntEnum):
 
 
 @dataclass(frozen=True, slots=True)
-class Flaw:
+class FlawedSetting:
     """A setting that needs attention."""
 
     effect: Effect
@@ -80,32 +80,35 @@ class Flaw:
 
 
 @dataclass(frozen=True, slots=True)
-class Judgment:
+class SettingsJudgment:
     """What the settings mean for one target, at any time."""
 
-    flaws: tuple[Flaw, ...] = ()
+    flaws: tuple[FlawedSetting, ...] = ()
     windows: tuple[Windows, ...] = ()
     """For each Application, the sync windows that apply to it."""
 
-    def stopping(self, mildest: Effect = Effect.STOPS_ORDINARY_DEPLOYMENTS) -> list[Flaw]:
+    def stopping(self, mildest: Effect = Effect.STOPS_ORDINARY_DEPLOYMENTS) -> list[FlawedSetting]:
         """The flaws that close the gate, given the mildest effect that does."""
         return [each for each in self.flaws if each.effect >= mildest]
 
     @property
-    def warnings(self) -> list[Flaw]:
+    def warnings(self) -> list[FlawedSetting]:
         """The other flaws."""
         return [each for each in self.flaws if each.effect is Effect.WARNS]
 
 
 def judge(
-    site: Site, settings: ArgoSettings | Flaw | None, found: Sequence[ToolObjects], applied: Sequence[Manifest] = ()
-) -> Judgment:
+    site: Site,
+    settings: ArgoSettings | FlawedSetting | None,
+    found: Sequence[ToolObjects],
+    applied: Sequence[Manifest] = (),
+) -> SettingsJudgment:
     """Judge the tool of a target. ``site`` is that of any of its components, and ``found`` are their objects.
 
     ``settings`` is a flaw if they cannot be read, and None for Flux, whose options cannot change what a pinned object
     does. ``applied`` is what the tool is to apply, if that is known.
     """
-    flaws = [settings] if isinstance(settings, Flaw) else []
+    flaws = [settings] if isinstance(settings, FlawedSetting) else []
     windows: tuple[Windows, ...] = ()
     applications = [each.obj for each in found if isinstance(each, argocd.Application)]
     if isinstance(settings, ArgoSettings):
@@ -118,13 +121,13 @@ def judge(
     if strict := strict_windows(windows):
         message = f"at times, {describe_windows(strict)} hold up deployments and rollbacks"
         fix = f"to leave that to Lockflight's freezes, run {exempting_command(strict)}"
-        flaws.append(Flaw(Effect.WARNS, reasons.SYNC_WINDOW_CLOSED, message, fix))
+        flaws.append(FlawedSetting(Effect.WARNS, reasons.SYNC_WINDOW_CLOSED, message, fix))
     flaws += (flaw for each in applications for flaw in _self_healing(each))
     flaws += (flaw for each in found if isinstance(each, flux.Kustomization) for flaw in _kustomization(each.obj))
-    return Judgment(tuple(dict.fromkeys(flaws)), windows)
+    return SettingsJudgment(tuple(dict.fromkeys(flaws)), windows)
 
 
-def unreadable(site: Site, cause: str, root: str = "") -> Flaw:
+def unreadable(site: Site, cause: str, root: str = "") -> FlawedSetting:
     """The settings cannot be read, which holds up nothing urgent. ``root`` is given if rights are missing."""
     fix, advice = "they are read again every 30 seconds", None
     if root:
@@ -133,14 +136,14 @@ def unreadable(site: Site, cause: str, root: str = "") -> Flaw:
         fix = f"the platform team upgrades the stack's chart{where}: {command}"
         advice = Advice(PLATFORM_TEAM, f"upgrade the stack's chart{where}", command)
     message = f"the settings of {site.tool.type.product} in {site.tool.home} cannot be read ({cause})"
-    return Flaw(Effect.STOPS_ORDINARY_DEPLOYMENTS, reasons.TOOL_UNREADABLE, message, fix, advice)
+    return FlawedSetting(Effect.STOPS_ORDINARY_DEPLOYMENTS, reasons.TOOL_UNREADABLE, message, fix, advice)
 
 
-def _misconfigured(message: str, fix: str, effect: Effect = Effect.STOPS_EVERYTHING) -> Flaw:
-    return Flaw(effect, reasons.TOOL_MISCONFIGURED, message, fix)
+def _misconfigured(message: str, fix: str, effect: Effect = Effect.STOPS_EVERYTHING) -> FlawedSetting:
+    return FlawedSetting(effect, reasons.TOOL_MISCONFIGURED, message, fix)
 
 
-def _installation(site: Site, settings: ArgoSettings, applied: Sequence[Manifest]) -> Iterator[Flaw]:
+def _installation(site: Site, settings: ArgoSettings, applied: Sequence[Manifest]) -> Iterator[FlawedSetting]:
     home = site.tool.home
     if not settings.config:
         yield _misconfigured(
@@ -159,7 +162,7 @@ def _installation(site: Site, settings: ArgoSettings, applied: Sequence[Manifest
     yield from _exclusions(site, settings, applied)
 
 
-def _account(site: Site, settings: ArgoSettings) -> Iterator[Flaw]:
+def _account(site: Site, settings: ArgoSettings) -> Iterator[FlawedSetting]:
     """The first entry that matches decides. See util/settings/impersonation.go."""
     wanted = f"{site.tool.account_namespace(site.namespace)}:{tool_account(site.namespace)}"
     is_enforced = settings.data.get(_ENFORCED) != "false"
@@ -182,7 +185,7 @@ def _destination_server(site: Site) -> str:
     return site.tool.application_destination.get("server", ANY_TEXT) if site.tool.is_central else IN_CLUSTER
 
 
-def _server(site: Site, settings: ArgoSettings) -> Iterator[Flaw]:
+def _server(site: Site, settings: ArgoSettings) -> Iterator[FlawedSetting]:
     """See ``getApplicationClusterConfig`` in server/application/application.go. Its terminal does not impersonate."""
     if not (settings.impersonating_server and settings.project):
         return
@@ -190,7 +193,7 @@ def _server(site: Site, settings: ArgoSettings) -> Iterator[Flaw]:
     if missing := missing_denials(rbac, settings.data, settings.project):
         home, kept = site.tool.home, rbac.get(OWN_POLICY, "").splitlines()
         rules = "\n".join([*kept, *(line for lines in missing.values() for line in lines)])
-        yield Flaw(
+        yield FlawedSetting(
             Effect.STOPS_DEPLOYMENTS,
             reasons.TOOL_BYPASSES_GATES,
             f"Argo CD's server ({home}/{settings.impersonating_server}) may impersonate "
@@ -200,7 +203,7 @@ def _server(site: Site, settings: ArgoSettings) -> Iterator[Flaw]:
         )
 
 
-def _tracking(site: Site, settings: ArgoSettings, applied: Sequence[Manifest]) -> Iterator[Flaw]:
+def _tracking(site: Site, settings: ArgoSettings, applied: Sequence[Manifest]) -> Iterator[FlawedSetting]:
     """See ``SetAppInstance`` in util/argo/resource_tracking.go."""
     method, key = settings.data.get("application.resourceTrackingMethod"), settings.data.get(_LABEL_KEY)
     key = key or _INSTANCE_LABEL
@@ -214,7 +217,7 @@ def _tracking(site: Site, settings: ArgoSettings, applied: Sequence[Manifest]) -
         )
 
 
-def _exclusions(site: Site, settings: ArgoSettings, applied: Sequence[Manifest]) -> Iterator[Flaw]:
+def _exclusions(site: Site, settings: ArgoSettings, applied: Sequence[Manifest]) -> Iterator[FlawedSetting]:
     """Argo CD reports success without these objects. See util/settings/resources_filter.go."""
     place, server = f"ConfigMap {site.tool.home}/{CONFIG}", _destination_server(site)
     kinds = {(text_at(obj, "apiVersion").rpartition("/")[0], text_at(obj, "kind")) for obj in applied}
@@ -249,7 +252,7 @@ def _names(group: str, kind: str, filters: Sequence[Manifest]) -> bool:
     )
 
 
-def _respected_ignore_rules(application: Manifest, settings: ArgoSettings) -> Iterator[Flaw]:
+def _respected_ignore_rules(application: Manifest, settings: ArgoSettings) -> Iterator[FlawedSetting]:
     option = "RespectIgnoreDifferences=true"
     has_rules = at(application, "spec", "ignoreDifferences") or any(
         key.startswith("resource.customizations.ignoreDifferences.") for key in settings.data
@@ -259,13 +262,13 @@ def _respected_ignore_rules(application: Manifest, settings: ArgoSettings) -> It
         yield _misconfigured(message, "remove that option, and leave those fields out of the chart", Effect.WARNS)
 
 
-def _self_healing(application: Manifest) -> Iterator[Flaw]:
+def _self_healing(application: Manifest) -> Iterator[FlawedSetting]:
     """Argo CD's button Rollback switches it off before the rollback is refused."""
     automated = at(application, "spec", "syncPolicy", "automated")
     if not at(automated, "selfHeal") or at(automated, "enabled") is False:
         namespace, name = text_at(application, "metadata", "namespace"), text_at(application, "metadata", "name")
         patch = {"spec": {"syncPolicy": {"automated": {"enabled": None, "prune": True, "selfHeal": True}}}}
-        yield Flaw(
+        yield FlawedSetting(
             Effect.WARNS,
             reasons.SELF_HEALING_OFF,
             f"{describe(argocd.APPLICATION, application)} does not heal itself, as after Argo CD's button Rollback",
@@ -273,7 +276,7 @@ def _self_healing(application: Manifest) -> Iterator[Flaw]:
         )
 
 
-def _kustomization(obj: Manifest) -> Iterator[Flaw]:
+def _kustomization(obj: Manifest) -> Iterator[FlawedSetting]:
     consequences = {
         "dependsOn": "so Flux holds up deployments and rollbacks while one of those is not ready",
         "ignore": "so Flux does not correct those fields",

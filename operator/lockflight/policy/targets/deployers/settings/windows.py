@@ -16,7 +16,7 @@ from lockflight.api.common import GROUP, Manifest
 from lockflight.api.schema import at
 from lockflight.policy.calendar.times import InvalidTime, load_time_zone
 from lockflight.policy.targets.deployers.objects import text_at
-from lockflight.policy.targets.deployers.settings.cron import Schedule, parse_go_duration, parse_schedule
+from lockflight.policy.targets.deployers.settings.cron import CronSchedule, parse_go_duration, parse_schedule
 from lockflight.policy.targets.deployers.settings.patterns import glob
 
 _MAX_STEPS: Final = 800
@@ -35,7 +35,7 @@ class Window:
     position: int
     kind: str
     allows_manual_sync: bool
-    schedule: Schedule = field(hash=False)
+    schedule: CronSchedule = field(hash=False)
     duration: timedelta
     zone: tzinfo = UTC
     schedule_zone: tzinfo = UTC
