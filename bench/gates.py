@@ -7,7 +7,7 @@ from dataclasses import dataclass, replace
 from datetime import timedelta
 from time import perf_counter
 
-from tests.unit.policy.builders import BEFORE, FIVE, NOW, change, freeze, passage, promotion, release, world
+from tests.unit.policy.builders import BEFORE, FIVE, NOW, change, deployment_record, freeze, promotion, release, world
 from tests.unit.workflow.deps import make_deps
 
 from lockflight.api.promotion import Phase
@@ -59,7 +59,7 @@ def _deps(*, windows: int = WINDOWS, releases: int = RELEASES, applications: int
         version = f"1.{number // 100}.{number % 100}"
         application = f"app-{number % applications}" if number % applications else "payments"
         name = f"payments-{version}"
-        rows = (passage("uat", name), passage("production", name))
+        rows = (deployment_record("uat", name), deployment_record("production", name))
         deps.store.put(release(version, application=application, passed=rows))
         at = NOW - timedelta(days=30, minutes=number)
         deps.store.put(
@@ -70,18 +70,18 @@ def _deps(*, windows: int = WINDOWS, releases: int = RELEASES, applications: int
 
 async def _rows(what: str, deps: Deps) -> list[Measured]:
     mine = promotion()
-    snapshot = _completed(await gatherer.snapshot_without_helm(deps, Request.of(mine)))
-    shut = [row for row in evaluate_all(snapshot, NOW) if not row.verdict.open]
+    gate_input = _completed(await gatherer.input_without_helm(deps, Request.of(mine)))
+    shut = [row for row in evaluate_all(gate_input, NOW) if not row.verdict.open]
     if shut:
         # A gate that closes early is quick: only open ones are worth timing.
         raise RuntimeError(f"not open: {shut}")
     gates, gathered = [], []
     for number in range(ROUNDS):
         began = perf_counter()
-        evaluate_all(snapshot, NOW + timedelta(seconds=number))
+        evaluate_all(gate_input, NOW + timedelta(seconds=number))
         gates.append(perf_counter() - began)
         began = perf_counter()
-        await gatherer.snapshot_without_helm(deps, Request.of(mine))
+        await gatherer.input_without_helm(deps, Request.of(mine))
         gathered.append(perf_counter() - began)
     return [_measured(f"{what}: all gates", gates), _measured(f"{what}: gathered from the store", gathered)]
 

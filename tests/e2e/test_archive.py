@@ -11,7 +11,7 @@ from click.testing import CliRunner
 from lockflight.cli.main import cli
 from lockflight.devcluster.external import ClusterLike
 from lockflight.devcluster.operator import install
-from lockflight.policy.audit.limits.report import ANNOTATION, Limit, parse_outlook
+from lockflight.policy.audit.limits.report import ANNOTATION, Limit, parse_limits_report
 from tests.apiserver import RequestRefusedError
 from tests.e2e.conftest import Operator
 from tests.e2e.operators import CHART_VALUES
@@ -109,7 +109,7 @@ def limits_are_measured(stack: Stack) -> None:
     def measured() -> set[Limit]:
         leases = stack.objects("leases", namespace=ROOT)
         texts = (each["metadata"].get("annotations", {}).get(ANNOTATION, "") for each in leases)
-        return {each.limit for text in texts for each in parse_outlook(text).limits}
+        return {each.limit for text in texts for each in parse_limits_report(text).limits}
 
     expected = {Limit.OPERATOR_MEMORY, Limit.ETCD, Limit.BACKUP_SIZE, Limit.ARCHIVE_SPACE}
     eventually(lambda: expected <= measured(), "the forecast in the Lease")

@@ -110,10 +110,10 @@ async def test_lockflight_plan_considers_all_clusters(fake: FakeWorld) -> None:
     release = await fake.release("1.0.0")
     await fake.settle()
     stage = await seen(fake, release)
-    assert stage.outlook is not None
+    assert stage.forecast_input is not None
     assert stage.blocked is None
-    assert "eu/payments-production" in stage.outlook.not_checked[reasons.BINDING]
-    assert "us/payments-production" in stage.outlook.not_checked[reasons.BINDING]
+    assert "eu/payments-production" in stage.forecast_input.not_checked[reasons.BINDING]
+    assert "us/payments-production" in stage.forecast_input.not_checked[reasons.BINDING]
     assert stage.start == fake.clock.now()
     assert stage.duration is not None
     assert stage.end == stage.start + 2 * stage.duration.duration + timedelta(hours=2)
@@ -171,9 +171,9 @@ async def test_a_new_change_does_not_need_the_clusters_that_are_done(
 async def test_lockflight_plan_leaves_out_the_clusters_that_are_done(fake: FakeWorld) -> None:
     await failed_in_us(fake)
     stage = await seen(fake, "payments-1.1.0")
-    assert stage.outlook is not None
-    assert "us/payments-production" in stage.outlook.not_checked[reasons.BINDING]
-    assert "eu/payments-production" not in stage.outlook.not_checked[reasons.BINDING]
+    assert stage.forecast_input is not None
+    assert "us/payments-production" in stage.forecast_input.not_checked[reasons.BINDING]
+    assert "eu/payments-production" not in stage.forecast_input.not_checked[reasons.BINDING]
     assert stage.start is not None
     assert stage.duration is not None
     assert stage.end == stage.start + stage.duration.duration

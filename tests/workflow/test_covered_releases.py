@@ -113,9 +113,9 @@ async def test_the_gate_does_not_rely_on_the_status_of_the_change(world: FakeWor
     await world.approve("chg", "sam")
     await world.write_status("ChangeRequest", "chg", {"covers": []})
     promotion = Promotion.model_validate(await world.raw("Promotion", TO_PRODUCTION))
-    snapshot = (await gather_fresh(world.process.deps, promotion)).snapshot
-    assert snapshot.change.status.covers == ()
-    assert "sam (cab) is an author of 1.1.0" in evaluate_one("ChangeControl", snapshot, world.clock.now()).message
+    gate_input = (await gather_fresh(world.process.deps, promotion)).gate_input
+    assert gate_input.change.status.covers == ()
+    assert "sam (cab) is an author of 1.1.0" in evaluate_one("ChangeControl", gate_input, world.clock.now()).message
 
 
 async def test_it_follows_what_runs_and_keeps_its_digest(world: FakeWorld) -> None:

@@ -84,8 +84,10 @@ async def told_the_same(fake: FakeWorld, release: str, promotion: str) -> dict[s
     objects = await as_people_see_it(fake)
     found = objects.store.get(Release, fake.stack, release)
     assert found is not None
-    seen = objects.outlook(found, "production")
-    mine = {v.gate: (v.verdict.outcome.value, v.verdict.reason) for v in evaluate_all(seen.snapshot, fake.clock.now())}
+    seen = objects.forecast_input(found, "production")
+    mine = {
+        v.gate: (v.verdict.outcome.value, v.verdict.reason) for v in evaluate_all(seen.gate_input, fake.clock.now())
+    }
     status = await fake.status("Promotion", promotion)
     assert mine == {g["name"]: (g["outcome"], g["reason"]) for g in status["gates"]}
     return mine

@@ -107,8 +107,10 @@ async def test_a_release_that_keeps_crashing_is_shown_and_does_not_soak_but_its_
     assert world.metrics.current["target_ready_replicas"] == [(0, labels)]
 
     fix = await world.soaking("1.0.1")
-    (passage,) = (await world.status("Release", "payments-1.0.0"))["environments"]
-    assert parse_duration(passage["longestSoak"]) == first_crash - datetime.fromisoformat(passage["verifiedAt"])
+    (deployment_record,) = (await world.status("Release", "payments-1.0.0"))["environments"]
+    assert parse_duration(deployment_record["longestSoak"]) == first_crash - datetime.fromisoformat(
+        deployment_record["verifiedAt"]
+    )
     await world.minutes(10)
     assert await world.phase(fix) == "AwaitingSignOff"
     assert "ready replicas: integration 1/1, uat 1/1" in await world.says("board")

@@ -16,7 +16,7 @@ from lockflight.policy.history.delivery_figures import deliveries, recoveries
 from lockflight.policy.promotions.analysis.servers import MetricsServer
 from lockflight.policy.promotions.queue import expected_duration
 from lockflight.ports.metrics_servers import InvalidQueryError
-from lockflight.workflow.gates.stored_input import build_snapshot
+from lockflight.workflow.gates.stored_input import build_gate_input
 from tests.workflow.measured import EMERGENCIES, ERRORS, WATCH, MeasuredWorld, verified
 from tests.workflow.played_once import played_once
 from tests.workflow.test_standard import stack as catalog
@@ -39,8 +39,8 @@ async def test_a_healthy_release_is_verified_and_nothing_is_held_while_it_waits(
     assert await world.phase(promotion) == "Verifying"
     assert not world.process.deps.executions.uids
     deps = world.process.deps
-    snapshot = build_snapshot(deps, Request.of(deps.store.get(Promotion, "payments", promotion)))
-    assert expected_duration(snapshot).explanation.endswith("plus 3m for metrics")
+    gate_input = build_gate_input(deps, Request.of(deps.store.get(Promotion, "payments", promotion)))
+    assert expected_duration(gate_input).explanation.endswith("plus 3m for metrics")
     assert "errors: 2 of 3 measurements; 0 now" in (await world.status("Promotion", promotion))["waitsFor"]
     calls = len(world.helm.calls)
     # A change of the values would make a resumed deployment roll back.

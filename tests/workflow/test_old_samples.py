@@ -12,7 +12,7 @@ from lockflight.policy.common.request import Request
 from lockflight.policy.promotions.analysis.servers import DEFAULT_DELAY, MetricsServer
 from lockflight.policy.promotions.queue import expected_duration
 from lockflight.ports.metrics_servers import NotedValues
-from lockflight.workflow.gates.stored_input import build_snapshot
+from lockflight.workflow.gates.stored_input import build_gate_input
 from tests.waiting import MAX_WAIT, until
 from tests.workflow.test_metrics import EMERGENCIES, ERRORS, MeasuredWorld, soaking, verified
 from tests.workflow.test_verifying import JOB
@@ -84,8 +84,8 @@ async def test_the_delay_of_a_server_counts_against_freezes_and_is_no_outage(wor
     await world.restart()
     promotion = await world.replace_release(verified(query=RATE, outageTimeout="1m"), 0, 0)
     deps = world.process.deps
-    snapshot = build_snapshot(deps, Request.of(deps.store.get(Promotion, "payments", promotion)))
-    assert expected_duration(snapshot).explanation.endswith("plus 12m for metrics")
+    gate_input = build_gate_input(deps, Request.of(deps.store.get(Promotion, "payments", promotion)))
+    assert expected_duration(gate_input).explanation.endswith("plus 12m for metrics")
     await world.minutes(11)
     assert (await world.condition("Promotion", promotion, "Succeeded"))["reason"] == "Measuring"
     await world.minutes(1)

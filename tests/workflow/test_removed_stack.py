@@ -145,7 +145,7 @@ async def test_earlier_changes_are_copied_only_after_the_start(hub, monkeypatch)
     assert timedelta(minutes=1) <= hub.clock.now() - started < timedelta(minutes=5)
 
 
-@pytest.mark.parametrize("step", ["passages_of", "copy_name"])
+@pytest.mark.parametrize("step", ["deployment_records_of", "copy_name"])
 async def test_a_change_that_cannot_be_copied_stops_no_other(hub, monkeypatch, step):
     def fail(change, *rest):
         if (change if isinstance(change, str) else change.metadata.name) == SECOND:

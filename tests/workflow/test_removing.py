@@ -48,9 +48,9 @@ async def test_a_removal_uninstalls_the_application_and_updates_every_status(wor
         (f"{world.stack}-web", "Removed"),
     ]
     assert [row["release"] for row in status["plan"]["removes"]] == [release, release]
-    passage = (await world.status("Release", release))["environments"][0]
-    assert "runningSince" not in passage
-    assert passage["signedOffAt"]
+    deployment_record = (await world.status("Release", release))["environments"][0]
+    assert "runningSince" not in deployment_record
+    assert deployment_record["signedOffAt"]
     assert not (await world.status("Release", release)).get("inUse")
 
 

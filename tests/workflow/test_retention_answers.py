@@ -248,8 +248,10 @@ async def test_what_speaks_against_a_release_stays(fake: FakeWorld) -> None:
     await fake.write_status("ChangeRequest", "incident", {"debts": [debt]})
     route = {"kind": "Train", "message": "late", "replaces": {"release": "payments-1.1.0", "train": "2027.01"}}
     await fake.write_status("Release", "payments-1.2.0", {"route": route})
-    (passage,) = (await fake.status("Release", "payments-1.5.0"))["environments"]
-    await fake.write_status("Release", "payments-1.5.0", {"environments": [passage | {"unhealthy": "errors"}]})
+    (deployment_record,) = (await fake.status("Release", "payments-1.5.0"))["environments"]
+    await fake.write_status(
+        "Release", "payments-1.5.0", {"environments": [deployment_record | {"unhealthy": "errors"}]}
+    )
 
     added = {name: reason for name, reason in (await reasons(fake)).items() if name not in before}
     assert (added.keys(), added["1.0.0"]) == ({"1.0.0", "1.2.0", "1.5.0"}, Need.LAPSED_TESTS)

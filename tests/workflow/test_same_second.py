@@ -127,8 +127,11 @@ async def test_a_release_keeps_the_time_of_its_return_when_the_rollback_is_delet
     await fake.delete("Promotion", "back")
     await fake.advance(minutes=1)
 
-    [passage] = (await fake.status("Release", "payments-1.0.0"))["environments"]
-    assert (passage["deployedAt"], passage["verifiedAt"]) == (back["deployedAt"], back["verifiedAt"])
+    [deployment_record] = (await fake.status("Release", "payments-1.0.0"))["environments"]
+    assert (deployment_record["deployedAt"], deployment_record["verifiedAt"]) == (
+        back["deployedAt"],
+        back["verifiedAt"],
+    )
 
 
 async def test_queued_promotions_start_a_second_apart_and_hold_up_no_other_target(fake):

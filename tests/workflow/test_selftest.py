@@ -220,17 +220,17 @@ async def test_a_forged_approval_counts_for_ten_seconds_while_nothing_changes(
 ) -> None:
     deps, admission = fake.process.deps, fake.admission
     admission.objects = [{"kind": "ValidatingAdmissionPolicy", "metadata": {"name": "other"}, "spec": {}}]
-    snapshots = [asking(Request.of(promotion(name))) for name in ("one", "two", "three")]
+    gate_inputs = [asking(Request.of(promotion(name))) for name in ("one", "two", "three")]
     # The versions are only read once there is a result that could be reused.
-    for snapshot in snapshots[:2]:
-        await selftest.check_promotion(deps, snapshot)
+    for gate_input in gate_inputs[:2]:
+        await selftest.check_promotion(deps, gate_input)
     assert _forged(fake) == [SIGN_OFFS, SIGN_OFFS]
     if change == "policy":
         admission.objects = []
     if change == "crd":
         admission.crds = "2"
     fake.clock.advance(timedelta(seconds=seconds))
-    assert await selftest.check_promotion(deps, snapshots[2]) == selftest.AdmissionStatus()
+    assert await selftest.check_promotion(deps, gate_inputs[2]) == selftest.AdmissionStatus()
     assert len(_forged(fake)) == (3 if repeated else 2)
 
 

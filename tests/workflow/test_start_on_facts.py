@@ -1,4 +1,4 @@
-"""Nothing starts on a snapshot that was made for a forecast, or that lacks a read."""
+"""Nothing starts on an input that was made for a forecast, or that lacks a read."""
 
 from dataclasses import replace
 
@@ -24,7 +24,7 @@ async def test_a_promotion_does_not_start_on_an_assumption(fake, monkeypatch, na
 
     async def assuming(*arguments):
         read = await gather_fresh(*arguments)
-        return replace(read, snapshot=altered(read.snapshot, **ASSUMED[name]))
+        return replace(read, gate_input=altered(read.gate_input, **ASSUMED[name]))
 
     monkeypatch.setattr(gatherer, "gather_fresh", assuming)
     await fake.environment("integration", INTEGRATION)

@@ -62,8 +62,8 @@ async def test_one_approval_takes_a_release_to_one_cluster_after_the_other(fake:
     assert await fake.gate(promotion, "Concurrency") == reasons.PAUSE_BETWEEN_CLUSTERS
     assert "eu is done, and us follows after a pause until" in await fake.succeeded_message(promotion)
     assert (await fake.status("Promotion", promotion))["inUse"] is True
-    passages = (await fake.status("Release", "payments-1.0.0")).get("environments", [])
-    assert not any(row.get("verifiedAt") for row in passages)
+    deployment_records = (await fake.status("Release", "payments-1.0.0")).get("environments", [])
+    assert not any(row.get("verifiedAt") for row in deployment_records)
 
     await fake.advance(hours=1)
     assert versions(fake) == {"eu": "1.0.0"}
@@ -128,8 +128,8 @@ async def test_another_try_continues_with_the_cluster_that_failed(fake: FakeWorl
     assert await waves(fake, again) == {"eu": "Unchanged", "us": "Deployed"}
     assert versions(fake) == {"eu": "1.1.0", "us": "1.1.0"}
     assert len(fake.helm.history("eu/payments-production", APP)) == before
-    passage = (await fake.status("Release", "payments-1.1.0"))["environments"][0]
-    assert passage["verifiedAt"]
+    deployment_record = (await fake.status("Release", "payments-1.1.0"))["environments"][0]
+    assert deployment_record["verifiedAt"]
 
 
 @pytest.mark.parametrize(("token", "state"), [("hunter2", "Unchanged"), ("hunter3", "Deployed")])

@@ -121,7 +121,8 @@ class Twin:
         return {
             name
             for (kind, _, name), each in self.pruned.items()
-            if kind == "Release" and environment in (None, *(passage.name for passage in each.status.environments))
+            if kind == "Release"
+            and environment in (None, *(deployment_record.name for deployment_record in each.status.environments))
         }
 
 

@@ -550,7 +550,7 @@ class ResolvedImage(Schema):
     reference: Image = Field(description="The image as it is deployed: by digest, and from the mirror if there is one.")
 
 
-class Passage(Schema):
+class DeploymentRecord(Schema):
     """Proof that this release passed an environment. Remains when Promotions are pruned."""
 
     name: ObjectName = Field(description="Name of the environment.")
@@ -626,7 +626,7 @@ class Passage(Schema):
         return min(self.deployed_at, self.signed_off_at or self.deployed_at)
 
 
-class EarlierPassage(Schema):
+class EarlierDeploymentRecord(Schema):
     """Proof from the audit trail that a deleted release was verified in an environment."""
 
     name: ObjectName = Field(description="Name of the environment.")
@@ -637,9 +637,9 @@ class EarlierPassage(Schema):
     promotion_uid: Uid = Field(alias="promotionUID", description="UID of the Promotion that deployed it.")
     images: Annotated[tuple[Image, ...], Field(max_length=256)] = Field((), description="Images that were running.")
 
-    def as_passage(self) -> Passage:
-        """The same as a passage that nobody has signed off."""
-        return Passage(**dict(self))
+    def as_deployment_record(self) -> DeploymentRecord:
+        """The same as a deployment record that nobody has signed off."""
+        return DeploymentRecord(**dict(self))
 
 
 _CalendarKey = Annotated[str, Field(max_length=63 + 1 + 253)]
@@ -765,8 +765,11 @@ class ReleaseStatus(Schema):
         description="The hold of an earlier release of this version. It applies until spec.hold is first edited: "
         "lockflight unhold ends it.",
     )
-    earlier_passages: Annotated[tuple[EarlierPassage, ...], Field(max_length=MAX_EARLIER_PASSAGES)] | None = Field(
-        None, description="Where a deleted release of this version and digest was verified. Only rollbacks rely on it."
+    earlier_passages: Annotated[tuple[EarlierDeploymentRecord, ...], Field(max_length=MAX_EARLIER_PASSAGES)] | None = (
+        Field(
+            None,
+            description="Where a deleted release of this version and digest was verified. Only rollbacks rely on it.",
+        )
     )
     own_starting_commit_only: bool | None = Field(
         None,
@@ -779,7 +782,7 @@ class ReleaseStatus(Schema):
         "release was deployed by a version of Lockflight that asked for none.",
     )
     environments: Annotated[
-        tuple[Passage, ...],
+        tuple[DeploymentRecord, ...],
         Field(
             max_length=32,
             json_schema_extra=keyed("name"),

@@ -188,12 +188,12 @@ class Enqueuer:
         if not self._deps.deployment_slots.in_burst:
             postponed, self._postponed = self._postponed, set()
             return keys | postponed
-        followers = {key for key in keys if key.kind in (Release.__name__, Environment.__name__, NEXT_STEPS)}
-        self._postponed |= followers
-        for key in followers:
+        later = {key for key in keys if key.kind in (Release.__name__, Environment.__name__, NEXT_STEPS)}
+        self._postponed |= later
+        for key in later:
             self._deps.backlog.queued[key] = self._deps.clock.now()
             self._queue.add_at(key, self._deps.clock.now() + DEBOUNCE_CROWDED)
-        return keys - followers
+        return keys - later
 
     def namespace_changed(self, old: TargetNamespace | None, new: TargetNamespace | None) -> None:
         """A namespace came, changed its labels, or went."""

@@ -106,9 +106,9 @@ def pipeline_of(visit: Visit, stack: str, application: str) -> Line:
 # Promotions
 
 
-def snapshot_of(objects: StackObjects, release: Release, environment: str) -> PartialInput:
+def input_of(objects: StackObjects, release: Release, environment: str) -> PartialInput:
     """What the gates would get for a deployment."""
-    return objects.outlook(release, environment).snapshot
+    return objects.forecast_input(release, environment).gate_input
 
 
 def basis_of(app: PageSession, release: Release, target: Environment, changes: Sequence[ChangeRequest] = ()) -> object:
@@ -137,16 +137,18 @@ def still_missing(
             promotion = parse(app, Promotion, write.manifest)
     if promotion is None:
         return []
-    outlook = objects.outlook(release, promotion.spec.environment_ref.name, Request.of(promotion))
+    forecast_input = objects.forecast_input(release, promotion.spec.environment_ref.name, Request.of(promotion))
     if ran_before:
-        outlook = replace(outlook, snapshot=_with_previous_revisions(outlook.snapshot, release))
-    lines = list(_approvals(outlook.snapshot, new_change)) if new_change else []
+        forecast_input = replace(
+            forecast_input, gate_input=_with_previous_revisions(forecast_input.gate_input, release)
+        )
+    lines = list(_approvals(forecast_input.gate_input, new_change)) if new_change else []
     # Only the operator compares a release with a pattern. What can be known without it has been checked.
-    unjudged = [] if outlook.by_operator(reasons.STANDARD_PATTERN) else [reasons.STANDARD_PATTERN]
+    unjudged = [] if forecast_input.by_operator(reasons.STANDARD_PATTERN) else [reasons.STANDARD_PATTERN]
     unjudged += [reasons.CHANGE_CONTROL] if new_change else []
     # A late fix has its place on the train only once that is approved.
     unjudged += [reasons.CADENCE] if new_change and new_change.spec.replaces else []
-    skipped, closed = [], [each for each in outlook.verdicts(visit.now) if not each.verdict.open]
+    skipped, closed = [], [each for each in forecast_input.verdicts(visit.now) if not each.verdict.open]
     for named in closed:
         verdict = named.verdict
         if named.gate in unjudged or goes_without_saying(verdict.reason, [each.verdict.reason for each in closed]):
@@ -167,30 +169,32 @@ def still_missing(
     return lines
 
 
-def _with_previous_revisions(snapshot: PartialInput, release: Release) -> PartialInput:
+def _with_previous_revisions(gate_input: PartialInput, release: Release) -> PartialInput:
     """Gates look for the previous release in Helm's storage, of which the status only tells the last revision."""
-    verified = (p for p in snapshot.objects.other_promotions if p.status.verified_at is not None)
+    verified = (p for p in gate_input.objects.other_promotions if p.status.verified_at is not None)
     uid = next((p.metadata.uid for p in verified if p.spec.release_ref.name == release.metadata.name), "")
     digest = short_digest(release.status.digest or "")
     previous = [
         replace(r, revision=r.revision - 1, status=HelmStatus.SUPERSEDED, release_digest=digest, promotion_uid=uid)
-        for r in snapshot.observed.revisions
+        for r in gate_input.observed.revisions
     ]
-    others = tuple(_with_previous_revisions(other, release) for other in snapshot.other_clusters)
-    return with_observed(replace(snapshot, other_clusters=others), revisions=(*previous, *snapshot.observed.revisions))
+    others = tuple(_with_previous_revisions(other, release) for other in gate_input.other_clusters)
+    return with_observed(
+        replace(gate_input, other_clusters=others), revisions=(*previous, *gate_input.observed.revisions)
+    )
 
 
-def _approvals(snapshot: PartialInput, change: ChangeRequest) -> Iterator[Line]:
+def _approvals(gate_input: PartialInput, change: ChangeRequest) -> Iterator[Line]:
     """By the rules, because the gate knows nothing about a change that the operator has not assessed."""
-    effective, release = snapshot.effective, snapshot.release
+    effective, release = gate_input.effective, gate_input.release
     control = effective.spec.change_control if effective else None
     if effective is None or release is None or control is None:
         return
-    is_deployment = snapshot.request.action is PromotionAction.DEPLOY
+    is_deployment = gate_input.request.action is PromotionAction.DEPLOY
     is_high = is_deployment and (bool(release.spec.irreversible()) or failed_watch_in(effective.name, release))
     freezes, calendars = (
-        freezes_to_override(change, snapshot.objects.freezes),
-        [snapshot.objects.calendar] if snapshot.objects.calendar else [],
+        freezes_to_override(change, gate_input.objects.freezes),
+        [gate_input.objects.calendar] if gate_input.objects.calendar else [],
     )
     needs = required_approvals(
         change, {effective.name: effective}, RiskLevel.HIGH if is_high else RiskLevel.LOW, freezes, calendars

@@ -22,7 +22,7 @@ from lockflight.operations.approvals.subjects import (
     REJECTED,
     WITHDRAWN,
     Decidable,
-    Matter,
+    ToDecide,
     release_name,
 )
 from lockflight.operations.approvals.vote_effects import warnings_for
@@ -134,18 +134,18 @@ class Unsent:
         return [text for name in _TYPED if name not in self._placed and (text := self.values.get(name))]
 
 
-async def matter_of(visit: Visit, subject: Decidable, field: str) -> Matter:
+async def to_decide_on(visit: Visit, subject: Decidable, field: str) -> ToDecide:
     """An object that was just read, with what else decides who may decide on it. Raises PortError."""
     stack = subject.metadata.namespace
     objects = await visit.objects((stack,))
     release = objects.get(Release, stack, release_name(subject) or "")
-    return Matter(subject, field, release, objects.all(Environment, (stack, visit.site.root)), visit.persons)
+    return ToDecide(subject, field, release, objects.all(Environment, (stack, visit.site.root)), visit.persons)
 
 
 async def panel(
-    visit: Visit, namespace: str, requests: Iterable[DecisionRequest], matter: Matter | None = None
+    visit: Visit, namespace: str, requests: Iterable[DecisionRequest], to_decide: ToDecide | None = None
 ) -> Panel:
-    """What to offer to the person. With ``matter``, also whether an approval would be refused. Raises PortError."""
+    """What to offer to the person. With ``to_decide``, also whether an approval would be refused. Raises PortError."""
     open_requests = list(requests)
     names = tuple(dict.fromkeys(row.role for row in open_requests))
     if not open_requests:
@@ -154,7 +154,7 @@ async def panel(
     free = [row.role for row in open_requests if row.excludes(name, persons) is None]
     roles = tuple(await visit.person.roles(verb, namespace, free))
     if roles:
-        refusal = await _refusal(visit, matter, Vote(APPROVED, roles[0])) if matter else None
+        refusal = await _refusal(visit, to_decide, Vote(APPROVED, roles[0])) if to_decide else None
         return Panel(roles, asked=names, refusal=refusal)
     reason = next((objection for row in open_requests if (objection := row.excludes(name, persons))), None)
     if reason is None and await visit.person.has_wildcard(verb, namespace):
@@ -162,30 +162,30 @@ async def panel(
     return Panel((), reason or f"you do not have the role {' or '.join(names)}", names)
 
 
-async def withdrawal(visit: Visit, matter: Matter) -> Decision | None:
+async def withdrawal(visit: Visit, to_decide: ToDecide) -> Decision | None:
     """The person's own approval, if it can be withdrawn. Raises PortError."""
-    own = matter.own_decision(visit.person.name)
-    if own is None or own.choice != APPROVED or await _refusal(visit, matter, Vote(WITHDRAWN, own.role)):
+    own = to_decide.own_decision(visit.person.name)
+    if own is None or own.choice != APPROVED or await _refusal(visit, to_decide, Vote(WITHDRAWN, own.role)):
         return None
     return own
 
 
-async def withdrawal_warnings(visit: Visit, matter: Matter, approval: Decision | None) -> list[str]:
+async def withdrawal_warnings(visit: Visit, to_decide: ToDecide, approval: Decision | None) -> list[str]:
     """What the person has to know before withdrawing their ``approval``."""
     if approval is None:
         return []
-    session, vote = PageSession(visit, matter.subject.metadata.namespace), Vote(WITHDRAWN, approval.role)
-    return await session.run(lambda app: list(warnings_for(app, matter, vote, visit.person.name)))
+    session, vote = PageSession(visit, to_decide.subject.metadata.namespace), Vote(WITHDRAWN, approval.role)
+    return await session.run(lambda app: list(warnings_for(app, to_decide, vote, visit.person.name)))
 
 
-async def _refusal(visit: Visit, matter: Matter, vote: Vote) -> str | None:
-    session = PageSession(visit, matter.subject.metadata.namespace)
-    return await session.run(lambda app: Decider(app).refusal(matter, vote))
+async def _refusal(visit: Visit, to_decide: ToDecide, vote: Vote) -> str | None:
+    session = PageSession(visit, to_decide.subject.metadata.namespace)
+    return await session.run(lambda app: Decider(app).refusal(to_decide, vote))
 
 
 def own_decision(visit: Visit, change: ChangeRequest) -> Decision | None:
     """The person's last decision on the change as it is now, if it still stands."""
-    return Matter(change, APPROVALS).own_decision(visit.person.name)
+    return ToDecide(change, APPROVALS).own_decision(visit.person.name)
 
 
 def given(
@@ -229,17 +229,17 @@ class Entry:
     uid: str
     """Those that were shown."""
     fields: Mapping[str, Any]
-    check: Callable[[Decider, Matter], object] = lambda _decider, _matter: None
+    check: Callable[[Decider, ToDecide], object] = lambda _decider, _to_decide: None
     """Raises CliError if the entry is refused."""
-    says_no: Callable[[Matter], bool] = lambda _matter: False
+    says_no: Callable[[ToDecide], bool] = lambda _to_decide: False
     """Whether it only stops something."""
 
-    def about(self, matter: Matter) -> Entry:
-        """A yes stays with the version that was shown. A no is for the matter as it is now."""
-        if not self.says_no(matter):
+    def about(self, to_decide: ToDecide) -> Entry:
+        """A yes stays with the version that was shown. A no is for the subject as it is now."""
+        if not self.says_no(to_decide):
             return self
-        meta, shown = matter.subject.metadata, self.fields.get("planDigest")
-        fields = {**self.fields, "planDigest": matter.digest_for(self.fields["decision"], shown)}
+        meta, shown = to_decide.subject.metadata, self.fields.get("planDigest")
+        fields = {**self.fields, "planDigest": to_decide.digest_for(self.fields["decision"], shown)}
         return replace(self, generation=meta.generation, uid=meta.uid, fields=fields)
 
 
@@ -251,18 +251,18 @@ async def send(visit: Visit, kind: Kind, namespace: str, name: str, field: str, 
         given.generation,
         given.uid,
         vote.fields(given.digest),
-        lambda decider, matter: decider.check(matter, vote),
-        lambda matter: _says_no(matter, vote, visit.person.name),
+        lambda decider, to_decide: decider.check(to_decide, vote),
+        lambda to_decide: _says_no(to_decide, vote, visit.person.name),
     )
     return await append_once(visit, kind, namespace, name, entry)
 
 
-def _says_no(matter: Matter, vote: Vote, user: str) -> bool:
+def _says_no(to_decide: ToDecide, vote: Vote, user: str) -> bool:
     """A withdrawal does if it takes back a yes."""
     if vote.takes_back or vote.choice != WITHDRAWN:
         return not vote.takes_back and vote.choice in (REJECTED, DEFERRED)
-    index = matter.last_index(user, vote.role)
-    last = None if index is None else matter.entries[index]
+    index = to_decide.last_index(user, vote.role)
+    last = None if index is None else to_decide.entries[index]
     return isinstance(last, Decision) and last.choice == APPROVED
 
 
@@ -270,15 +270,15 @@ async def append_once(visit: Visit, kind: Kind, namespace: str, name: str, entry
     """Check, sign, and append an entry, unless the person's last one is the same and counts. Raises PortError."""
     lock = _SENDING.setdefault((visit.person.name, kind.name, namespace, name), asyncio.Lock())
 
-    def work(app: PageSession, matter: Matter, entry: Entry) -> Mapping[str, Any]:
+    def work(app: PageSession, to_decide: ToDecide, entry: Entry) -> Mapping[str, Any]:
         decider = Decider(app)
-        if entry.uid not in ("", matter.subject.metadata.uid):
+        if entry.uid not in ("", to_decide.subject.metadata.uid):
             msg = f"{name} was deleted and created again since you read it: look again"
             raise RefusedError(msg)
-        if not entry.says_no(matter):
-            require_unchanged(matter, entry.generation, entry.fields.get("planDigest"))
-        entry.check(decider, matter)
-        return decider.record(matter, entry.generation, entry.fields)
+        if not entry.says_no(to_decide):
+            require_unchanged(to_decide, entry.generation, entry.fields.get("planDigest"))
+        entry.check(decider, to_decide)
+        return decider.record(to_decide, entry.generation, entry.fields)
 
     async def once() -> Mapping[str, Any]:
         async with lock:
@@ -286,12 +286,12 @@ async def append_once(visit: Visit, kind: Kind, namespace: str, name: str, entry
             if subject is None:
                 msg = f"there is no {kind.name} {name} in {namespace}"
                 raise GoneError(msg)
-            matter = await matter_of(visit, subject, entry.field)
-            current = entry.about(matter)
-            if is_repeated(matter, visit.person.name, current.generation, current.fields):
+            to_decide = await to_decide_on(visit, subject, entry.field)
+            current = entry.about(to_decide)
+            if is_repeated(to_decide, visit.person.name, current.generation, current.fields):
                 return subject.dump()
             try:
-                return await PageSession(visit, namespace).run(lambda app: work(app, matter, current))
+                return await PageSession(visit, namespace).run(lambda app: work(app, to_decide, current))
             except InputError as error:
                 raise RefusedError(error.message) from error
 

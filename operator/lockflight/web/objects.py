@@ -53,7 +53,7 @@ _ENDED_PHASES: Final = frozenset(phase.value for phase in ChangePhase if phase.e
 class Omitted(NamedTuple):
     """What a release's details would tell about whether they are worth reading."""
 
-    passages: tuple[str, ...] = ()
+    deployment_records: tuple[str, ...] = ()
     """The environments in which it has been."""
     helm_releases: tuple[str, ...] = ()
     """The names that it gives to Helm releases."""
@@ -262,13 +262,13 @@ def overview(kind: Kind, manifest: Mapping[str, Any]) -> Mapping[str, Any]:
 
 def _omitted_from(release: Mapping[str, Any]) -> Omitted:
     components = (release.get("spec") or {}).get("components") or ()
-    passages = (release.get("status") or {}).get("environments") or ()
+    deployment_records = (release.get("status") or {}).get("environments") or ()
     names = (
         name for each in components for name in (each.get("releaseName"), *(each.get("releaseNames") or {}).values())
     )
     return _shared(
         Omitted(
-            tuple(each.get("name") for each in passages),
+            tuple(each.get("name") for each in deployment_records),
             tuple(filter(None, names)),
             any(each.get("reversible") is False for each in (release.get("spec") or {}, *components)),
         )
@@ -284,9 +284,13 @@ def _shared(omitted: Omitted) -> Omitted:
 def _outline_of_release(status: Mapping[str, Any]) -> dict[str, Any]:
     outline = _only(status, _RELEASE_OUTLINE)
     # Only a release that runs somewhere can be ready for the next environment. What a fix displaced is due later.
-    passages = status.get("environments") or ()
-    if passages and (status.get("inUse") or any(passage.get("displaced") for passage in passages)):
-        outline["environments"] = [{**passage, "images": [], "beside": []} for passage in passages]
+    deployment_records = status.get("environments") or ()
+    if deployment_records and (
+        status.get("inUse") or any(deployment_record.get("displaced") for deployment_record in deployment_records)
+    ):
+        outline["environments"] = [
+            {**deployment_record, "images": [], "beside": []} for deployment_record in deployment_records
+        ]
     return outline
 
 

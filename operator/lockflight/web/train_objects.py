@@ -41,7 +41,7 @@ from lockflight.insight.calendar.trains import by_calendar
 from lockflight.insight.steps.stack_objects import StackObjects
 from lockflight.policy.calendar.times import InvalidTime
 from lockflight.policy.common.request import Request
-from lockflight.policy.gates.forecast.forecast_input import Outlook
+from lockflight.policy.gates.forecast.forecast_input import ForecastInput
 from lockflight.policy.releases.past_builds import last_deployments, with_origins
 from lockflight.policy.releases.past_labels import PAST_LABEL, Past, needed_releases
 from lockflight.policy.releases.versions import version_order
@@ -62,9 +62,9 @@ class _Forecasts(StackObjects):
         super().__init__(stack, root, objects, now)
         self.evaluated: set[str] = set()
 
-    def outlook(self, release: Release, environment: str, request: Request | None = None) -> Outlook:
+    def forecast_input(self, release: Release, environment: str, request: Request | None = None) -> ForecastInput:
         self.evaluated.add(release.metadata.name)
-        return super().outlook(release, environment, request)
+        return super().forecast_input(release, environment, request)
 
 
 class _NeedsDetailsError(Exception):
@@ -74,7 +74,7 @@ class _NeedsDetailsError(Exception):
 class _Outlines(StackObjects):
     """Has only the rules, so it evaluates no gates."""
 
-    def outlook(self, release: Release, environment: str, request: Request | None = None) -> Outlook:
+    def forecast_input(self, release: Release, environment: str, request: Request | None = None) -> ForecastInput:
         raise _NeedsDetailsError
 
     @staticmethod
@@ -175,8 +175,8 @@ async def _from_outlines(
 ) -> list[Row]:
     """The rows without any forecast. Raises _NeedsDetailsError, InvalidTime, and PortError.
 
-    The store leaves out the passages of releases that run nowhere. So those are read that get a row, and those that
-    were in production and are higher than what runs there, because they have overtaken others.
+    The store leaves out the deployment records of releases that run nowhere. So those are read that get a row, and
+    those that were in production and are higher than what runs there, because they have overtaken others.
     """
     production = {
         name for name, each in outline.gates.effective_environments.items() if each.spec.tier is Tier.PRODUCTION
@@ -185,11 +185,13 @@ async def _from_outlines(
     running = {row.application: version_order(row.version) for row in targets}
     releases = {each.metadata.name: each for each in outline.releases}
     unread = {
-        name for name, each in releases.items() if readable.omitted(each).passages and not each.status.environments
+        name
+        for name, each in releases.items()
+        if readable.omitted(each).deployment_records and not each.status.environments
     }
 
     def was_ahead(release: Release) -> bool:
-        if production.isdisjoint(readable.omitted(release).passages):
+        if production.isdisjoint(readable.omitted(release).deployment_records):
             return False
         live = running.get(release.spec.application)
         return live is None or version_order(release.spec.version) > live
@@ -199,7 +201,9 @@ async def _from_outlines(
         releases |= {each.metadata.name: each for each in await visit.person.get_each(Release, outline.name, wanted)}
         unread -= wanted
         content = replace(
-            outline, releases=[*releases.values()], passages_of=lambda each: readable.omitted(each).passages
+            outline,
+            releases=[*releases.values()],
+            deployment_records_of=lambda each: readable.omitted(each).deployment_records,
         )
         rows = await asyncio.to_thread(rows_from, content)
         if not (wanted := unread & {each.passenger.release for each in rows}):
@@ -268,7 +272,12 @@ def _needed(content: StackContent, readable: ReadableObjects, current: Collectio
     for name, release in by_name.items():
         omitted = readable.omitted(release)
         is_fix = release.spec.type not in (None, ReleaseType.SCHEDULED)
-        if is_fix or release.spec.adopts or omitted.is_irreversible or not production.isdisjoint(omitted.passages):
+        if (
+            is_fix
+            or release.spec.adopts
+            or omitted.is_irreversible
+            or not production.isdisjoint(omitted.deployment_records)
+        ):
             releases.add(name)
         if omitted.helm_releases:
             naming_helm_releases[release.spec.application, omitted.helm_releases] = name

@@ -15,7 +15,7 @@ from lockflight.api.release import Release
 from lockflight.insight.rules.rule import rule_title
 from lockflight.insight.steps.wording import current, is_due, who_is_next
 from lockflight.operations.approvals.agenda import rules_of
-from lockflight.operations.approvals.subjects import APPROVALS, Matter, asked_to_approve_rule
+from lockflight.operations.approvals.subjects import APPROVALS, ToDecide, asked_to_approve_rule
 from lockflight.policy.approvals.asked_roles import DecisionRequest
 from lockflight.policy.approvals.rights import (
     APPROVAL_ROLES,
@@ -151,7 +151,7 @@ async def _rules_to_approve(visit: Visit, objects: ReadableObjects, namespaces: 
     for rule in rules_of(objects, list(namespaces), visit.site.root):
         meta, requests = rule.metadata, list(asked_to_approve_rule(rule))
         releasing = [Right("create", kind.plural, meta.namespace) for kind in (RELEASE, PROMOTION)]
-        if requests and not (Matter(rule, APPROVALS).excludes_developers and await visit.person.may_each(releasing)):
+        if requests and not (ToDecide(rule, APPROVALS).excludes_developers and await visit.person.may_each(releasing)):
             title = rule_title(rule, visit.site.root)
             rule_tasks += [Task(each, meta.namespace, meta.name, title, None, rule=rule) for each in requests]
     return rule_tasks

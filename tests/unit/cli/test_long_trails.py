@@ -11,7 +11,7 @@ import pytest
 from lockflight.api.auditrecord import AuditRecord, AuditRecordSpec
 from lockflight.insight.audit import record_choice
 from lockflight.memory import spool
-from lockflight.operations.audit import record_spool as shelf
+from lockflight.operations.audit import record_spool
 from tests.fakes.kube_api import Manifest
 from tests.fakes.labels import is_selected
 from tests.trails import tar_archive
@@ -53,7 +53,7 @@ def test_no_answer_depends_on_which_records_are_kept_or_where(tmp_path: Path, mo
         patch.setattr(record_choice.ChosenRecords, "add", keep)
         from_all = answers(tmp_path / "all")
     assert "Ratified by: alice (cab), bob (cab)" in str(from_all)
-    monkeypatch.setattr(shelf, "_PARSED_BYTES", 0)
+    monkeypatch.setattr(record_spool, "_PARSED_BYTES", 0)
     monkeypatch.setattr(spool, "_IN_MEMORY", 1)
     assert answers(tmp_path / "needed") == from_all
 
@@ -74,7 +74,7 @@ class Watching(FakeApi):
 def test_a_chain_is_not_held_in_memory(
     command: tuple[str, ...], tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    monkeypatch.setattr(shelf, "_PARSED_BYTES", 4096)
+    monkeypatch.setattr(record_spool, "_PARSED_BYTES", 4096)
     monkeypatch.chdir(tmp_path)
     api = Watching(*deployments("long", 100))
     assert "201" in run(api, "audit", *command).output
@@ -82,7 +82,7 @@ def test_a_chain_is_not_held_in_memory(
 
 
 def test_a_full_disk_is_no_traceback(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr(shelf, "_PARSED_BYTES", 0)
+    monkeypatch.setattr(record_spool, "_PARSED_BYTES", 0)
     monkeypatch.setattr(spool, "_IN_MEMORY", 1)
     monkeypatch.setattr("tempfile.tempdir", str(tmp_path / "missing"))
     result = run(FakeApi(*deployments("long", 2)), "audit", "population", *QUARTER)

@@ -32,5 +32,5 @@ def test_an_approved_hour_is_listed_and_an_earlier_one_with_the_hold(hour: str, 
 
 def test_nothing_is_listed_if_the_times_stay_or_the_release_has_gone_live() -> None:
     assert found() == found(train={"sprints": 3}) == []
-    assert found((b.passage("production"),), holidays={"dates": [DAY]}) == []
+    assert found((b.deployment_record("production"),), holidays={"dates": [DAY]}) == []
     assert len(found(holidays={"dates": [DAY]})) == 1

@@ -156,7 +156,7 @@ def environment(name: str = "production", *rows: Mapping[str, Any], status: Any 
     return edited(made, spec=spec)
 
 
-def passage(version: str, hours: float, place: str = "production", **given: Any) -> dict[str, Any]:
+def deployment_record(version: str, hours: float, place: str = "production", **given: Any) -> dict[str, Any]:
     """The proof that a release was verified there so many hours ago."""
     return {
         "name": place,
@@ -170,8 +170,8 @@ def passage(version: str, hours: float, place: str = "production", **given: Any)
     }
 
 
-def release(version: str, *passages: Mapping[str, Any], **spec: Any) -> Manifest:
-    return fakes.release(version, {"digest": digest(version), "environments": list(passages)}, **spec)
+def release(version: str, *deployment_records: Mapping[str, Any], **spec: Any) -> Manifest:
+    return fakes.release(version, {"digest": digest(version), "environments": list(deployment_records)}, **spec)
 
 
 def irreversible(made: Manifest) -> Manifest:

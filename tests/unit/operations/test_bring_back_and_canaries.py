@@ -12,19 +12,22 @@ from tests.unit.operations.desk import (
     Refused,
     ago,
     cases,
+    deployment_record,
     environment,
     expect,
     model,
-    passage,
     promotion,
     release,
     row,
 )
 
 FIX = release(
-    "1.0.1", passage("1.0.1", 2, "uat", displaced="payments-2.0.0"), type="Hotfix", basedOn={"name": "payments-1.0.0"}
+    "1.0.1",
+    deployment_record("1.0.1", 2, "uat", displaced="payments-2.0.0"),
+    type="Hotfix",
+    basedOn={"name": "payments-1.0.0"},
 )
-DISPLACED = [environment("uat", row("1.0.1", place="uat")), FIX, release("2.0.0", passage("2.0.0", 9, "uat"))]
+DISPLACED = [environment("uat", row("1.0.1", place="uat")), FIX, release("2.0.0", deployment_record("2.0.0", 9, "uat"))]
 UNDER_TEST = promotion("1.0.1", 2, "AwaitingSignOff", place="uat")
 
 
@@ -53,7 +56,7 @@ def test_a_refusal_is_a_result_but_an_outage_is_not():
 def fixed(version, **given):
     fix = {"release": f"payments-{version}", "version": version, "route": "Emergency", "createdAt": ago(1), **given}
     record = {"application": "payments", "release": fix["release"], "version": version, "at": ago(1), "fixes": [fix]}
-    return [environment(status={"fixes": [record]}), release(version, passage(version, 1))]
+    return [environment(status={"fixes": [record]}), release(version, deployment_record(version, 1))]
 
 
 @cases(

@@ -14,13 +14,13 @@ from tests.unit.operations.desk import (
     ago,
     cases,
     change,
+    deployment_record,
     edited,
     entry,
     environment,
     expect,
     irreversible,
     model,
-    passage,
     release,
     row,
     says,
@@ -100,7 +100,7 @@ HALF_EMPTY = environment(
     },
 )
 def test_how_helm_would_undo_a_deployment(target, made, is_first, strategy):
-    desk = Desk(target, made, release("1.0.0", passage("1.0.0", 2)))
+    desk = Desk(target, made, release("1.0.0", deployment_record("1.0.0", 2)))
     assert raising.is_first_deployment(model(made), model(target)) is is_first
     assert raising.strategy_of_helm(desk, model(made), model(target)) == strategy
     assert raising.possible_draft(desk, model(made), model(target)).get("rollbackPlan", {}).get("strategy") == strategy

@@ -268,8 +268,8 @@ LOSSES = change(
     },
 )
 def test_the_role_of_a_vote(given, vote, role):
-    _, decider, matter = sitting(**given)
-    expect(role, lambda: decider.check(matter, vote).role)
+    _, decider, to_decide = sitting(**given)
+    expect(role, lambda: decider.check(to_decide, vote).role)
 
 
 @cases(
@@ -282,8 +282,8 @@ def test_the_role_of_a_vote(given, vote, role):
     },
 )
 def test_the_role_of_a_confirmation(rights, index, role):
-    _, decider, matter = sitting(CONDITIONS, rights)
-    expect(role, lambda: decider.confirming_role(matter, None, index))
+    _, decider, to_decide = sitting(CONDITIONS, rights)
+    expect(role, lambda: decider.confirming_role(to_decide, None, index))
 
 
 def done(spec=None, **start):
@@ -333,8 +333,8 @@ DRIFTED = [environment(status={"drift": [drift()]})]
     },
 )
 def test_the_role_of_a_review(given, assessment, role):
-    desk, decider, matter = sitting(**{"rights": "review:cab", **given}, field="review")
-    expect(role, lambda: decider.check_review(matter, assessment).role)
+    desk, decider, to_decide = sitting(**{"rights": "review:cab", **given}, field="review")
+    expect(role, lambda: decider.check_review(to_decide, assessment).role)
     assert not desk.notes
 
 
@@ -343,14 +343,16 @@ def test_the_role_of_a_review(given, assessment, role):
     {"a setback": (done(finished=False), "closed as Failed"), "no impact": (UNASSESSED, "never assessed")},
 )
 def test_a_script_is_only_warned(subject, warning):
-    desk, decider, matter = sitting(subject, "review:cab", field="review")
-    assert decider.check_review(matter, FINE, is_script=True).role == "cab"
+    desk, decider, to_decide = sitting(subject, "review:cab", field="review")
+    assert decider.check_review(to_decide, FINE, is_script=True).role == "cab"
     assert warning in desk.notes
 
 
 def test_a_release_manager_signs_off_like_any_role():
-    _, decider, matter = sitting(promotion("2.0.0", 1, "AwaitingSignOff"), "sign-off:release-manager", field="signOffs")
-    assert decider.check(matter, Vote(YES, "release-manager")).role == "release-manager"
+    _, decider, to_decide = sitting(
+        promotion("2.0.0", 1, "AwaitingSignOff"), "sign-off:release-manager", field="signOffs"
+    )
+    assert decider.check(to_decide, Vote(YES, "release-manager")).role == "release-manager"
 
 
 @cases(
@@ -363,16 +365,16 @@ def test_a_release_manager_signs_off_like_any_role():
     },
 )
 def test_what_a_page_offers(given, vote, phrase):
-    _, decider, matter = sitting(**given)
-    assert says(decider.refusal(matter, vote), phrase)
+    _, decider, to_decide = sitting(**given)
+    assert says(decider.refusal(to_decide, vote), phrase)
 
 
 def test_a_decision_is_signed_and_bound_to_what_was_shown():
-    desk, decider, matter = sitting()
+    desk, decider, to_decide = sitting()
     for generation, digest in ((2, DIGEST), (3, OTHER)):
         with pytest.raises(CliError, match="plan has changed"):
-            decider.record(matter, generation, Vote(YES, "cab").fields(digest))
-    decider.record(matter, 3, Vote(YES, "cab", "fine").fields(DIGEST))
+            decider.record(to_decide, generation, Vote(YES, "cab").fields(digest))
+    decider.record(to_decide, 3, Vote(YES, "cab", "fine").fields(DIGEST))
     assert desk.stored("ChangeRequest", "chg")["status"]["approvals"] == [entry(comment="fine", groups=["staff"])]
 
 
@@ -387,5 +389,5 @@ def test_a_decision_is_signed_and_bound_to_what_was_shown():
     },
 )
 def test_only_an_entry_that_counts_is_a_repetition(status, generation, digest, repeats):
-    _, _, matter = sitting(change(**status))
-    assert decisions.is_repeated(matter, "alice", generation, Vote(YES, "cab").fields(digest)) is repeats
+    _, _, to_decide = sitting(change(**status))
+    assert decisions.is_repeated(to_decide, "alice", generation, Vote(YES, "cab").fields(digest)) is repeats

@@ -8,11 +8,11 @@ from tests.unit.operations.desk import (
     Desk,
     ago,
     cases,
+    deployment_record,
     drift,
     edited,
     environment,
     model,
-    passage,
     promotion,
     release,
     row,
@@ -96,7 +96,7 @@ def watched(state):
 
 
 def proof(**given):
-    return [passage("2.0.0", 9, "uat"), passage("2.0.0", 2, **given)]
+    return [deployment_record("2.0.0", 9, "uat"), deployment_record("2.0.0", 2, **given)]
 
 
 WAITING = promotion("2.0.0", 2, "AwaitingSignOff", deployedAt=ago(2), verifiedAt=ago(0))
@@ -104,7 +104,7 @@ PENDING = showing(configuration=[{"application": "payments", "state": "Pending"}
 
 
 @cases(
-    "own target passages reason",
+    "own target deployment_records reason",
     {
         "nothing has changed": (OWN, SHOWN, proof(), None),
         "without its release": (OWN, SHOWN, None, None),
@@ -148,8 +148,8 @@ PENDING = showing(configuration=[{"application": "payments", "state": "Pending"}
         "they do not concern a rollback": (edited(OWN, spec={"action": "Rollback"}), PENDING, None, None),
     },
 )
-def test_why_it_is_deployed_again(own, target, passages, reason):
-    made = passages and model(release("2.0.0", *passages))
+def test_why_it_is_deployed_again(own, target, deployment_records, reason):
+    made = deployment_records and model(release("2.0.0", *deployment_records))
     assert says(deployed.why_deploy_again(Desk(), model(own), "payments", model(target), made), reason)
 
 

@@ -16,11 +16,11 @@ from tests.unit.operations.desk import (
     ago,
     cases,
     change,
+    deployment_record,
     edited,
     environment,
     expect,
     in_root,
-    passage,
     promotion,
     release,
     says,
@@ -43,8 +43,8 @@ def names(objects):
     return " ".join(each.metadata.name.removeprefix("payments-").removesuffix("-production") for each in objects)
 
 
-def built(version, hours, *passages, **spec):
-    return edited(release(version, *passages, **spec), metadata={"creationTimestamp": ago(hours)})
+def built(version, hours, *deployment_records, **spec):
+    return edited(release(version, *deployment_records, **spec), metadata={"creationTimestamp": ago(hours)})
 
 
 def cards(version="7.0.0"):
@@ -78,7 +78,7 @@ def neighbors():
     return past.prune("cards-7.0.0", cards()).prune("", change("by-hand", spec=BY_HAND))
 
 
-LEFT = passage("1.0.0", 290, replacedAt=ago(200))
+LEFT = deployment_record("1.0.0", 290, replacedAt=ago(200))
 
 
 @cases(
@@ -86,11 +86,11 @@ LEFT = passage("1.0.0", 290, replacedAt=ago(200))
     {
         "until it was replaced": ([built("1.0.0", 300, LEFT)], "0.9.0 1.0.0 1.1.0"),
         "in its last environment": (
-            [built("1.0.0", 300, LEFT, passage("1.0.0", 290, "uat", replacedAt=ago(60)))],
+            [built("1.0.0", 300, LEFT, deployment_record("1.0.0", 290, "uat", replacedAt=ago(60)))],
             "0.9.0 1.0.0 1.1.0 1.2.0",
         ),
         "until now, if it still runs somewhere": (
-            [built("1.0.0", 300, LEFT, passage("1.0.0", 290, "uat"))],
+            [built("1.0.0", 300, LEFT, deployment_record("1.0.0", 290, "uat"))],
             "0.9.0 1.0.0 1.1.0 1.2.0",
         ),
         "or has failed somewhere": (
@@ -134,7 +134,11 @@ def test_a_failure_of_another_release_does_not_extend_its_time():
 def test_other_content_under_the_same_name_is_another_release():
     earlier = edited(release("1.0.0"), metadata={"uid": "earlier"}, status={"digest": "sha256:" + "e" * 64})
     past = Past().prune("payments-1.0.0", earlier, promotion("1.0.0", 250))
-    assert not sources(past, built("1.0.0", 300, passage("1.0.0", 290))).of_release("payments-1.0.0")[1].promotions
+    assert (
+        not sources(past, built("1.0.0", 300, deployment_record("1.0.0", 290)))
+        .of_release("payments-1.0.0")[1]
+        .promotions
+    )
 
 
 PRUNED = environment(status={"pruned": {"promotionsUntil": ago(200)}})
@@ -216,8 +220,8 @@ def test_a_change_comes_with_what_was_deployed_to_its_environments_or_under_any_
         promotion("4.0.0", 1, place="uat", change="other"),
     ]
     releases = [
-        release("0.8.0", passage("0.8.0", 99, "uat")),
-        release("0.9.0", passage("0.9.0", 99, "uat"), passage("0.9.0", 90)),
+        release("0.8.0", deployment_record("0.8.0", 99, "uat")),
+        release("0.9.0", deployment_record("0.9.0", 99, "uat"), deployment_record("0.9.0", 90)),
         *map(release, ("1.0.0", "2.0.0", "3.0.0")),
     ]
     odd = edited(promotion("5.0.0"), spec={"environmentRef": "production", "releaseRef": "payments"})

@@ -13,12 +13,12 @@ from tests.unit.operations.desk import (
     ago,
     cases,
     change,
+    deployment_record,
     edited,
     environment,
     expect,
     irreversible,
     model,
-    passage,
     promotion,
     release,
     row,
@@ -26,7 +26,7 @@ from tests.unit.operations.desk import (
 )
 
 NAME = "inc-7-payments-2.0.0-production"
-RUNS = [environment("production", row("1.0.0")), release("1.0.0", passage("1.0.0", 2)), release("2.0.0")]
+RUNS = [environment("production", row("1.0.0")), release("1.0.0", deployment_record("1.0.0", 2)), release("2.0.0")]
 PICKY = environment("uat", entry={"branches": ["release/*"]})
 BY_HELM = {"strategy": "HelmRollback"}
 

@@ -3,7 +3,7 @@
 from datetime import UTC, datetime
 
 from lockflight.operations.approvals import subjects as matters
-from lockflight.operations.approvals.subjects import APPROVALS, REVIEW, SIGN_OFFS, Matter
+from lockflight.operations.approvals.subjects import APPROVALS, REVIEW, SIGN_OFFS, ToDecide
 from lockflight.policy.history.outcome import Outcome, State
 from tests.unit.cli.fakes import DIGEST, OTHER
 from tests.unit.operations.desk import (
@@ -50,10 +50,10 @@ def to_ratify(phase="Review", **status):
     )
 
 
-def matter(subject, field=None, *environments):
+def to_decide(subject, field=None, *environments):
     field = field or (SIGN_OFFS if subject["kind"] == "Promotion" else APPROVALS)
     built = model(edited(release("2.0.0"), metadata=by("ann")))
-    return Matter(model(subject), field, built, [model(each) for each in environments])
+    return ToDecide(model(subject), field, built, [model(each) for each in environments])
 
 
 @cases(
@@ -85,7 +85,7 @@ def matter(subject, field=None, *environments):
     },
 )
 def test_each_list_has_its_own_plan_and_entries(subject, field, digest, deciders, uncounted_indexes):
-    found = matter(subject, field)
+    found = to_decide(subject, field)
     assert (found.digest, [each.by for each in found.entries]) == (digest, deciders)
     assert set(found.uncounted) == uncounted_indexes
 
@@ -108,7 +108,7 @@ def test_each_list_has_its_own_plan_and_entries(subject, field, digest, deciders
     },
 )
 def test_who_is_barred(subject, field, ratifies, barred):
-    found = matter(subject, field)
+    found = to_decide(subject, field)
     assert (found.is_ratification, set(found.barred)) == (ratifies, barred)
 
 
@@ -134,7 +134,7 @@ STRICT = environment(changeControl={"independence": "Function"})
     },
 )
 def test_where_developers_are_excluded(subject, field, environments, excludes):
-    assert matter(subject, field, *environments).excludes_developers is excludes
+    assert to_decide(subject, field, *environments).excludes_developers is excludes
 
 
 UAT = environment("uat", exit={"signOffs": [{"role": "business"}]})
@@ -179,7 +179,7 @@ TWO_ROLES = {"requiredApprovals": [{"role": "ops"}, *SECURITY], "missingApproval
     },
 )
 def test_which_roles_count(subject, field, environments, asked, others):
-    found = matter(subject, field, *environments)
+    found = to_decide(subject, field, *environments)
     assert (found.asked_roles, found.other_roles) == (asked, others)
 
 
@@ -197,17 +197,17 @@ def test_which_roles_count(subject, field, environments, asked, others):
     },
 )
 def test_which_own_decision_stands(entries, status, choice):
-    own = matter(change(approvals=entries, **status)).own_decision("alice")
+    own = to_decide(change(approvals=entries, **status)).own_decision("alice")
     assert (own and own.choice) == choice
 
 
 def test_the_last_entry_is_found_by_role():
-    found = matter(change(approvals=[entry(), entry(role="ops")]))
+    found = to_decide(change(approvals=[entry(), entry(role="ops")]))
     assert [found.last_index("alice", role) for role in ("cab", "ops", "security", None)] == [0, 1, None, 1]
 
 
 def test_a_review_is_no_decision_that_stands():
-    assert matter(change(review=[A_REVIEW]), REVIEW).own_decision("alice") is None
+    assert to_decide(change(review=[A_REVIEW]), REVIEW).own_decision("alice") is None
 
 
 @cases(
@@ -267,7 +267,7 @@ NO_WAY_BACK = [{"field": "spec.rollbackPlan", "message": "Helm cannot undo it"}]
     },
 )
 def test_which_choices_are_open(subject, field, open_choices):
-    found = matter(subject, field)
+    found = to_decide(subject, field)
     assert [each for each in ALL.split() if matters.why_closed(found, each) is None] == open_choices.split()
 
 
@@ -319,7 +319,7 @@ SILENT_PATTERN = edited(PATTERN, spec={"securityImpact": None})
     },
 )
 def test_what_the_api_server_would_refuse(subject, field, phrase):
-    assert says(matters.foreseen_refusal(matter(subject, field), "alice"), phrase)
+    assert says(matters.foreseen_refusal(to_decide(subject, field), "alice"), phrase)
 
 
 @cases(

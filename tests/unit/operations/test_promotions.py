@@ -15,12 +15,12 @@ from tests.unit.operations.desk import (
     Refused,
     cases,
     change,
+    deployment_record,
     drift,
     edited,
     environment,
     expect,
     model,
-    passage,
     plan,
     promotion,
     release,
@@ -33,14 +33,14 @@ NAME = "payments-2.0.0-production"
 EMPTY = [environment(), release("2.0.0")]
 RUNS = [
     environment("production", row("2.0.0")),
-    release("2.0.0", passage("2.0.0", 2)),
+    release("2.0.0", deployment_record("2.0.0", 2)),
     promotion("2.0.0", 2, change="chg"),
 ]
 DRIFTED = [*RUNS, environment("production", row("2.0.0"), status={"drift": [drift()]})]
 REPLACED = [
     *RUNS,
     environment("production", row("3.0.0", 1)),
-    release("3.0.0", passage("3.0.0", 1)),
+    release("3.0.0", deployment_record("3.0.0", 1)),
     promotion("3.0.0", 1),
 ]
 FOLLOWS = {"follows": {"change": "chg", "raisedBy": ["jo"]}}

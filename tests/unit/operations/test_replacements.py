@@ -10,10 +10,10 @@ from tests.unit.operations.desk import (
     calendar,
     cases,
     change,
+    deployment_record,
     edited,
     environment,
     expect,
-    passage,
     promotion,
     release,
     use,
@@ -107,7 +107,7 @@ APPROVE, TO_UAT, TO_PRODUCTION, PLAN = (
     {
         "everything": ([], [APPROVE, TO_UAT, TO_PRODUCTION, PLAN]),
         "not what it has passed": (
-            [edited(LATE, status={"environments": [passage("1.1.1", -60, "uat")]})],
+            [edited(LATE, status={"environments": [deployment_record("1.1.1", -60, "uat")]})],
             [APPROVE, TO_PRODUCTION, PLAN],
         ),
         "not what is promoted": ([promotion("1.1.1", place="uat")], [APPROVE, TO_PRODUCTION, PLAN]),

@@ -16,13 +16,13 @@ from tests.unit.operations.desk import (
     ago,
     cases,
     change,
+    deployment_record,
     edited,
     environment,
     expect,
     in_root,
     irreversible,
     model,
-    passage,
     plan,
     promotion,
     release,
@@ -37,7 +37,7 @@ BULK = f"{ROOT}/bulk"
 
 
 def ran(version, hours, **status):
-    return [release(version, passage(version, hours)), promotion(version, hours, **status)]
+    return [release(version, deployment_record(version, hours)), promotion(version, hours, **status)]
 
 
 def used(spec=None, name="chg", **status):
@@ -89,7 +89,7 @@ URGENT, NO_BULK = {"is_emergency": True}, {"hidden": [f"{ROOT}/ChangeRequest"]}
 BACK, UNCOVERED, UNINSTALLS = "Rollback 1.0.0 under chg", "Rollback 1.0.0 under None", "Remove 2.0.0 under chg"
 NOWHERE = Refused("nothing to go back to")
 OLD_COPY = environment("production", row("2.0.0"), status={"leftBehind": [row("1.0.0", 100, namespace="old")]})
-ADOPTED = release("1.0.0", passage("1.0.0", 100), adopts="production")
+ADOPTED = release("1.0.0", deployment_record("1.0.0", 100), adopts="production")
 RENAMED = edited(FIRST[1], spec={"chart": None, "components": [{"name": "web", "chart": FIRST[1]["spec"]["chart"]}]})
 PART = {
     "helmRelease": "payments-app",
@@ -244,7 +244,7 @@ def test_the_way_back(objects, options, expected):
         "except what a hotfix has displaced": (
             [
                 *FIRST,
-                release("2.0.0", passage("2.0.0", 2), type="Hotfix", basedOn={"name": "payments-1.0.0"}),
+                release("2.0.0", deployment_record("2.0.0", 2), type="Hotfix", basedOn={"name": "payments-1.0.0"}),
                 *ran("3.0.0", 50),
             ],
             ["3.0.0"],
@@ -268,7 +268,7 @@ def test_the_earlier_releases(objects, versions):
 
 
 NEVER, UNVERIFIED = Refused("no release of payments"), Refused("no verified release")
-TRIED = release("1.0.0", passage("1.0.0", 100, verifiedAt=None))
+TRIED = release("1.0.0", deployment_record("1.0.0", 100, verifiedAt=None))
 
 
 @cases(
@@ -302,7 +302,7 @@ TRIED = release("1.0.0", passage("1.0.0", 100, verifiedAt=None))
         "an unverified one without its promotion": ([*FIRST, TRIED], UNVERIFIED, None),
         "one that never began": ([*FIRST, release("1.0.0"), promotion("1.0.0")], NEVER, None),
         "one that ran elsewhere": (
-            [*FIRST, release("1.0.0", passage("1.0.0", 9, "uat")), promotion("1.0.0", 9, place="uat")],
+            [*FIRST, release("1.0.0", deployment_record("1.0.0", 9, "uat")), promotion("1.0.0", 9, place="uat")],
             NEVER,
             None,
         ),
@@ -434,7 +434,11 @@ def test_a_deployment_has_no_way_back_across_an_irreversible_failure():
 
 def test_the_expected_way_back_is_that_of_the_own_application():
     shared = row("1.0.0", application="cards", promotionUID="c")
-    objects = [*SECOND, environment("production", row("2.0.0"), shared), release("3.0.0", passage("3.0.0", 1))]
+    objects = [
+        *SECOND,
+        environment("production", row("2.0.0"), shared),
+        release("3.0.0", deployment_record("3.0.0", 1)),
+    ]
     desk, target, _ = at(objects)
     (reversal,) = rollbacks.expected_reversals(desk, model(release("4.0.0")), target)
     assert reversal.way.release.spec.version == "2.0.0"

@@ -12,8 +12,7 @@ from lockflight.api.release import Release
 from lockflight.cli.client import Identity
 from lockflight.insight.audit.chain_survey import ChainSurvey
 from lockflight.insight.audit.record_choice import everything
-from lockflight.operations.audit import pruned, retention, trail
-from lockflight.operations.audit import record_spool as shelf
+from lockflight.operations.audit import pruned, record_spool, retention, trail
 from lockflight.operations.common.errors import CliError, ForbiddenError, NotFoundError, TimedOutError, UnreachableError
 from lockflight.operations.releases import builds
 from lockflight.policy.audit.archive import record_line, record_path
@@ -274,14 +273,14 @@ def test_the_records_are_read_once_more_for_a_deployment_that_has_none() -> None
 
 
 def test_records_beyond_the_first_megabyte_are_read_from_a_file(monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr(shelf, "_PARSED_BYTES", 1000)
-    put = shelf.Shelf().put
+    monkeypatch.setattr(record_spool, "_PARSED_BYTES", 1000)
+    put = record_spool.RecordSpool().put
     first, _, last = map(put, OWN)
     assert first is OWN[0]
     assert not isinstance(last, AuditRecord)
     assert (last.spec.hash, last.spec.instant, last.dump()) == (OWN[2].spec.hash, at(3), OWN[2].dump())
-    assert (shelf.whole(first), shelf.whole(last)) == (OWN[0], OWN[2])
-    with pytest.raises(CliError, match=r"\(No space\): set TMPDIR"), shelf.using_temporary_files():
+    assert (record_spool.whole(first), record_spool.whole(last)) == (OWN[0], OWN[2])
+    with pytest.raises(CliError, match=r"\(No space\): set TMPDIR"), record_spool.using_temporary_files():
         raise OSError(28, "No space")
 
 
@@ -363,8 +362,8 @@ def test_a_release_is_brought_back_with_its_bases(archived: Any, existing: Any, 
 
 @pytest.mark.parametrize(("verified_at", "chosen"), [(ago(9), "older"), (None, "newer")])
 def test_of_several_with_one_name_the_last_verified_is_brought_back(verified_at: Any, chosen: str) -> None:
-    archive, passages = FakeArchive(), (was_in(), was_in("uat", verified_at=verified_at))
-    keep(archive, named(1), release=build(1, *passages, includes=["older"]))
+    archive, deployment_records = FakeArchive(), (was_in(), was_in("uat", verified_at=verified_at))
+    keep(archive, named(1), release=build(1, *deployment_records, includes=["older"]))
     for days in range(20, 26):
         keep(archive, named(1), release=build(1, days=days, includes=["newer" if days == 20 else "between"]))
     keep(archive, named(1), promotions=(ran(1),))

@@ -1,4 +1,4 @@
-"""Objects for gate tests: a snapshot in which every gate is open, and functions to change parts of it."""
+"""Objects for gate tests: an input in which every gate is open, and functions to change parts of it."""
 
 from collections.abc import Iterator, Mapping, Sequence
 from dataclasses import fields, replace
@@ -27,7 +27,7 @@ from lockflight.api.promotion import (
     Promotion,
     SignOff,
 )
-from lockflight.api.release import Passage, Release
+from lockflight.api.release import DeploymentRecord, Release
 from lockflight.api.releasecalendar import ReleaseCalendar
 from lockflight.policy.approvals.counting import Authority, Ballot
 from lockflight.policy.approvals.rights import ASSUMED_RIGHTS
@@ -110,7 +110,7 @@ FIVE = (
 )
 
 
-def passage(name: str = "uat", release: str = "payments-2.4.0", **given: Any) -> Passage:
+def deployment_record(name: str = "uat", release: str = "payments-2.4.0", **given: Any) -> DeploymentRecord:
     """A proof of passing: deployed two days ago, verified, signed off, and running since."""
     long_ago = NOW - hours(48)
     row: dict[str, Any] = {
@@ -124,13 +124,13 @@ def passage(name: str = "uat", release: str = "payments-2.4.0", **given: Any) ->
         "promotion_uid": f"uid-{release}-{name}",
         "images": (IMAGE,),
     }
-    return Passage(**{**row, **given})
+    return DeploymentRecord(**{**row, **given})
 
 
-def release(version: str = "2.4.0", *, passed: Sequence[Passage] | None = None, **spec: Any) -> Release:
+def release(version: str = "2.4.0", *, passed: Sequence[DeploymentRecord] | None = None, **spec: Any) -> Release:
     """A Release of one component that passed UAT, unless ``passed`` says otherwise."""
     name = f"payments-{version}"
-    rows = (passage("uat", name),) if passed is None else passed
+    rows = (deployment_record("uat", name),) if passed is None else passed
     metadata = meta(name, creator=spec.pop("creator", "ci-robot@example"))
     full = {
         "application": "payments",
@@ -379,7 +379,7 @@ def revision(number: int = 1, version: str = "2.3.1", **given: Any) -> Revision:
     return Revision(**{**values, **given})
 
 
-BEFORE = release("2.3.1", passed=(passage("production", "payments-2.3.1"),))
+BEFORE = release("2.3.1", passed=(deployment_record("production", "payments-2.3.1"),))
 """What ran in production before, verified."""
 
 
@@ -392,7 +392,7 @@ def asking(request: Request, made: Release | None = None, **given: Any) -> Parti
 
 
 def altered(s: PartialInput, **given: Any) -> PartialInput:
-    """The snapshot with other fields, also of its parts. ``promotion`` stands for its request."""
+    """The input with other fields, also of its parts. ``promotion`` stands for its request."""
     if "promotion" in given:
         given["request"] = Request.of(given.pop("promotion"))
     for name in ("objects", "observed", "settings"):
@@ -442,7 +442,7 @@ def world(**given: Any) -> PartialInput:
 
 
 def _deployed(s: PartialInput) -> Iterator[Release]:
-    """The running releases: those of the snapshot if it has them."""
+    """The running releases: those of the input if it has them."""
     known = {short_digest(r.status.digest): r for r in s.objects.releases_by_name.values() if r.status.digest}
     for row in {r.release_digest: r for r in s.observed.revisions if r.status is HelmStatus.DEPLOYED}.values():
         other = release("0.0.1")

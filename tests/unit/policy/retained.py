@@ -8,7 +8,7 @@ import pytest
 from lockflight.api.changerequest import ChangePhase, ChangeRequest
 from lockflight.api.environment import Environment, TargetStatus
 from lockflight.api.promotion import Phase, Promotion
-from lockflight.api.release import Passage, Release
+from lockflight.api.release import DeploymentRecord, Release
 from lockflight.api.standardchange import StandardChange
 from lockflight.policy.audit.retention.needs import Need
 from lockflight.policy.audit.retention.reasons import Stack
@@ -41,16 +41,20 @@ def with_meta[T: (Release, Promotion, ChangeRequest, Environment)](obj: T, **fie
     return obj.with_fields(metadata=obj.metadata.with_fields(**fields))
 
 
-def was_in(environment: str = "integration", days: float = LONG_AGO, **fields: Any) -> Passage:
-    """A passage that was never verified, and no longer runs."""
+def was_in(environment: str = "integration", days: float = LONG_AGO, **fields: Any) -> DeploymentRecord:
+    """A deployment record that was never verified, and no longer runs."""
     bare = {"verified_at": None, "signed_off_at": None, "running_since": None, "images": ()}
-    return builders.passage(environment, **{**bare, "deployed_at": ago(days), **fields})
+    return builders.deployment_record(environment, **{**bare, "deployed_at": ago(days), **fields})
 
 
 def build(
-    number: int, *passages: Passage, days: float = LONG_AGO, status: dict[str, Any] | None = None, **spec: Any
+    number: int,
+    *deployment_records: DeploymentRecord,
+    days: float = LONG_AGO,
+    status: dict[str, Any] | None = None,
+    **spec: Any,
 ) -> Release:
-    made = builders.release(f"{number}.0.0", passed=passages, **{"source": None, "creator": None, **spec})
+    made = builders.release(f"{number}.0.0", passed=deployment_records, **{"source": None, "creator": None, **spec})
     return with_meta(
         with_status(made, **{"digest": digest(str(number)), **(status or {})}), creation_timestamp=ago(days)
     )

@@ -80,11 +80,11 @@ def test_an_activity_without_applications_affects_the_whole_stack() -> None:
     made = exercise()
     assert made.spec.activity is not None
     around = asking(Request.of(promotion()))
-    found = policy.activity_snapshots(made, made.spec.activity, around, ["payments", "ledger", "payments"])
+    found = policy.activity_inputs(made, made.spec.activity, around, ["payments", "ledger", "payments"])
     assert [s.release.spec.application for s in found if s.release] == ["ledger", "payments"]
     named = exercise(activity=EXERCISE | {"applications": ["fx"]})
     assert named.spec.activity is not None
-    (only,) = policy.activity_snapshots(named, named.spec.activity, around, ["payments"])
+    (only,) = policy.activity_inputs(named, named.spec.activity, around, ["payments"])
     assert only.release is not None
     assert only.release.spec.application == "fx"
     assert only.objects.changes == (named,)

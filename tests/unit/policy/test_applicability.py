@@ -19,8 +19,8 @@ from tests.unit.policy.builders import (
     calendar,
     change,
     component,
+    deployment_record,
     environment,
-    passage,
     promotion,
     release,
     revision,
@@ -91,7 +91,7 @@ def asked(tier: Tier, action: str, change_type: str) -> PartialInput:
     name = "payments-2.3.1" if goes_back else "payments-2.4.0"
     wanted = release(
         name.removeprefix("payments-"),
-        passed=[passage("before", name), passage("here", name)],
+        passed=[deployment_record("before", name), deployment_record("here", name)],
         components=[component(), component("worker")],
     )
     brought = change(

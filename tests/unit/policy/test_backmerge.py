@@ -6,16 +6,16 @@ from typing import Any
 import pytest
 
 from lockflight.api import reasons
-from lockflight.api.release import BackMerge, Passage, Release
+from lockflight.api.release import BackMerge, DeploymentRecord, Release
 from lockflight.policy.releases.routes.hotfix import back_merge, back_merged_condition, count_hotfixes
-from tests.unit.policy.builders import NOW, calendar, hours, passage, release
+from tests.unit.policy.builders import NOW, calendar, deployment_record, hours, release
 
 RULE = {"hotfix": {"tiers": ["UAT", "Production"], "approvals": [{"role": "cab"}], "backMergeWithin": "72h"}}
-IN_PRODUCTION = passage("production", "payments-2.3.2")
+IN_PRODUCTION = deployment_record("production", "payments-2.3.2")
 SINCE = NOW - hours(48)
 
 
-def fix(*rows: Passage, known: BackMerge | None = None, **spec: Any) -> Release:
+def fix(*rows: DeploymentRecord, known: BackMerge | None = None, **spec: Any) -> Release:
     made = release("2.3.2", passed=rows or (IN_PRODUCTION,), type="Hotfix", basedOn={"name": "payments-2.3.1"}, **spec)
     return made.model_copy(update={"status": made.status.model_copy(update={"back_merge": known})})
 
@@ -30,9 +30,9 @@ def test_the_deadline_is_counted_from_the_deployment_to_production() -> None:
 
 
 def test_there_is_no_deadline_before_production() -> None:
-    assert judge(fix(passage("uat", "payments-2.3.2"))) is None
-    assert judge(fix(passage("production", "payments-2.3.2", verified_at=None, signed_off_at=None))) is None
-    assert judge(release("2.4.0", passed=(passage("production", "payments-2.4.0"),))) is None
+    assert judge(fix(deployment_record("uat", "payments-2.3.2"))) is None
+    assert judge(fix(deployment_record("production", "payments-2.3.2", verified_at=None, signed_off_at=None))) is None
+    assert judge(release("2.4.0", passed=(deployment_record("production", "payments-2.4.0"),))) is None
     assert back_merge(fix(), {"production": None}, {}) == BackMerge(since=SINCE)
 
 

@@ -14,8 +14,8 @@ from tests.unit.policy.builders import (
     IMAGE,
     OTHER_IMAGE,
     component,
+    deployment_record,
     digest,
-    passage,
     planned,
     release,
     revision,
@@ -23,7 +23,7 @@ from tests.unit.policy.builders import (
     world,
 )
 
-BASE = release("2.4.0", passed=(passage("uat", "payments-2.4.0"),))
+BASE = release("2.4.0", passed=(deployment_record("uat", "payments-2.4.0"),))
 
 
 def config(version: str = "2.4.0+cfg.1", based_on: str = "payments-2.4.0", **given: Any) -> Release:
@@ -32,9 +32,9 @@ def config(version: str = "2.4.0+cfg.1", based_on: str = "payments-2.4.0", **giv
 
 def entering(made: Release, *known: Release, **given: Any) -> PartialInput:
     """It enters the first environment, where nothing ran upstream."""
-    snapshot = world(release=made, releases_by_name={r.metadata.name: r for r in known}, **given)
-    assert snapshot.effective is not None
-    return replace(snapshot, effective=replace(snapshot.effective, promotes_from=()))
+    gate_input = world(release=made, releases_by_name={r.metadata.name: r for r in known}, **given)
+    assert gate_input.effective is not None
+    return replace(gate_input, effective=replace(gate_input.effective, promotes_from=()))
 
 
 @pytest.mark.parametrize(

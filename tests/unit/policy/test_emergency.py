@@ -29,13 +29,13 @@ from tests.unit.policy.builders import (
     approval,
     calendar,
     change,
+    deployment_record,
     digest,
     emergency,
     environment,
     freeze,
     hours,
     lenient,
-    passage,
     planned,
     promotion,
     release,
@@ -43,7 +43,7 @@ from tests.unit.policy.builders import (
     world,
 )
 
-SYSTEM_TEST = passage("system-test")
+SYSTEM_TEST = deployment_record("system-test")
 
 
 def stack(production: Environment) -> tuple[Environment, ...]:
@@ -99,7 +99,10 @@ def test_environments_accept_no_emergencies_by_default() -> None:
 
 
 SHUT: dict[str, tuple[dict[str, Any], str]] = {
-    Bypass.SOAK: ({"release": release(passed=(passage(longestSoak="1h", running_since=None),))}, reasons.SOAK),
+    Bypass.SOAK: (
+        {"release": release(passed=(deployment_record(longestSoak="1h", running_since=None),))},
+        reasons.SOAK,
+    ),
     Bypass.CHANGE_WINDOW: (
         {
             "calendar": calendar(
@@ -111,7 +114,7 @@ SHUT: dict[str, tuple[dict[str, Any], str]] = {
         reasons.CHANGE_WINDOW,
     ),
     Bypass.EVIDENCE: ({"release": release(evidence=[])}, reasons.EVIDENCE),
-    Bypass.SIGN_OFFS: ({"release": release(passed=(passage(signed_off_at=None),))}, reasons.ORDER),
+    Bypass.SIGN_OFFS: ({"release": release(passed=(deployment_record(signed_off_at=None),))}, reasons.ORDER),
     Bypass.ORDER: ({"release": release(passed=(SYSTEM_TEST,))}, reasons.ORDER),
 }
 
@@ -175,7 +178,7 @@ def test_before_its_approval_skipped_gates_wait_instead_of_denying() -> None:
         ({"deployer_has_access": False}, reasons.BINDING),
         ({"admission": None}, reasons.ADMISSION),
         ({"release": release(passed=())}, reasons.ORDER),
-        ({"release": release(passed=(passage("integration"),))}, reasons.ORDER),
+        ({"release": release(passed=(deployment_record("integration"),))}, reasons.ORDER),
     ],
 )
 def test_gates_for_content_and_people_are_never_skipped(given: Mapping[str, Any], gate: str) -> None:
@@ -185,7 +188,7 @@ def test_gates_for_content_and_people_are_never_skipped(given: Mapping[str, Any]
 
 
 def test_images_are_compared_with_the_environments_that_were_passed() -> None:
-    only_there = release(passed=(passage("system-test", images=(IMAGE,)),))
+    only_there = release(passed=(deployment_record("system-test", images=(IMAGE,)),))
     assert verdict(reasons.ARTIFACTS, at_work(release=only_there)).open
     found = verdict(reasons.ARTIFACTS, at_work(release=only_there, plan=planned(images=(OTHER_IMAGE,))))
     assert (found.outcome, found.reason) == (Outcome.DENIED, reasons.IMAGE_NOT_TESTED_UPSTREAM)
@@ -203,7 +206,7 @@ def test_debts_name_the_skipped_environment() -> None:
 
 
 def test_missing_upstream_sign_offs_become_debts() -> None:
-    unsigned = release(passed=(passage("system-test", signed_off_at=None),))
+    unsigned = release(passed=(deployment_record("system-test", signed_off_at=None),))
     found = verdict(reasons.ORDER, at_work(release=unsigned))
     assert [(owed.gate, owed.upstream) for owed in found.skipped_gates] == [
         ("Order", "uat"),
@@ -244,7 +247,7 @@ def test_only_the_freeze_decides_about_emergencies(spec: dict[str, Any], *, asks
 
 
 def test_an_emergency_cannot_deploy_a_rejected_release() -> None:
-    row = passage(signed_off_at=None, promotion_uid="uid-rejected")
+    row = deployment_record(signed_off_at=None, promotion_uid="uid-rejected")
     rejected = promotion("rejected", to="uat", phase=Phase.REJECTED, started=NOW - hours(5), deployed=NOW - hours(5))
     s = at_work(release=release(passed=(row, SYSTEM_TEST)), upstream_promotions=(rejected,))
     found = verdict(reasons.ORDER, s)
@@ -333,7 +336,7 @@ def test_access_ends_when_the_emergency_ends_or_is_held(state: dict[str, Any], g
 def test_where_any_upstream_is_enough_an_emergency_owes_only_the_shortest_way() -> None:
     control = lenient().spec.dump()["changeControl"]
     production = environment(changeControl=control, promotesFrom=["uat", "system-test"], require="Any")
-    unsigned = release(passed=(passage("system-test", signed_off_at=None),))
+    unsigned = release(passed=(deployment_record("system-test", signed_off_at=None),))
     found = verdict(reasons.ORDER, at_work(production, release=unsigned))
     assert (found.outcome, found.reason) == (Outcome.PASSED, reasons.BYPASSED)
     assert [(owed.gate, owed.upstream) for owed in found.skipped_gates] == [(Bypass.SIGN_OFFS, "system-test")]

@@ -21,10 +21,10 @@ from tests.unit.policy.builders import (
     approval,
     calendar,
     change,
+    deployment_record,
     environment,
     freeze,
     hours,
-    passage,
     release,
     revision,
     verdict,
@@ -116,7 +116,7 @@ def test_missing_upstream_promotions_are_assumed_and_soak() -> None:
 
 
 def test_a_release_that_no_longer_runs_upstream_soaks_again() -> None:
-    row = passage().model_copy(update={"running_since": None, "longest_soak": "1h"})
+    row = deployment_record().model_copy(update={"running_since": None, "longest_soak": "1h"})
     found = forecast_start(soaking(release=release(passed=(row,))), NOW)
     assert found.start == NOW + hours(72)
 

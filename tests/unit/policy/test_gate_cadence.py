@@ -12,7 +12,7 @@ from lockflight.api import reasons
 from lockflight.api.changerequest import ChangePhase
 from lockflight.api.environment import Environment
 from lockflight.api.promotion import Outcome
-from lockflight.api.release import EarlierPassage
+from lockflight.api.release import EarlierDeploymentRecord
 from lockflight.api.releasecalendar import ReleaseCalendar
 from lockflight.policy.calendar.boarding import assign_train
 from lockflight.policy.common.verdicts import Verdict
@@ -197,7 +197,7 @@ def test_a_covered_rollback_waits_for_no_train() -> None:
 @pytest.mark.parametrize(("action", "outcome"), [("Rollback", Outcome.PASSED), ("Deploy", Outcome.WAITING)])
 def test_a_release_that_was_brought_back_is_late_for_no_train_when_it_is_rolled_back_to(action, outcome) -> None:
     uids = {"environment_uid": "uid-production", "promotion_uid": "uid-pruned"}
-    proof = EarlierPassage(name="production", digest=BEFORE.status.digest, deployed_at=BEFORE_CUT_OFF, **uids)
+    proof = EarlierDeploymentRecord(name="production", digest=BEFORE.status.digest, deployed_at=BEFORE_CUT_OFF, **uids)
     brought_back = BEFORE.with_fields(
         metadata=BEFORE.metadata.with_fields(creation_timestamp=NEXT),
         status=BEFORE.status.with_fields(environments=(), trains=(), earlier_passages=(proof,)),

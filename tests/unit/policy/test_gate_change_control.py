@@ -20,11 +20,11 @@ from tests.unit.policy.builders import (
     altered,
     approval,
     change,
+    deployment_record,
     digest,
     environment,
     freeze,
     hours,
-    passage,
     planned,
     promotion,
     release,
@@ -322,7 +322,7 @@ def test_a_later_rollback_needs_its_own_change(given: dict[str, Any], why: str) 
 
 
 def test_a_change_only_covers_a_rollback_to_the_previous_release() -> None:
-    older = release("2.2.0", passed=(passage("production", "payments-2.2.0"),))
+    older = release("2.2.0", passed=(deployment_record("production", "payments-2.2.0"),))
     s = back_out_world()
     s = altered(
         s,
@@ -342,7 +342,7 @@ def test_a_change_only_covers_a_rollback_to_the_previous_release() -> None:
 
 
 def test_after_a_rollback_the_previous_change_covers_its_own() -> None:
-    oldest = release("2.2.0", passed=(passage("production", "payments-2.2.0"),))
+    oldest = release("2.2.0", passed=(deployment_record("production", "payments-2.2.0"),))
     earlier = promotion("early", release_name="payments-2.3.1", started=NOW - hours(5), verified=NOW - hours(5))
     s = back_out_world(
         promotion=promotion("back", release_name="payments-2.2.0", action="Rollback"),

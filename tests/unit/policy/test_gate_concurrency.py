@@ -18,8 +18,8 @@ from tests.unit.policy.builders import (
     NOW,
     PLAN_DIGEST,
     change,
+    deployment_record,
     hours,
-    passage,
     promotion,
     release,
     revision,
@@ -28,7 +28,9 @@ from tests.unit.policy.builders import (
 )
 
 READY = dict.fromkeys(GATES, Outcome.PASSED)
-NEWER = release("2.5.0", passed=(passage("uat", "payments-2.5.0"), passage("system-test", "payments-2.5.0")))
+NEWER = release(
+    "2.5.0", passed=(deployment_record("uat", "payments-2.5.0"), deployment_record("system-test", "payments-2.5.0"))
+)
 
 
 def decided(s: PartialInput) -> Decision:
@@ -141,7 +143,7 @@ def uat(**given: Any) -> PartialInput:
         **{
             "environment": FIVE[3],
             "promotion": promotion(to="uat"),
-            "release": release(passed=(passage("system-test"),)),
+            "release": release(passed=(deployment_record("system-test"),)),
             "changes": (),
             "revisions": (),
             "releases_by_name": {r.metadata.name: r for r in (BEFORE, release(), NEWER)},
@@ -220,5 +222,5 @@ def test_a_promotion_with_its_own_change_is_never_superseded() -> None:
 
 def test_a_rollback_is_not_superseded() -> None:
     back = promotion("back", to="uat", action="Rollback")
-    s = uat(promotion=back, other_promotions=(newer(),), release=release(passed=(passage("uat"),)))
+    s = uat(promotion=back, other_promotions=(newer(),), release=release(passed=(deployment_record("uat"),)))
     assert not isinstance(decided(s), Finish)

@@ -14,9 +14,9 @@ from tests.unit.policy.builders import (
     OTHER_IMAGE,
     change,
     component,
+    deployment_record,
     digest,
     environment,
-    passage,
     planned,
     promotion,
     release,
@@ -95,12 +95,12 @@ def test_an_untested_image_is_reported_with_its_component() -> None:
 def test_the_same_digest_with_another_tag_is_the_same_image() -> None:
     tagged = IMAGE.replace("@", ":2.4.0@")
     assert verdict(reasons.ARTIFACTS, world(plan=planned(images=(tagged,)))).open
-    assert verdict(reasons.ARTIFACTS, world(release=release(passed=(passage(images=(tagged,)),)))).open
+    assert verdict(reasons.ARTIFACTS, world(release=release(passed=(deployment_record(images=(tagged,)),)))).open
 
 
 def test_images_with_and_without_digest_differ() -> None:
     lenient = environment("uat", "SystemTest", promotesFrom=["integration"])
-    rows = (passage("integration", images=("registry.example/app:1.0" + DIGEST,)),)
+    rows = (deployment_record("integration", images=("registry.example/app:1.0" + DIGEST,)),)
     s = world(environment=lenient, release=release(passed=rows), plan=planned(images=("registry.example/app:1.0",)))
     assert verdict(reasons.ARTIFACTS, s).reason == reasons.IMAGE_NOT_TESTED_UPSTREAM
 
@@ -111,14 +111,14 @@ def test_an_environment_can_allow_its_own_images() -> None:
 
 
 def test_images_that_ran_upstream_unsigned_do_not_count() -> None:
-    rows = (passage("uat", signed_off_at=None),)
+    rows = (deployment_record("uat", signed_off_at=None),)
     found = verdict(reasons.ARTIFACTS, world(release=release(passed=rows)))
     assert (found.outcome, found.reason) == (Outcome.WAITING, reasons.UPSTREAM_NOT_PASSED)
 
 
 def test_images_that_ran_in_a_local_environment_only_do_not_count() -> None:
     where = environment(promotesFrom=["local", "uat"], require="Any")
-    rows = (passage("local", images=(OTHER_IMAGE,)), passage("uat"))
+    rows = (deployment_record("local", images=(OTHER_IMAGE,)), deployment_record("uat"))
     s = world(environment=where, release=release(passed=rows), plan=planned(images=(OTHER_IMAGE,)))
     assert verdict(reasons.ARTIFACTS, s).reason == reasons.IMAGE_NOT_TESTED_UPSTREAM
 
@@ -184,9 +184,11 @@ def test_a_release_on_hold_cannot_enter_further_environments() -> None:
 
 
 def test_a_release_on_hold_is_not_deployed_again_where_it_was_verified() -> None:
-    reached = release(hold={"reason": "x"}, passed=(passage("uat"), passage("production")))
+    reached = release(hold={"reason": "x"}, passed=(deployment_record("uat"), deployment_record("production")))
     assert not verdict(reasons.HOLD, world(release=reached)).open
-    failed = release(hold={"reason": "x"}, passed=(passage("uat"), passage("production", verified_at=None)))
+    failed = release(
+        hold={"reason": "x"}, passed=(deployment_record("uat"), deployment_record("production", verified_at=None))
+    )
     assert not verdict(reasons.HOLD, world(release=failed)).open
 
 

@@ -27,12 +27,12 @@ from tests.unit.policy.builders import (
     altered,
     approval,
     change,
+    deployment_record,
     emergency,
     environment,
     freeze,
     hours,
     lenient,
-    passage,
     promotion,
     release,
     revision,
@@ -357,7 +357,7 @@ def test_a_rollback_without_change_control_waits_for_a_freeze() -> None:
     s = world(
         environment=FIVE[3],
         promotion=promotion("back", to="uat", release_name="payments-2.3.1", action="Rollback"),
-        release=release("2.3.1", passed=(passage("uat", "payments-2.3.1"),)),
+        release=release("2.3.1", passed=(deployment_record("uat", "payments-2.3.1"),)),
         freezes=(freeze(environments={"tiers": ["UAT"]}),),
         changes=(change(environments=["uat"], phase=ChangePhase.REVIEW, used_by=(use("uid-x", environment="uat"),)),),
     )

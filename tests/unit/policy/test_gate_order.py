@@ -7,15 +7,15 @@ import pytest
 from lockflight.api import reasons
 from lockflight.api.environment import Environment
 from lockflight.api.promotion import Outcome, Phase
-from lockflight.api.release import Passage
+from lockflight.api.release import DeploymentRecord
 from lockflight.policy.promotions.gate_input import PartialInput
 from tests.unit.policy.builders import (
     FIVE,
     NOW,
+    deployment_record,
     digest,
     environment,
     hours,
-    passage,
     promotion,
     release,
     verdict,
@@ -25,7 +25,7 @@ from tests.unit.policy.builders import (
 OTHER_UAT = environment("client-uat", "UAT")
 
 
-def two_upstream(require: str, *rows: Passage, **spec: Any) -> PartialInput:
+def two_upstream(require: str, *rows: DeploymentRecord, **spec: Any) -> PartialInput:
     """Production behind two environments."""
     where = environment(promotesFrom=["uat", "client-uat"], require=require, **spec)
     stack = (*FIVE[:4], OTHER_UAT, where)
@@ -48,14 +48,14 @@ def test_a_release_that_passed_upstream_may_enter() -> None:
     ],
 )
 def test_a_release_that_has_not_passed_upstream_waits(row: dict[str, Any] | None, why: str) -> None:
-    rows = () if row is None else (passage("uat", **row),)
+    rows = () if row is None else (deployment_record("uat", **row),)
     found = verdict(reasons.ORDER, world(release=release(passed=rows)))
     assert (found.outcome, found.reason) == (Outcome.WAITING, reasons.UPSTREAM_NOT_PASSED)
     assert why in found.message
 
 
 def test_only_the_direct_upstream_environment_counts() -> None:
-    found = verdict(reasons.ORDER, world(release=release(passed=(passage("system-test"),))))
+    found = verdict(reasons.ORDER, world(release=release(passed=(deployment_record("system-test"),))))
     assert found.reason == reasons.UPSTREAM_NOT_PASSED
 
 
@@ -64,19 +64,19 @@ def test_a_proof_needs_the_uid_of_the_environment() -> None:
 
 
 def test_a_proof_stays_valid_after_a_newer_release() -> None:
-    gone = passage("uat", running_since=None, longest_soak="30h")
+    gone = deployment_record("uat", running_since=None, longest_soak="30h")
     assert verdict(reasons.ORDER, world(release=release(passed=(gone,)))).open
 
 
 def test_a_missing_upstream_environment_closes_the_gate() -> None:
     where = environment(promotesFrom=["staging"])
-    found = verdict(reasons.ORDER, world(environment=where, release=release(passed=(passage("staging"),))))
+    found = verdict(reasons.ORDER, world(environment=where, release=release(passed=(deployment_record("staging"),))))
     assert (found.outcome, found.reason) == (Outcome.WAITING, reasons.UPSTREAM_MISSING)
 
 
 def test_passing_a_local_environment_does_not_count() -> None:
     where = environment(promotesFrom=["local"])
-    found = verdict(reasons.ORDER, world(environment=where, release=release(passed=(passage("local"),))))
+    found = verdict(reasons.ORDER, world(environment=where, release=release(passed=(deployment_record("local"),))))
     assert (found.outcome, found.reason) == (Outcome.WAITING, reasons.UPSTREAM_IS_LOCAL)
 
 
@@ -92,17 +92,17 @@ def test_a_release_without_digest_waits() -> None:
 
 
 def test_require_all_needs_every_upstream_environment() -> None:
-    assert verdict(reasons.ORDER, two_upstream("All", passage("uat"))).reason == reasons.UPSTREAM_NOT_PASSED
-    assert verdict(reasons.ORDER, two_upstream("All", passage("uat"), passage("client-uat"))).open
+    assert verdict(reasons.ORDER, two_upstream("All", deployment_record("uat"))).reason == reasons.UPSTREAM_NOT_PASSED
+    assert verdict(reasons.ORDER, two_upstream("All", deployment_record("uat"), deployment_record("client-uat"))).open
 
 
 def test_require_any_needs_one_upstream_environment() -> None:
-    assert verdict(reasons.ORDER, two_upstream("Any", passage("client-uat"))).open
+    assert verdict(reasons.ORDER, two_upstream("Any", deployment_record("client-uat"))).open
     assert not verdict(reasons.ORDER, two_upstream("Any")).open
 
 
 def test_a_rejected_sign_off_upstream_is_final() -> None:
-    row = passage("uat", signed_off_at=None)
+    row = deployment_record("uat", signed_off_at=None)
     rejected = promotion("payments-2.4.0-uat", to="uat", phase=Phase.REJECTED, started=NOW - hours(3))
     s = world(release=release(passed=(row,)), upstream_promotions=(rejected,))
     found = verdict(reasons.ORDER, s)
@@ -111,11 +111,11 @@ def test_a_rejected_sign_off_upstream_is_final() -> None:
 
 def test_a_rollback_needs_a_release_verified_here() -> None:
     back = promotion(action="Rollback")
-    before = release(passed=(passage("production"),))
+    before = release(passed=(deployment_record("production"),))
     assert verdict(reasons.ORDER, world(promotion=back, release=before)).open
     found = verdict(reasons.ORDER, world(promotion=back))
     assert (found.outcome, found.reason) == (Outcome.DENIED, reasons.NEVER_VERIFIED_IN_ENVIRONMENT)
-    unverified = release(passed=(passage("production", verified_at=None),))
+    unverified = release(passed=(deployment_record("production", verified_at=None),))
     assert (
         verdict(reasons.ORDER, world(promotion=back, release=unverified)).reason
         == reasons.NEVER_VERIFIED_IN_ENVIRONMENT
@@ -123,7 +123,7 @@ def test_a_rollback_needs_a_release_verified_here() -> None:
 
 
 def soaking(where: Environment, **row: Any) -> PartialInput:
-    return world(environment=where, release=release(passed=(passage("uat", **row),)))
+    return world(environment=where, release=release(passed=(deployment_record("uat", **row),)))
 
 
 DAY = environment(soak="24h")
@@ -158,7 +158,7 @@ def test_a_release_soaks_only_while_it_runs() -> None:
 
 
 def test_require_all_needs_soak_time_in_every_upstream_environment() -> None:
-    rows = (passage("uat"), passage("client-uat", running_since=NOW - hours(2)))
+    rows = (deployment_record("uat"), deployment_record("client-uat", running_since=NOW - hours(2)))
     found = verdict(reasons.SOAK, two_upstream("All", *rows, soak="24h"))
     assert (found.reason, found.retry_at) == (reasons.SOAKING, NOW + hours(22))
     assert verdict(reasons.SOAK, two_upstream("Any", *rows, soak="24h")).open
@@ -166,7 +166,7 @@ def test_require_all_needs_soak_time_in_every_upstream_environment() -> None:
 
 def test_a_stay_in_a_local_environment_does_not_count_as_soak() -> None:
     where = environment(promotesFrom=["local", "uat"], require="Any", soak="24h")
-    rows = (passage("local"), passage("uat", running_since=NOW - hours(1)))
+    rows = (deployment_record("local"), deployment_record("uat", running_since=NOW - hours(1)))
     assert not verdict(reasons.SOAK, world(environment=where, release=release(passed=rows))).open
 
 

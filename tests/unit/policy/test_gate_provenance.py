@@ -17,7 +17,7 @@ from lockflight.policy.gates import evaluate_one
 from lockflight.policy.promotions.gate_input import PartialInput, with_observed
 from lockflight.policy.rules.effective import merge_baseline
 from lockflight.policy.supply_chain.artifacts import facts
-from lockflight.policy.supply_chain.artifacts.listing import image_artifact, original_names, snapshot_artifacts
+from lockflight.policy.supply_chain.artifacts.listing import image_artifact, original_names, planned_artifacts
 from lockflight.policy.supply_chain.artifacts.rules import requirements
 from lockflight.policy.supply_chain.trusted_signers import content_digest, fingerprint
 from tests.unit.policy.builders import (
@@ -26,9 +26,9 @@ from tests.unit.policy.builders import (
     OTHER_IMAGE,
     altered,
     component,
+    deployment_record,
     digest,
     environment,
-    passage,
     planned,
     release,
     world,
@@ -68,7 +68,7 @@ def from_commit(version: str = "2.4.0", commit: str = COMMIT, source: Mapping[st
     return release(version, source={"repository": REPOSITORY, "revision": commit, "branch": "main", **source}, **spec)
 
 
-def snapshot(
+def gate_input(
     *signatures: ArtifactSignature,
     rule: Mapping[str, Any] = {},
     entry: Mapping[str, Any] = {},
@@ -130,13 +130,13 @@ EVERYTHING = {"provenance": True, "sbom": True}
     ],
 )
 def test_each_statement_needs_a_signer_of_the_rule(signatures: list[ArtifactSignature], reason: str) -> None:
-    found = verdict(snapshot(*signatures, rule=EVERYTHING))
+    found = verdict(gate_input(*signatures, rule=EVERYTHING))
     assert (found.reason, found.outcome) == (reason, Outcome.PASSED if reason == "Passed" else Outcome.WAITING)
 
 
 def test_provenance_stands_in_for_the_signature_only_where_the_rule_says_so() -> None:
-    assert "the rule needs signature: false" in verdict(snapshot(built(), rule={"provenance": True})).message
-    assert result(snapshot(built(), rule={"provenance": True, "signature": False})) == OPEN
+    assert "the rule needs signature: false" in verdict(gate_input(built(), rule={"provenance": True})).message
+    assert result(gate_input(built(), rule={"provenance": True, "signature": False})) == OPEN
 
 
 @pytest.mark.parametrize(
@@ -150,14 +150,14 @@ def test_provenance_stands_in_for_the_signature_only_where_the_rule_says_so() ->
 )
 def test_the_limits_of_a_key_apply(limits: dict[str, Any], cause: str) -> None:
     rule, trust = {"signers": ["build"], "provenance": True}, {"keys": [key("build", **limits)]}
-    found = verdict(snapshot(signed(), built(), rule=rule, entry={"trust": trust}))
+    found = verdict(gate_input(signed(), built(), rule=rule, entry={"trust": trust}))
     assert cause in found.message
     assert found.open == (cause == "signed by build")
 
 
 def test_an_expired_key_does_not_count_beside_a_current_one() -> None:
     trust = {"keys": [key("build"), key("old", notAfter="2020-01-01T00:00:00Z")]}
-    s = snapshot(signed(by="old"), rule={"signers": ["build", "old"]}, entry={"trust": trust})
+    s = gate_input(signed(by="old"), rule={"signers": ["build", "old"]}, entry={"trust": trust})
     assert verdict(s).reason == reasons.SIGNATURE_MISSING
 
 
@@ -178,91 +178,93 @@ def test_an_expired_key_does_not_count_beside_a_current_one() -> None:
 def test_provenance_names_the_commit_and_the_certificate_decides(
     provenance: list[ArtifactSignature], expected: tuple[str, str]
 ) -> None:
-    assert result(snapshot(signed(), *provenance, rule={"provenance": True})) == expected
+    assert result(gate_input(signed(), *provenance, rule={"provenance": True})) == expected
 
 
 @pytest.mark.parametrize("source", [{"revision": ""}, {"revision": COMMIT[:12]}, {"repository": ""}])
 def test_a_release_has_to_name_its_repository_and_its_whole_commit(source: dict[str, str]) -> None:
-    s = snapshot(signed(), built(), rule={"provenance": True}, releases=[from_commit(source=source)])
+    s = gate_input(signed(), built(), rule={"provenance": True}, releases=[from_commit(source=source)])
     assert result(s) == DENIED
 
 
 def test_a_password_in_the_address_is_never_shown() -> None:
     address = "https://ci:hunter2@git.bank.example/bank/payments"
-    s = snapshot(signed(), built(EARLIER, address), rule={"provenance": True})
+    s = gate_input(signed(), built(EARLIER, address), rule={"provenance": True})
     assert "git.bank.example/bank/payments" in verdict(s).message
     assert "hunter2" not in verdict(s).message
 
 
 def test_nothing_is_denied_before_the_registry_was_asked_for_this_promotion() -> None:
-    s = snapshot(signed(), built(EARLIER), rule={"provenance": True})
+    s = gate_input(signed(), built(EARLIER), rule={"provenance": True})
     assert result(with_observed(s, unchecked_artifacts=frozenset({image_artifact(IMAGE)}))) == UNCHECKED
 
 
-def earlier(*passages: Any, version: str = "2.3.0", **spec: Any) -> Release:
-    return from_commit(version, EARLIER, passed=passages, **spec)
+def earlier(*deployment_records: Any, version: str = "2.3.0", **spec: Any) -> Release:
+    return from_commit(version, EARLIER, passed=deployment_records, **spec)
 
 
 @pytest.mark.parametrize(
     ("other", "expected"),
     [
-        (earlier(passage("production")), OPEN),
-        (earlier(passage("uat")), OPEN),
-        (from_commit("2.3.5", "3" * 40, passed=[passage("production", commits=(EARLIER,))]), OPEN),
+        (earlier(deployment_record("production")), OPEN),
+        (earlier(deployment_record("uat")), OPEN),
+        (from_commit("2.3.5", "3" * 40, passed=[deployment_record("production", commits=(EARLIER,))]), OPEN),
         (earlier(), UNCHECKED),
-        (earlier(passage("integration")), UNCHECKED),
-        (earlier(passage("uat", signed_off_at=None)), UNCHECKED),
-        (earlier(passage("uat", withdrawn="bob")), UNCHECKED),
-        (earlier(passage("uat"), hold={"reason": "malware"}), UNCHECKED),
-        (earlier(passage("uat"), source={"branch": "feature"}), UNCHECKED),
-        (earlier(passage("production", verified_at=None, signed_off_at=None)), UNCHECKED),
-        (earlier(passage("production", images=(OTHER_IMAGE,))), UNCHECKED),
-        (earlier(passage("production", environment_uid="deleted")), UNCHECKED),
-        (earlier(passage("production"), source={"repository": f"{REPOSITORY}-fork"}), DENIED),
-        (earlier(passage("uat"), version="2.5.0"), DENIED),
-        (from_commit("2.3.5", "3" * 40, passed=[passage("uat", commits=(EARLIER,))]), DENIED),
+        (earlier(deployment_record("integration")), UNCHECKED),
+        (earlier(deployment_record("uat", signed_off_at=None)), UNCHECKED),
+        (earlier(deployment_record("uat", withdrawn="bob")), UNCHECKED),
+        (earlier(deployment_record("uat"), hold={"reason": "malware"}), UNCHECKED),
+        (earlier(deployment_record("uat"), source={"branch": "feature"}), UNCHECKED),
+        (earlier(deployment_record("production", verified_at=None, signed_off_at=None)), UNCHECKED),
+        (earlier(deployment_record("production", images=(OTHER_IMAGE,))), UNCHECKED),
+        (earlier(deployment_record("production", environment_uid="deleted")), UNCHECKED),
+        (earlier(deployment_record("production"), source={"repository": f"{REPOSITORY}-fork"}), DENIED),
+        (earlier(deployment_record("uat"), version="2.5.0"), DENIED),
+        (from_commit("2.3.5", "3" * 40, passed=[deployment_record("uat", commits=(EARLIER,))]), DENIED),
     ],
 )
 def test_an_earlier_release_vouches_only_if_it_was_checked(other: Release, expected: tuple[str, str]) -> None:
     given = {"rule": {"provenance": True}, "entry": {"branches": ["main"]}, "releases": [from_commit(), other]}
-    assert result(snapshot(signed(), built(EARLIER), **given)) == expected
+    assert result(gate_input(signed(), built(EARLIER), **given)) == expected
 
 
 def test_a_config_release_has_the_commit_of_its_base() -> None:
     config = from_commit("2.4.0+cfg.1", EARLIER, type="Config", basedOn={"name": "payments-2.4.0"})
     rule = {"provenance": True}
-    assert result(snapshot(signed(), built(), rule=rule, releases=[config, from_commit()])) == OPEN
-    assert result(snapshot(signed(), built(EARLIER), rule=rule, releases=[config, from_commit()])) == DENIED
-    assert verdict(snapshot(signed(), built(EARLIER), rule=rule, releases=[config])).reason == reasons.BASE_MISSING
+    assert result(gate_input(signed(), built(), rule=rule, releases=[config, from_commit()])) == OPEN
+    assert result(gate_input(signed(), built(EARLIER), rule=rule, releases=[config, from_commit()])) == DENIED
+    assert verdict(gate_input(signed(), built(EARLIER), rule=rule, releases=[config])).reason == reasons.BASE_MISSING
 
 
 def test_a_hotfix_may_keep_an_image_of_its_base() -> None:
     hotfix = from_commit("2.3.1", type="Hotfix", basedOn={"name": "payments-2.3.0"})
-    s = snapshot(signed(), built(EARLIER), rule={"provenance": True}, releases=[hotfix, earlier(passage("production"))])
+    s = gate_input(
+        signed(), built(EARLIER), rule={"provenance": True}, releases=[hotfix, earlier(deployment_record("production"))]
+    )
     assert verdict(s).message.endswith(f"1 built from {EARLIER[:12]}, as in payments-2.3.0")
 
 
 def test_a_chart_in_a_chart_repository_is_denied() -> None:
     chart = {"repository": "https://charts.example", "name": "payments", "version": "2.4.0"}
-    s = snapshot(signed(), releases=[from_commit(components=[component(chart=chart)])])
+    s = gate_input(signed(), releases=[from_commit(components=[component(chart=chart)])])
     assert result(s) == (Outcome.DENIED, reasons.ARTIFACT_NOT_PINNED)
 
 
 @pytest.mark.parametrize("image", ["registry.example/payments:2.4.0", f"registry.example/x@y@{digest('image')}"])
 def test_an_image_without_a_digest_cannot_enter_even_if_it_is_local(image: str) -> None:
-    s = snapshot(signed(), entry={"images": {"local": [image]}})
+    s = gate_input(signed(), entry={"images": {"local": [image]}})
     assert result(altered(s, plan=planned(images=[IMAGE, image]))) == (Outcome.WAITING, reasons.ARTIFACT_NOT_PINNED)
 
 
 def test_a_copy_in_another_repository_needs_its_own_signatures() -> None:
-    s = altered(snapshot(signed()), plan=planned(images=[IMAGE.replace("/payments", "/copy")]))
+    s = altered(gate_input(signed()), plan=planned(images=[IMAGE.replace("/payments", "/copy")]))
     assert verdict(s).reason == reasons.SIGNATURES_NOT_READ
 
 
 def test_the_artifacts_of_all_clusters_are_listed_once() -> None:
-    s = snapshot()
+    s = gate_input()
     s = replace(s, other_clusters=(altered(s, plan=planned(images=[IMAGE, OTHER_IMAGE])), altered(s, plan=None)))
-    assert snapshot_artifacts(s) == (CHART, image_artifact(IMAGE), image_artifact(OTHER_IMAGE))
+    assert planned_artifacts(s) == (CHART, image_artifact(IMAGE), image_artifact(OTHER_IMAGE))
 
 
 # Baselines
@@ -285,19 +287,19 @@ ALL = [{"match": "*", "signers": ["build"]}]
     ],
 )
 def test_the_rules_of_a_baseline_apply_in_addition(baseline: dict[str, Any], own: dict[str, Any], reason: str) -> None:
-    assert verdict(snapshot(signed(), baseline=baseline, entry=own)).reason == reason
+    assert verdict(gate_input(signed(), baseline=baseline, entry=own)).reason == reason
 
 
 def test_a_stack_cannot_put_an_identity_of_its_own_under_the_name_of_the_baseline() -> None:
     rules = [CHART_RULE, {"match": "*", "signers": ["workflow"]}]
     own = {"identities": [{"name": "workflow", "root": "public", **IDENTITY, "subject": "mine"}]}
     entry = {"trust": {**TRUST, "sigstore": own}, "artifacts": None}
-    s = snapshot(signed(by="workflow", subject="mine"), baseline={"trust": TRUST, "artifacts": rules}, entry=entry)
+    s = gate_input(signed(by="workflow", subject="mine"), baseline={"trust": TRUST, "artifacts": rules}, entry=entry)
     assert verdict(s).reason == reasons.SIGNATURE_MISSING
 
 
 def test_too_many_rules_are_refused() -> None:
-    s = snapshot(baseline={"trust": TRUST, "artifacts": ALL * 31})
+    s = gate_input(baseline={"trust": TRUST, "artifacts": ALL * 31})
     assert "spec.entry.artifacts is 33 rules with those of the baseline: must be at most 32" in s.effective.problems
 
 
@@ -344,7 +346,7 @@ def test_a_pattern_matches_whole_parts_of_a_name_however_it_is_spelled(pattern: 
 @pytest.mark.parametrize("path", ["vendor/../charts/payments", "vendor/%2e%2e/charts/payments", "charts/Payments"])
 def test_a_chart_cannot_choose_its_rule_with_an_odd_path(path: str) -> None:
     chart = {"oci": f"oci://registry.example/{path}", "version": "2.4.0"}
-    s = snapshot(signed(), releases=[from_commit(components=[component(chart=chart)])])
+    s = gate_input(signed(), releases=[from_commit(components=[component(chart=chart)])])
     assert verdict(s).reason == reasons.NO_MATCHING_RULE
 
 

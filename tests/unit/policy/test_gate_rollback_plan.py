@@ -19,8 +19,8 @@ from tests.unit.policy.builders import (
     altered,
     change,
     component,
+    deployment_record,
     digest,
-    passage,
     planned,
     promotion,
     release,
@@ -122,7 +122,7 @@ def test_irreversible_releases_of_other_environments_do_not_count() -> None:
 
 
 def test_a_rollback_to_an_irreversible_release_is_possible() -> None:
-    before = release("2.3.1", passed=(passage("production", "payments-2.3.1"),), components=IRREVERSIBLE)
+    before = release("2.3.1", passed=(deployment_record("production", "payments-2.3.1"),), components=IRREVERSIBLE)
     s = back_out_world(release=before, releases_by_name={r.metadata.name: r for r in (before, release())})
     assert verdict(reasons.ROLLBACK_PLAN, s).open
 
@@ -158,14 +158,16 @@ def test_the_rollback_uses_the_newest_verified_revision(
 
 
 def test_a_verification_in_another_environment_does_not_count() -> None:
-    elsewhere = release("2.3.1", passed=(passage("uat", "payments-2.3.1"),))
+    elsewhere = release("2.3.1", passed=(deployment_record("uat", "payments-2.3.1"),))
     s = world(releases_by_name={"payments-2.3.1": elsewhere}, revisions=(revision(promotion_uid="uid-pruned"),))
     assert rollback_revisions(s) == {"payments-app": 0}
 
 
 @pytest.mark.parametrize("verified_everywhere", [True, False])
 def test_the_direct_way_back_passes_over_a_release_that_missed_a_cluster(verified_everywhere: bool) -> None:
-    between = release("2.3.5", passed=[passage("production", "payments-2.3.5")] if verified_everywhere else [])
+    between = release(
+        "2.3.5", passed=[deployment_record("production", "payments-2.3.5")] if verified_everywhere else []
+    )
     partial = promotion("payments-2.3.5-production", release_name="payments-2.3.5", started=NOW, verified=NOW)
     waves = (
         WaveStatus(cluster="east", state="Deployed", plan_digest=digest("east"), verified_at=NOW),

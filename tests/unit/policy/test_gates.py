@@ -15,7 +15,7 @@ from lockflight.policy.common.verdicts import NamedVerdict, Verdict
 from lockflight.policy.gates import GATES, evaluate_all
 from lockflight.policy.gates.start_decision import Start, decide
 from lockflight.policy.plans.model import PlanProblem
-from lockflight.policy.promotions.gate_input import PartialInput, once_per_snapshot
+from lockflight.policy.promotions.gate_input import PartialInput, once_per_input
 from tests.unit.policy.builders import (
     FIVE,
     NOW,
@@ -54,7 +54,7 @@ def test_all_gates_are_open_in_the_default_snapshot() -> None:
 def test_an_answer_is_kept_only_for_the_same_snapshot_and_the_same_arguments() -> None:
     asked = []
 
-    @once_per_snapshot
+    @once_per_input
     def question(s: PartialInput, hour: int, *, loud: bool = False) -> tuple[str, int, bool]:
         asked.append(hour)
         return s.stack, hour, loud
@@ -120,7 +120,7 @@ def test_messages_name_the_object_and_the_fix() -> None:
 
 
 @st.composite
-def snapshots(draw: st.DrawFn) -> PartialInput:
+def gate_inputs(draw: st.DrawFn) -> PartialInput:
     """The open world with any of its inputs taken away or broken."""
     s = world()
     for name, empty in EMPTY.items():
@@ -131,7 +131,7 @@ def snapshots(draw: st.DrawFn) -> PartialInput:
     return s
 
 
-@given(snapshots())
+@given(gate_inputs())
 def test_a_promotion_never_starts_with_a_closed_gate(s: PartialInput) -> None:
     verdicts = evaluate_all(s, NOW)
     decision = decide(s, verdicts, NOW)

@@ -7,7 +7,7 @@ import pytest
 
 from lockflight.api.environment import TargetStatus
 from lockflight.api.health import MAX_INTERRUPTIONS, Interruption, InterruptionCause
-from lockflight.api.release import Passage
+from lockflight.api.release import DeploymentRecord
 from lockflight.policy.history.soak_time import soak_ends_at, soaked_time
 from lockflight.policy.targets.drift.expected import ExpectedObject
 from lockflight.policy.targets.drift.facts import ref_of
@@ -271,9 +271,11 @@ def crashing(since, until=None):
 
 def test_time_that_is_lost_in_two_clusters_at_once_is_lost_once():
     interruptions = merge_interruptions([crashing(15, 30), crashing(-9, 5), crashing(10, 20), crashing(200, 300)])
-    passage = Passage(name="uat", digest=DIGEST, deployed_at=START, running_since=START, interruptions=interruptions)
-    end = soak_ends_at(passage, START, timedelta(hours=1))
-    assert (end, soaked_time(passage, end)) == (minute(85), timedelta(hours=1))
+    deployment_record = DeploymentRecord(
+        name="uat", digest=DIGEST, deployed_at=START, running_since=START, interruptions=interruptions
+    )
+    end = soak_ends_at(deployment_record, START, timedelta(hours=1))
+    assert (end, soaked_time(deployment_record, end)) == (minute(85), timedelta(hours=1))
 
 
 def test_too_many_interruptions_never_give_time_back():

@@ -5,11 +5,11 @@ from hypothesis import strategies as st
 
 from lockflight.api.promotion import Phase, Promotion
 from lockflight.api.release import Release
-from lockflight.policy.history.passed_environments import updated_passages
+from lockflight.policy.history.passed_environments import updated_deployment_records
 from lockflight.policy.promotions.automatic import higher_version_promoted, higher_version_was_deployed
 from lockflight.policy.releases.relevant_builds import ApplicationHistory
 from tests.exploring import examples
-from tests.unit.policy.builders import FIVE, NOW, hours, passage, promotion, release
+from tests.unit.policy.builders import FIVE, NOW, deployment_record, hours, promotion, release
 
 ENVIRONMENTS = {environment.metadata.name: environment for environment in FIVE}
 UIDS = {name: environment.metadata.uid for name, environment in ENVIRONMENTS.items()}
@@ -34,7 +34,7 @@ def attempt(number: int, version: str, environment: str, phase: Phase) -> Promot
 def decisions(own: Release, promotions: tuple[Promotion, ...], releases: tuple[Release, ...]) -> object:
     into = {name: [p for p in promotions if p.spec.environment_ref.name == name] for name in PLACES}
     return (
-        updated_passages(own.status.environments, own, promotions, ENVIRONMENTS, NOW),
+        updated_deployment_records(own.status.environments, own, promotions, ENVIRONMENTS, NOW),
         [higher_version_promoted(own, into[name], releases) for name in PLACES],
         [higher_version_was_deployed(own, name, UIDS, releases) for name in PLACES],
     )
@@ -50,7 +50,7 @@ def test_the_selection_decides_like_the_complete_history(
 ) -> None:
     promotions = tuple(attempt(number, *row) for number, row in enumerate(attempts))
     releases = tuple(
-        release(version, passed=[] if proof is None else [passage("uat", f"payments-{version}", **proof)])
+        release(version, passed=[] if proof is None else [deployment_record("uat", f"payments-{version}", **proof)])
         for version, proof in zip(VERSIONS, proofs, strict=True)
     )
     history = ApplicationHistory(reversed(promotions), {each.metadata.name: each for each in releases})

@@ -9,7 +9,7 @@ from lockflight.api import reasons
 from lockflight.api.promotion import Outcome
 from lockflight.policy.promotions.gate_input import PartialInput
 from lockflight.policy.rules.effective import merge_baseline
-from tests.unit.policy.builders import FIVE, ROOT, environment, passage, promotion, release, verdict, world
+from tests.unit.policy.builders import FIVE, ROOT, deployment_record, environment, promotion, release, verdict, world
 
 WHY = {"reason": "INC-77"}
 PRODUCTION = {"changeControl": {"normal": {"approvals": [{"role": "cab", "count": 2}]}}}
@@ -89,7 +89,7 @@ def test_passing_an_environment_before_it_was_retired_counts() -> None:
 
 
 def test_the_message_mentions_a_deleted_environment_of_the_same_name() -> None:
-    s = world(release=release(passed=(passage("uat", environment_uid="another"),)))
+    s = world(release=release(passed=(deployment_record("uat", environment_uid="another"),)))
     assert "an earlier uat, which was deleted" in verdict(reasons.ORDER, s).message
 
 

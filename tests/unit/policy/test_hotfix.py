@@ -13,7 +13,7 @@ from lockflight.api.common import condition
 from lockflight.api.environment import TargetStatus
 from lockflight.api.fixes import UndoneFix
 from lockflight.api.promotion import Outcome, Phase
-from lockflight.api.release import Passage, Release
+from lockflight.api.release import DeploymentRecord, Release
 from lockflight.policy.changes.lifecycle import asked_to_accept
 from lockflight.policy.gates import evaluate_all
 from lockflight.policy.promotions.gate_input import PartialInput
@@ -31,11 +31,11 @@ from tests.unit.policy.builders import (
     approval,
     calendar,
     change,
+    deployment_record,
     digest,
     environment,
     freeze,
     hours,
-    passage,
     promotion,
     release,
     revision,
@@ -45,12 +45,14 @@ from tests.unit.policy.builders import (
 
 SPARING = {"hotfix": {"tiers": ["UAT", "Production"], "approvals": [{"role": "cab"}]}}
 ROLES = {"hotfix": {"tiers": ["UAT", "Production"], "approvals": [{"role": "cab"}, {"role": "hotfix-board"}]}}
-BASE = release("2.3.1", passed=(passage("production", "payments-2.3.1"),))
-NEXT = release("2.4.0", passed=(passage("system-test", "payments-2.4.0"),))
+BASE = release("2.3.1", passed=(deployment_record("production", "payments-2.3.1"),))
+NEXT = release("2.4.0", passed=(deployment_record("system-test", "payments-2.4.0"),))
 DEFECT = {"defect": "PAY-12"}
 
 
-def made(version: str = "2.3.2", based_on: str = "payments-2.3.1", passed: tuple[Passage, ...] = ()) -> Release:
+def made(
+    version: str = "2.3.2", based_on: str = "payments-2.3.1", passed: tuple[DeploymentRecord, ...] = ()
+) -> Release:
     return release(version, passed=passed, type="Hotfix", basedOn={"name": based_on})
 
 
@@ -171,7 +173,7 @@ def test_a_hotfix_can_skip_the_tiers_that_the_calendar_lists() -> None:
 def test_listed_tiers_are_skipped() -> None:
     rule = {"hotfix": {**SPARING["hotfix"], "tiers": ["SystemTest", "UAT", "Production"]}}
     assert not verdict(reasons.ORDER, entering(calendar=calendar(**rule))).open
-    there = made(passed=(passage("system-test", "payments-2.3.2"),))
+    there = made(passed=(deployment_record("system-test", "payments-2.3.2"),))
     assert verdict(reasons.ORDER, entering(calendar=calendar(**rule), release=there)).open
 
 
@@ -179,7 +181,7 @@ def test_only_environments_upstream_can_be_skipped() -> None:
     """Integration is asked for where SystemTest alone is left out."""
     rule = {"hotfix": {**SPARING["hotfix"], "tiers": ["Integration", "UAT", "Production"]}}
     assert not verdict(reasons.ORDER, entering(calendar=calendar(**rule))).open
-    there = made(passed=(passage("integration", "payments-2.3.2"),))
+    there = made(passed=(deployment_record("integration", "payments-2.3.2"),))
     assert verdict(reasons.ORDER, entering(calendar=calendar(**rule), release=there)).open
 
 
@@ -191,24 +193,24 @@ def test_the_last_environment_before_production_is_never_skipped() -> None:
 
 
 def test_a_hotfix_enters_production_from_the_last_environment() -> None:
-    there = made(passed=(passage("uat", "payments-2.3.2"),))
+    there = made(passed=(deployment_record("uat", "payments-2.3.2"),))
     assert verdict(reasons.ORDER, entering("production", release=there)).open
 
 
 def test_a_hotfix_without_its_change_must_pass_every_environment() -> None:
     """The hotfix change is canceled and a plain one approved: it is a release that never was in SystemTest."""
-    there = made(passed=(passage("uat", "payments-2.3.2"),))
+    there = made(passed=(deployment_record("uat", "payments-2.3.2"),))
     plain = change("chg-8", release_name="payments-2.3.2")
     found = verdict(reasons.ORDER, entering("production", plain, release=there))
     assert (found.outcome, found.reason) == (Outcome.WAITING, reasons.UPSTREAM_NOT_PASSED)
     assert "has not been deployed to system-test yet" in found.message
     assert "not exempt as a hotfix: change chg-8 does not confirm it" in found.message
-    climbed = tuple(passage(name, "payments-2.3.2") for name in ("integration", "system-test", "uat"))
+    climbed = tuple(deployment_record(name, "payments-2.3.2") for name in ("integration", "system-test", "uat"))
     assert verdict(reasons.ORDER, entering("production", plain, release=made(passed=climbed))).open
 
 
 def test_the_calendar_of_production_decides_about_production() -> None:
-    there = made(passed=(passage("uat", "payments-2.3.2"),))
+    there = made(passed=(deployment_record("uat", "payments-2.3.2"),))
     rule = {"hotfix": {**SPARING["hotfix"], "tiers": ["SystemTest", "UAT", "Production"]}}
     assert not verdict(reasons.ORDER, entering("production", release=there, calendar=calendar(**rule))).open
 
@@ -225,13 +227,13 @@ def in_uat(**given: Any) -> PartialInput:
 
 def following(where: str, *changes: ChangeRequest, **given: Any) -> PartialInput:
     """The environment uses the calendar, and the hotfix passed all required environments."""
-    snapshot = entering(where, *changes, **given)
-    assert snapshot.effective is not None
-    spec = environment(where, snapshot.effective.spec.tier.value, calendarRef={"name": "four-weekly"}).spec
+    gate_input = entering(where, *changes, **given)
+    assert gate_input.effective is not None
+    spec = environment(where, gate_input.effective.spec.tier.value, calendarRef={"name": "four-weekly"}).spec
     wanted = {"calendar_ref": spec.calendar_ref}
     return replace(
-        snapshot,
-        effective=replace(snapshot.effective, spec=snapshot.effective.spec.model_copy(update=wanted)),
+        gate_input,
+        effective=replace(gate_input.effective, spec=gate_input.effective.spec.model_copy(update=wanted)),
     )
 
 
@@ -347,7 +349,7 @@ def test_a_running_version_without_a_release_closes_the_gate() -> None:
 
 
 def test_hotfix_approvals_are_needed_in_addition() -> None:
-    there = made(passed=(passage("uat", "payments-2.3.2"),))
+    there = made(passed=(deployment_record("uat", "payments-2.3.2"),))
     asked = entering("production", release=there, calendar=calendar(**ROLES))
     found = verdict(reasons.CHANGE_CONTROL, asked)
     assert (found.outcome, found.reason) == (Outcome.WAITING, reasons.APPROVALS_MISSING)
@@ -428,7 +430,7 @@ def test_only_a_confirmed_hotfix_skips_environments(
     """Compare with a simple implementation: all previous environments are passed, or belong to a tier that may be
     skipped.
     """
-    rows = tuple(passage(name, "payments-2.3.2") for name in been)
+    rows = tuple(deployment_record(name, "payments-2.3.2") for name in been)
     fix = release("2.3.2", passed=rows, type=kind, basedOn={"name": "payments-2.3.1"} if kind == "Hotfix" else None)
     rule = {"hotfix": {"tiers": sorted(tiers), "approvals": [{"role": "cab"}]}}
     plain = change("chg-8", release_name="payments-2.3.2")

@@ -9,7 +9,7 @@ from lockflight.api.promotion import Phase, Promotion
 from lockflight.policy.rules.effective import merge_baseline
 from lockflight.policy.rules.tightening import environment_dependents, lower_environments_not_passed
 from lockflight.policy.rules.upstream_environments import upstream_environments
-from tests.unit.policy.builders import FIVE, environment, passage, promotion, release
+from tests.unit.policy.builders import FIVE, deployment_record, environment, promotion, release
 
 LOCAL, INTEGRATION, SYSTEM_TEST, UAT, PRODUCTION = FIVE
 
@@ -81,7 +81,7 @@ def test_a_retired_environment_without_dependents_can_be_deleted() -> None:
 
 
 def test_lower_environments_that_a_release_did_not_pass_are_listed() -> None:
-    found = release(passed=(passage("integration"),))
+    found = release(passed=(deployment_record("integration"),))
     assert lower_environments_not_passed(found, ["production"], FIVE) == ("system-test", "uat")
     assert lower_environments_not_passed(found, ["uat"], FIVE) == ("system-test",)
     stack = (*FIVE[:3], environment("uat", "UAT", retired=True), PRODUCTION)

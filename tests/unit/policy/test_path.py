@@ -23,10 +23,10 @@ from tests.unit.policy.builders import (
     STACK,
     calendar,
     change,
+    deployment_record,
     environment,
     freeze,
     hours,
-    passage,
     promotion,
     release,
 )
@@ -64,7 +64,7 @@ def four(**production: Any) -> tuple[Any, ...]:
 
 
 def test_every_gate_is_evaluated_and_unchecked_input_is_listed() -> None:
-    rows = [passage(name) for name in ("integration", "system-test", "uat")]
+    rows = [deployment_record(name) for name in ("integration", "system-test", "uat")]
     gates = to_production(objects(releases=(release(passed=rows),), changes=(change(),))).stages[-1].gates
     assert tuple(row.gate for row in gates) == tuple(GATES)
     assert [row.gate for row in gates if "; not checked: " in row.verdict.message] == [
@@ -98,7 +98,11 @@ def test_each_stage_has_the_steps_of_the_gates_that_are_closed_there() -> None:
 
 
 def test_no_command_is_named_that_a_rejected_sign_off_would_refuse() -> None:
-    rows = [passage("integration"), passage("system-test"), passage("uat", signed_off_at=None)]
+    rows = [
+        deployment_record("integration"),
+        deployment_record("system-test"),
+        deployment_record("uat", signed_off_at=None),
+    ]
     rejected = promotion("payments-2.4.0-uat", to="uat", phase=Phase.REJECTED, started=NOW - hours(49))
     known = objects(environments=four(), releases=(release(passed=rows),), promotions=(rejected,))
     way = to_production(known).with_next_steps(known.next_steps(first(known)))
@@ -106,7 +110,7 @@ def test_no_command_is_named_that_a_rejected_sign_off_would_refuse() -> None:
 
 
 def test_passed_environments_are_not_repeated() -> None:
-    rows = [passage(name) for name in ("integration", "system-test", "uat")]
+    rows = [deployment_record(name) for name in ("integration", "system-test", "uat")]
     way = to_production(objects(environments=four(soak="72h"), releases=(release(passed=rows),)))
     assert [leg.passed is not None for leg in way.stages] == [True, True, True, False]
     assert way.start == NOW + DAY
@@ -122,7 +126,7 @@ def test_soak_time_starts_when_the_previous_stage_ends() -> None:
 
 
 def test_existing_changes_and_approvals_count() -> None:
-    rows = [passage(name) for name in ("integration", "system-test", "uat")]
+    rows = [deployment_record(name) for name in ("integration", "system-test", "uat")]
     known = objects(
         environments=four(), releases=(release(passed=rows),), changes=(change(rollbackPlan={"strategy": "Uninstall"}),)
     )
@@ -138,7 +142,7 @@ def test_existing_changes_and_approvals_count() -> None:
 def test_the_path_shows_trains_meetings_and_expiring_approvals() -> None:
     tuesday = {"name": "tuesday", "rrule": "FREQ=WEEKLY;BYDAY=TU", "at": "14:00", "submitBy": "-2bd 12:00"}
     where = four(calendarRef={"name": "four-weekly"})
-    rows = [passage(name) for name in ("integration", "system-test", "uat")]
+    rows = [deployment_record(name) for name in ("integration", "system-test", "uat")]
     made = release(passed=rows)
     late = made.model_copy(update={"metadata": made.metadata.model_copy(update={"creation_timestamp": NOW})})
     known = objects(environments=where, releases=(late,), calendars=(calendar(cab={"meetings": [tuesday]}),))
@@ -155,7 +159,7 @@ def test_the_path_ends_where_the_operator_refuses() -> None:
     said = GateStatus(name=reasons.ARTIFACTS, outcome=Outcome.DENIED, reason="ImageNotFromUpstream", message="no")
     waits = promotion(to="uat")
     waits = waits.model_copy(update={"status": waits.status.model_copy(update={"gates": (said,)})})
-    rows = [passage(name) for name in ("integration", "system-test")]
+    rows = [deployment_record(name) for name in ("integration", "system-test")]
     way = to_production(objects(environments=four(), releases=(release(passed=rows),), promotions=(waits,)))
     uat, production = way.stages[2:]
     assert uat.start is None
@@ -165,7 +169,7 @@ def test_the_path_ends_where_the_operator_refuses() -> None:
 
 
 def test_a_missing_sign_off_is_shown_with_its_role() -> None:
-    rows = [passage(name) for name in ("integration", "system-test")]
+    rows = [deployment_record(name) for name in ("integration", "system-test")]
     there = promotion(
         to="uat", phase=Phase.AWAITING_SIGN_OFF, started=NOW - DAY, deployed=NOW - DAY, verified=NOW - DAY
     )
@@ -182,7 +186,7 @@ def test_a_cycle_of_environments_ends_the_path() -> None:
 
 
 def test_gates_that_nobody_can_open_are_shown_for_a_future_time() -> None:
-    rows = [passage(name) for name in ("integration", "system-test", "uat")]
+    rows = [deployment_record(name) for name in ("integration", "system-test", "uat")]
     known = objects(environments=four(soak="72h"), releases=(release(passed=rows),), freezes=(freeze(),))
     way = to_production(known)
     asked = gates_at_time(known, first(known), "production", NOW + hours(1), way.stages[-1])
@@ -193,7 +197,7 @@ def test_gates_that_nobody_can_open_are_shown_for_a_future_time() -> None:
 
 
 def test_later_objects_do_not_count_for_a_past_time() -> None:
-    rows = [passage(name) for name in ("integration", "system-test", "uat")]
+    rows = [deployment_record(name) for name in ("integration", "system-test", "uat")]
     known = objects(
         environments=four(), releases=(release(passed=rows),), changes=(change(rollbackPlan={"strategy": "Uninstall"}),)
     )
@@ -211,7 +215,7 @@ def test_each_stage_starts_at_the_first_minute_with_open_gates(
     freezes: list[Any], soak: str, passed: int, changed: bool, minutes: int
 ) -> None:
     where = four(**({"soak": soak} if soak != "0s" else {}))
-    rows = [passage(e.metadata.name) for e in where[:passed]]
+    rows = [deployment_record(e.metadata.name) for e in where[:passed]]
     known = objects(
         environments=where,
         releases=(release(passed=rows),),

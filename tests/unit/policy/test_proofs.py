@@ -10,10 +10,10 @@ from hypothesis import strategies as st
 from lockflight.api.common import parse_duration
 from lockflight.api.environment import Environment
 from lockflight.api.promotion import Phase, Promotion, WaveStatus
-from lockflight.api.release import Passage, Release
+from lockflight.api.release import DeploymentRecord, Release
 from lockflight.policy.approvals.persons import BUILT_IN
 from lockflight.policy.common.object_names import promotion_name
-from lockflight.policy.history.passed_environments import updated_passages, withdrawn_results
+from lockflight.policy.history.passed_environments import updated_deployment_records, withdrawn_results
 from lockflight.policy.history.targets import target_statuses
 from lockflight.policy.promotions.automatic import automatic_promotions
 from lockflight.policy.rules.effective import merge_baseline
@@ -22,10 +22,10 @@ from tests.unit.policy.builders import (
     IMAGE,
     NOW,
     OTHER_IMAGE,
+    deployment_record,
     digest,
     environment,
     hours,
-    passage,
     promotion,
     release,
 )
@@ -58,13 +58,16 @@ def ran(
 
 
 def fold(
-    *promotions: Promotion, old: Sequence[Passage] = (), where: Environment | None = UAT, made: Release | None = None
-) -> tuple[Passage, ...]:
+    *promotions: Promotion,
+    old: Sequence[DeploymentRecord] = (),
+    where: Environment | None = UAT,
+    made: Release | None = None,
+) -> tuple[DeploymentRecord, ...]:
     environments = {where.metadata.name: where} if where else {}
-    return updated_passages(old, made or release(passed=()), promotions, environments, NOW)
+    return updated_deployment_records(old, made or release(passed=()), promotions, environments, NOW)
 
 
-def row(*promotions: Promotion, **given: Any) -> Passage:
+def row(*promotions: Promotion, **given: Any) -> DeploymentRecord:
     (only,) = fold(*promotions, **given)
     return only
 
@@ -205,7 +208,7 @@ steps = st.dictionaries(
 @given(steps)
 def test_updating_proofs_one_by_one_equals_updating_them_at_once(history_: dict[int, tuple[str, Phase]]) -> None:
     history = [ran(start, *history_[start], name=f"p{start}") for start in sorted(history_, reverse=True)]
-    rows: tuple[Passage, ...] = ()
+    rows: tuple[DeploymentRecord, ...] = ()
     for count in range(len(history) + 1):
         rows = fold(*history[:count], old=rows)
     at_once = fold(*history)
@@ -263,20 +266,23 @@ def wanted(
 
 def test_releases_are_promoted_automatically_below_uat() -> None:
     assert wanted(release(passed=())) == ["integration", "local"]
-    assert wanted(release(passed=(passage("integration"),))) == ["local", "system-test"]
-    assert wanted(release(passed=(passage("integration", signed_off_at=None),))) == ["local"]
-    assert wanted(release(passed=(passage("integration", environment_uid="old"),))) == ["integration", "local"]
-    assert wanted(release(passed=(passage("integration", digest=digest("x")),))) == ["integration", "local"]
-    assert "uat" not in wanted(release(passed=(passage("system-test"),)))
+    assert wanted(release(passed=(deployment_record("integration"),))) == ["local", "system-test"]
+    assert wanted(release(passed=(deployment_record("integration", signed_off_at=None),))) == ["local"]
+    assert wanted(release(passed=(deployment_record("integration", environment_uid="old"),))) == [
+        "integration",
+        "local",
+    ]
+    assert wanted(release(passed=(deployment_record("integration", digest=digest("x")),))) == ["integration", "local"]
+    assert "uat" not in wanted(release(passed=(deployment_record("system-test"),)))
 
 
 def test_a_release_is_not_promoted_again_after_its_promotion_was_pruned() -> None:
-    assert "integration" not in wanted(release(passed=(passage("integration"),)), promotions=())
+    assert "integration" not in wanted(release(passed=(deployment_record("integration"),)), promotions=())
 
 
 def test_passing_a_local_environment_triggers_no_promotion() -> None:
     stack = (FIVE[0], environment("integration", "Integration", promotesFrom=["local"]))
-    assert wanted(release(passed=(passage("local"),)), stack=stack) == []
+    assert wanted(release(passed=(deployment_record("local"),)), stack=stack) == []
 
 
 def test_one_upstream_environment_is_enough_with_require_any() -> None:
@@ -287,7 +293,7 @@ def test_one_upstream_environment_is_enough_with_require_any() -> None:
             environment("c", "SystemTest", promotesFrom=["integration", "b"], require=require),
         )
 
-    made = release(passed=(passage("b"),))
+    made = release(passed=(deployment_record("b"),))
     assert "c" in wanted(made, stack=stack("Any"))
     assert "c" not in wanted(made, stack=stack("All"))
     assert wanted(release(passed=()), stack=(environment("d", "Integration", promotesFrom=[], require="Any"),)) == ["d"]
@@ -336,7 +342,7 @@ def test_environments_on_hold_or_retired_get_no_automatic_promotion() -> None:
 
 
 def test_a_lower_version_is_not_promoted_after_a_higher_one_was_pruned_or_removed() -> None:
-    higher = release("2.5.0", passed=(passage("integration", OTHER),))
+    higher = release("2.5.0", passed=(deployment_record("integration", OTHER),))
     assert wanted(release(passed=()), releases=[higher]) == ["local"]
 
 
@@ -350,7 +356,7 @@ def test_each_release_is_tried_once_and_versions_only_increase(
 ) -> None:
     """Releases in any order, with any outcome of promotions and any allowed pruning."""
     stack = (environment("integration", "Integration"),)
-    proofs: dict[str, tuple[Passage, ...]] = {}
+    proofs: dict[str, tuple[DeploymentRecord, ...]] = {}
     there: list[Promotion] = []
     tried: list[str] = []
     for version, end, prune in steps:
@@ -360,7 +366,7 @@ def test_each_release_is_tried_once_and_versions_only_increase(
             tried.append(version)
             there.append(promotion(f"{name}-{len(tried)}", release_name=name, to="integration", phase=end))
             if end is Phase.SUCCEEDED:
-                proofs[version] = (passage("integration", name),)
+                proofs[version] = (deployment_record("integration", name),)
         if prune and there and there[0].status.phase is Phase.SUCCEEDED:
             # Its proof stays on the release.
             there.pop(0)
@@ -371,7 +377,7 @@ def test_each_release_is_tried_once_and_versions_only_increase(
 
 def test_a_withdrawal_is_reported_once_although_two_ways_lead_to_it() -> None:
     effective = {each.metadata.name: merge_baseline(each, None, FIVE) for each in FIVE}
-    proofs = {"system-test": passage("system-test", withdrawn="by sue")}
+    proofs = {"system-test": deployment_record("system-test", withdrawn="by sue")}
     found = withdrawn_results(release(), ["uat", "system-test"], effective, proofs, persons=BUILT_IN)
     assert [name for name, _ in found] == ["system-test"]
 

@@ -26,9 +26,9 @@ from tests.unit.policy.builders import (
     FIVE,
     NOW,
     altered,
+    deployment_record,
     digest,
     meta,
-    passage,
     promotion,
     release,
     revision,
@@ -232,7 +232,7 @@ UIDS = {name: f"uid-{name}" for name in TIERS}
 
 
 def test_releases_count_as_tested_together_in_either_order() -> None:
-    one = release(passed=(passage("uat", beside=(near(ledger()),)),))
+    one = release(passed=(deployment_record("uat", beside=(near(ledger()),)),))
     assert verified_together_in(one, ledger(), "production", TIERS, UIDS) == ("uat",)
     assert verified_together_in(ledger(), one, "production", TIERS, UIDS) == ("uat",)
 
@@ -249,7 +249,7 @@ def test_releases_count_as_tested_together_in_either_order() -> None:
     ],
 )
 def test_failed_promotions_do_not_prove_a_combination(given: dict[str, Any]) -> None:
-    proof = passage(given.pop("name", "uat"), **{"beside": (near(ledger()),), **given})
+    proof = deployment_record(given.pop("name", "uat"), **{"beside": (near(ledger()),), **given})
     assert verified_together_in(release(passed=(proof,)), ledger(), "production", TIERS, UIDS) == ()
 
 

@@ -44,7 +44,7 @@ def later(count: int = KEPT_PROMOTIONS) -> tuple[Promotion, ...]:
     return tuple(ended("2.0.0", f"later-{n}", at=NOW - timedelta(hours=n + 1)) for n in range(count))
 
 
-def shelf(
+def record_spool(
     *promotions: Promotion, changes: tuple[ChangeRequest, ...] = (), releases: Any = (OLD, NEW)
 ) -> FinishedObjects:
     return FinishedObjects(promotions, changes, {r.metadata.name: r for r in releases})
@@ -56,43 +56,45 @@ def leaving(found: FinishedObjects) -> set[str]:
 
 def test_old_promotions_are_deleted_with_their_change() -> None:
     first = ended("1.0.0", under="chg-1")
-    found = shelf(first, *later(), changes=(closed(used_by=[use(first.metadata.uid, at=LONG_AGO, finished=True)]),))
+    found = record_spool(
+        first, *later(), changes=(closed(used_by=[use(first.metadata.uid, at=LONG_AGO, finished=True)]),)
+    )
     assert leaving(found) == {"1.0.0-production", "chg-1"}
 
 
 @pytest.mark.parametrize("phase", [Phase.WAITING, Phase.ON_HOLD, Phase.DEPLOYING, Phase.VERIFYING, None])
 def test_open_promotions_are_kept(phase: Phase | None) -> None:
     waiting = promotion("waiting", release_name="payments-1.0.0", phase=phase, created=LONG_AGO)
-    assert leaving(shelf(waiting, *later())) == set()
+    assert leaving(record_spool(waiting, *later())) == set()
 
 
 def test_recent_promotions_are_kept() -> None:
-    assert leaving(shelf(ended("1.0.0", at=BEFORE + timedelta(seconds=1)), *later())) == set()
+    assert leaving(record_spool(ended("1.0.0", at=BEFORE + timedelta(seconds=1)), *later())) == set()
 
 
 def test_the_last_promotions_of_an_environment_are_kept() -> None:
-    assert leaving(shelf(ended("1.0.0"), *later(KEPT_PROMOTIONS - 1))) == set()
+    assert leaving(record_spool(ended("1.0.0"), *later(KEPT_PROMOTIONS - 1))) == set()
 
 
 def test_promotions_that_never_ran_do_not_count() -> None:
     refused = tuple(ended("2.0.0", f"refused-{n}", phase=Phase.REJECTED, at=NOW) for n in range(50))
-    assert leaving(shelf(ended("1.0.0"), *refused, ended("2.0.0", at=NOW))) == set()
+    assert leaving(record_spool(ended("1.0.0"), *refused, ended("2.0.0", at=NOW))) == set()
 
 
 @pytest.mark.parametrize("phase", [Phase.REJECTED, Phase.EXPIRED])
 def test_the_latest_promotion_is_kept(phase: Phase) -> None:
     refused = ended("2.0.0", phase=phase)
-    assert leaving(shelf(refused)) == set()
-    assert leaving(shelf(refused, releases=(OLD,))) == {"2.0.0-production"}
+    assert leaving(record_spool(refused)) == set()
+    assert leaving(record_spool(refused, releases=(OLD,))) == {"2.0.0-production"}
 
 
 def test_a_lower_version_does_not_replace_a_higher_one() -> None:
-    assert leaving(shelf(ended("2.0.0", phase=Phase.REJECTED), ended("1.0.0", at=NOW))) == set()
+    assert leaving(record_spool(ended("2.0.0", phase=Phase.REJECTED), ended("1.0.0", at=NOW))) == set()
 
 
 def test_promotions_are_counted_per_application_and_environment() -> None:
     elsewhere = tuple(ended("2.0.0", f"uat-{n}", at=NOW, to="uat") for n in range(KEPT_PROMOTIONS))
-    assert leaving(shelf(ended("1.0.0"), *elsewhere, ended("2.0.0", at=NOW))) == set()
+    assert leaving(record_spool(ended("1.0.0"), *elsewhere, ended("2.0.0", at=NOW))) == set()
 
 
 @pytest.mark.parametrize(
@@ -108,18 +110,18 @@ def test_promotions_are_counted_per_application_and_environment() -> None:
 def test_a_change_that_is_still_needed_is_kept_with_its_promotions(given: dict[str, Any]) -> None:
     first = ended("1.0.0", under="chg-1")
     named = closed(used_by=[use(first.metadata.uid, at=LONG_AGO, finished=True)], **given)
-    assert leaving(shelf(first, *later(), changes=(named,))) == set()
+    assert leaving(record_spool(first, *later(), changes=(named,))) == set()
 
 
 def test_a_change_is_kept_while_one_of_its_promotions_is() -> None:
-    assert leaving(shelf(ended("1.0.0", under="chg-1"), ended("2.0.0", at=NOW), changes=(closed(),))) == set()
+    assert leaving(record_spool(ended("1.0.0", under="chg-1"), ended("2.0.0", at=NOW), changes=(closed(),))) == set()
 
 
 def test_a_rejected_change_is_kept_if_it_would_be_drafted_again() -> None:
     rejected = closed(phase=ChangePhase.REJECTED)
-    assert leaving(shelf(changes=(rejected,))) == set()
-    assert leaving(shelf(ended("2.0.0", at=NOW), changes=(rejected,))) == {"chg-1"}
-    assert leaving(shelf(changes=(rejected,), releases=())) == {"chg-1"}
+    assert leaving(record_spool(changes=(rejected,))) == set()
+    assert leaving(record_spool(ended("2.0.0", at=NOW), changes=(rejected,))) == {"chg-1"}
+    assert leaving(record_spool(changes=(rejected,), releases=())) == {"chg-1"}
 
 
 @pytest.mark.parametrize(
@@ -135,8 +137,8 @@ def test_a_rejected_change_is_kept_if_it_would_be_drafted_again() -> None:
 def test_objects_synced_by_gitops_are_kept(where: str, key: str) -> None:
     first = ended("1.0.0")
     managed = first.model_copy(update={"metadata": first.metadata.model_copy(update={where: {key: "x"}})})
-    assert leaving(shelf(first, *later())) == {"1.0.0-production"}
-    assert leaving(replace(shelf(managed, *later()))) == set()
+    assert leaving(record_spool(first, *later())) == {"1.0.0-production"}
+    assert leaving(replace(record_spool(managed, *later()))) == set()
 
 
 def test_twice_the_history_takes_twice_the_work(monkeypatch: pytest.MonkeyPatch) -> None:
@@ -149,7 +151,7 @@ def test_twice_the_history_takes_twice_the_work(monkeypatch: pytest.MonkeyPatch)
     def work(count: int) -> int:
         versions = [f"1.0.{number}" for number in range(count)]
         changes = tuple(closed(f"chg-{each}", release_name=f"payments-{each}") for each in versions)
-        objects = shelf(*map(ended, versions), changes=changes, releases=list(map(release, versions)))
+        objects = record_spool(*map(ended, versions), changes=changes, releases=list(map(release, versions)))
         looks.clear()
         assert len(list(objects.prunable(BEFORE))) > count
         return len(looks)

@@ -46,9 +46,11 @@ def staying(*objects: object, revisions: int = 0) -> dict[int, Need]:
     return found
 
 
-def on_train(until: float, *passages: Any, number: int = 1, **fields: Any) -> Release:
+def on_train(until: float, *deployment_records: Any, number: int = 1, **fields: Any) -> Release:
     times = dict.fromkeys(("cut_off", "candidate", "production", "production_until"), ago(until))
-    return build(number, *passages, status={"trains": [{"calendar": "payments/a", "name": "t1", **times, **fields}]})
+    return build(
+        number, *deployment_records, status={"trains": [{"calendar": "payments/a", "name": "t1", **times, **fields}]}
+    )
 
 
 def fixes(application: str) -> Any:
@@ -63,8 +65,8 @@ def waived(*entries: dict[str, Any]) -> Release:
     )
 
 
-def irreversible(number: int, *passages: Any) -> Release:
-    return build(number, *passages, components=[component(reversible=False)])
+def irreversible(number: int, *deployment_records: Any) -> Release:
+    return build(number, *deployment_records, components=[component(reversible=False)])
 
 
 def later(count: int = KEPT_PROMOTIONS, to: str = "integration") -> list[object]:
@@ -249,8 +251,8 @@ def test_a_standard_change_stays_until_it_is_counted_as_a_success(expected: bool
     assert staying(*objects) == ({1: Need.STANDARD_CHANGE} if expected else {})
 
 
-def with_items(number: int, *passages: Any, item: int | None = None, **spec: Any) -> Release:
-    return build(number, *passages, scope=[{"id": f"PAY-{item or number}", "title": "work"}], **spec)
+def with_items(number: int, *deployment_records: Any, item: int | None = None, **spec: Any) -> Release:
+    return build(number, *deployment_records, scope=[{"id": f"PAY-{item or number}", "title": "work"}], **spec)
 
 
 WORK = [with_items(number) for number in (1, 2, 3, 4)]

@@ -11,7 +11,7 @@ from lockflight.api import reasons
 from lockflight.api.changerequest import DeclaredRisk, Observed
 from lockflight.api.common import RiskLevel, Tier
 from lockflight.api.promotion import Action, Outcome, Phase
-from lockflight.api.release import EarlierPassage
+from lockflight.api.release import EarlierDeploymentRecord
 from lockflight.api.replacing import ImmutableChange
 from lockflight.policy.changes.review import NOT_ASSESSED, owes_security_impact, stated_security_impact
 from lockflight.policy.changes.risk import (
@@ -29,9 +29,9 @@ from tests.unit.policy.builders import (
     FIVE,
     NOW,
     change,
+    deployment_record,
     environment,
     hours,
-    passage,
     planned,
     promotion,
     release,
@@ -152,7 +152,7 @@ def test_the_history_covers_ten_earlier_deployments() -> None:
 
 
 def test_a_rollback_in_a_lower_environment_counts_as_a_rehearsal() -> None:
-    made = release(passed=(passage("system-test"), passage("uat")))
+    made = release(passed=(deployment_record("system-test"), deployment_record("uat")))
     by_itself = ran("a", Phase.ROLLED_BACK, to="system-test")
     by_people = ran(
         "b", Phase.SUCCEEDED, to="uat", release_name="payments-2.3.1", action="Rollback", deployed=NOW - hours(1)
@@ -165,7 +165,8 @@ def test_a_rollback_in_a_lower_environment_counts_as_a_rehearsal() -> None:
     assert by_people.spec.action is Action.ROLLBACK
     assert rollback_rehearsals(made, [by_itself, by_people], TIERS, Tier.PRODUCTION) == ("system-test", "uat")
     proofs = tuple(
-        EarlierPassage(**each.model_dump(include=set(EarlierPassage.model_fields))) for each in made.status.environments
+        EarlierDeploymentRecord(**each.model_dump(include=set(EarlierDeploymentRecord.model_fields)))
+        for each in made.status.environments
     )
     brought_back = made.with_fields(status=made.status.with_fields(environments=(), earlier_passages=proofs))
     assert rollback_rehearsals(brought_back, [by_people], TIERS, Tier.PRODUCTION) == ("uat",)

@@ -32,13 +32,13 @@ def signature(*signers: Signer, **said: Any) -> TrustedSignature:
     return TrustedSignature(PAYLOAD_TYPE, payload, signers or (Signer("key ci"),))
 
 
-def snapshot(found: Signature | None, where: Any = SIGNED) -> PartialInput:
+def gate_input(found: Signature | None, where: Any = SIGNED) -> PartialInput:
     signatures: Mapping[str, Signature] = {"{}": found} if found else {}
     return world(environment=where, release=attested(word(attestation="{}")), signatures=signatures)
 
 
 def judged(found: Signature | None, where: Any = SIGNED) -> Verdict:
-    return verdict(reasons.EVIDENCE, snapshot(found, where))
+    return verdict(reasons.EVIDENCE, gate_input(found, where))
 
 
 def test_evidence_that_could_not_be_checked_is_not_called_unsigned() -> None:
@@ -119,7 +119,7 @@ def _chart(name: str) -> dict[str, str]:
 
 def test_the_gate_closes_when_the_signing_key_expires() -> None:
     end = NOW + timedelta(hours=1)
-    s = snapshot(signature(Signer("key ci", None, end)))
+    s = gate_input(signature(Signer("key ci", None, end)))
     open_now = verdict(reasons.EVIDENCE, s)
     assert (open_now.open, open_now.retry_at) == (True, end)
     assert verdict(reasons.EVIDENCE, s, end).reason == reasons.EVIDENCE_UNSIGNED

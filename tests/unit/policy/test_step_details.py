@@ -14,7 +14,7 @@ from lockflight.policy.approvals.persons import BUILT_IN
 from lockflight.policy.common.steps import step
 from lockflight.policy.common.verdicts import waiting
 from lockflight.policy.gates import soak
-from lockflight.policy.releases.routes.automatic import Follower
+from lockflight.policy.releases.routes.automatic import ReleaseInStack
 from lockflight.policy.rules.effective import merge_baseline
 from lockflight.policy.steps.deadlines import deadlines_of
 from lockflight.policy.steps.destinations import destinations_of
@@ -28,10 +28,10 @@ from tests.unit.policy.builders import (
     STACK,
     calendar,
     change,
+    deployment_record,
     emergency,
     environment,
     hours,
-    passage,
     promotion,
     release,
     use,
@@ -66,8 +66,8 @@ class Objects:
     def siblings(self, _release):
         return (self.subject,)
 
-    def follower(self, _release=None):
-        return Follower(self.subject, self.environments(), self.promotions, self.changes)
+    def in_stack(self, _release=None):
+        return ReleaseInStack(self.subject, self.environments(), self.promotions, self.changes)
 
     def planned(self, _release, name, action=Action.DEPLOY):
         given = {"release": self.subject, "changes": self.changes, "upstream_promotions": self.promotions}
@@ -77,7 +77,7 @@ class Objects:
 
     def entering(self, action=Action.DEPLOY):
         inputs = self.planned(self.subject, "production", action)
-        return list(steps_to_enter(inputs, self.follower(), "production", NOW))
+        return list(steps_to_enter(inputs, self.in_stack(), "production", NOW))
 
 
 def during(start, end):
@@ -87,8 +87,8 @@ def during(start, end):
 
 @pytest.mark.parametrize(("verified_at", "expected"), [(None, ["production"]), (NOW, [])])
 def test_a_release_is_headed_for_production_until_it_is_verified_there(verified_at, expected):
-    deployed = release(passed=[passage("production", verified_at=verified_at)])
-    assert destinations_of(Objects(deployed).follower()) == expected
+    deployed = release(passed=[deployment_record("production", verified_at=verified_at)])
+    assert destinations_of(Objects(deployed).in_stack()) == expected
 
 
 def test_the_deadline_is_the_start_of_a_schedule_and_after_that_shortly_before_its_end():
@@ -121,7 +121,7 @@ def test_only_the_change_that_was_rejected_on_the_way_is_to_be_canceled(used_by,
 
 @pytest.mark.parametrize("is_automatic", [True, False])
 def test_a_rollback_that_the_hold_of_its_release_stops_begins_with_that_hold(is_automatic):
-    held = release(hold=STOP, passed=[passage("production")])
+    held = release(hold=STOP, passed=[deployment_record("production")])
     objects = Objects(held, (change(),), stages=stack(environment(routes={"automatic": is_automatic})))
     assert [each.action for each in objects.entering(Action.ROLLBACK)] == [StepAction.UNHOLD, StepAction.PROMOTE]
 

@@ -81,7 +81,7 @@ def release(
     **spec: Any,
 ) -> Manifest:
     """A release with its work items. ``passed`` says how many days ago it passed an environment."""
-    passages = [
+    deployment_records = [
         {"name": name, "environmentUID": f"uid-{stack}-{name}", "digest": digest(f"{application}-{version}"),
          "deployedAt": at(-ago), "verifiedAt": at(-ago), "signedOffAt": at(-ago), "runningSince": at(-ago)}
         for name, ago in passed.items()
@@ -100,7 +100,7 @@ def release(
             "source": {"revision": "4f0c2ab", "branch": "main", "tag": f"v{version}", "authors": ["jo"]},
             **spec,
         },
-        {"digest": digest(f"{application}-{version}"), "trains": list(trains), "environments": passages},
+        {"digest": digest(f"{application}-{version}"), "trains": list(trains), "environments": deployment_records},
         creationTimestamp=at(-days),
         annotations={"lockflight.dev/creator": "robot-ci"},
     )

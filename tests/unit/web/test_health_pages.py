@@ -27,8 +27,10 @@ async def words(browser, path):
 async def test_crashes_are_on_the_board_the_pipeline_the_promotion_and_the_sign_off(api, opened):
     report(api, "Crashing", replicas=2, restarts=9, lastCrash=CRASH)
     release = api.get("Release", "payments", "payments-2.4.1")
-    passage = {"name": "uat", "digest": release["status"]["digest"], "deployedAt": at(-1)}
-    release["status"]["environments"] = [{**passage, "interruptions": [{"cause": "Crashing", "since": at(-0.1)}]}]
+    deployment_record = {"name": "uat", "digest": release["status"]["digest"], "deployedAt": at(-1)}
+    release["status"]["environments"] = [
+        {**deployment_record, "interruptions": [{"cause": "Crashing", "since": at(-0.1)}]}
+    ]
     api.put(release)
     browser = await opened("carol")
     assert "Keeps crashing, 0/2 ready" in await words(browser, "/")

@@ -23,10 +23,10 @@ from tests.unit.policy.builders import (
     PLAN_DIGEST,
     ROOT,
     STACK,
+    deployment_record,
     digest,
     environment,
     meta,
-    passage,
     promotion,
     release,
     revision,
@@ -223,10 +223,10 @@ async def test_a_copy_that_was_left_behind_is_named_as_long_as_it_may_exist(addr
     assert (condition(written, "LeftBehind") is not None) is is_named
 
 
-WITHDRAWN = passage("integration", withdrawn="a mistake")
+WITHDRAWN = deployment_record("integration", withdrawn="a mistake")
 UPSTREAM = {
     "the sign-off was withdrawn": (WITHDRAWN, {}, True),
-    "it stands": (passage("integration"), {}, False),
+    "it stands": (deployment_record("integration"), {}, False),
     "that of other contents": (WITHDRAWN.with_fields(digest=digest("other")), {}, False),
     "that in a former environment of the name": (WITHDRAWN.with_fields(environment_uid="uid-former"), {}, False),
     "that in an environment that is gone": (WITHDRAWN.with_fields(name="gone"), {}, False),

@@ -22,7 +22,7 @@ from lockflight.workflow.plans.kept_digest import with_kept_digest
 from lockflight.workflow.plans.planning import check_values_size, planned_removal
 from lockflight.workflow.plans.rendering import Source, comparable_objects, read_examples, redact
 from lockflight.workflow.plans.rollback import plan_rollback
-from tests.unit.policy.builders import NOW, STACK, digest, environment, passage, promotion, world
+from tests.unit.policy.builders import NOW, STACK, deployment_record, digest, environment, promotion, world
 from tests.unit.workflow.target import (
     NAMESPACE,
     PRODUCTION,
@@ -299,7 +299,7 @@ def test_a_removal_of_something_that_does_not_run_has_no_plan() -> None:
 
 async def from_history(target: Target, release: Any) -> Any:
     """The plan of a rollback to a release whose first promotion was verified."""
-    verified = with_status(release, environments=(passage("production", digest=release.status.digest),))
+    verified = with_status(release, environments=(deployment_record("production", digest=release.status.digest),))
     s = world(release=verified, revisions=target.revisions, promotion=promotion("back", action=Action.ROLLBACK))
     return await plan_rollback(target.deps, order_of_promotion(s), verified, PRODUCTION, effective(), secrets=True)
 

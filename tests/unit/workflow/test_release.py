@@ -10,7 +10,7 @@ from lockflight.api.auditrecord import AuditAction
 from lockflight.api.changerequest import ChangePhase
 from lockflight.api.common import Tier
 from lockflight.api.promotion import Phase, Promotion
-from lockflight.api.release import BackMerge, BulkChangeUse, EarlierPassage, ReleaseStatus
+from lockflight.api.release import BackMerge, BulkChangeUse, EarlierDeploymentRecord, ReleaseStatus
 from lockflight.api.release_record import PrunedVersion
 from lockflight.api.reviews import SourceReading, SourceRequest
 from lockflight.api.routes import RouteStatus
@@ -32,10 +32,10 @@ from tests.unit.policy.builders import (
     calendar,
     change,
     component,
+    deployment_record,
     digest,
     environment,
     hours,
-    passage,
     promotion,
     use,
 )
@@ -213,7 +213,7 @@ async def test_content_whose_record_cannot_be_read_never_becomes_ready():
 
 async def test_a_pruned_release_that_returns_gets_no_digest_without_its_proofs_from_the_archive():
     hub = ArchivedHub()
-    objects = ArchivedObjects(release=pinned(passed=[passage("uat")]))
+    objects = ArchivedObjects(release=pinned(passed=[deployment_record("uat")]))
     version = PrunedVersion(application="payments", version="2.4.0", digest=RELEASE.status.digest, tier=Tier.UAT)
     await hub.deps.documents.keep_pruned(STACK, "payments-2.4.0", content := archived_file(objects), NOW)
     leaving = Leaving("payments-2.4.0", objects, version)
@@ -258,19 +258,21 @@ def deployment(subject, to="production"):
 
 
 async def test_a_release_shows_what_it_has_passed_and_is_in_use_while_it_runs():
-    subject = pinned(passed=[passage("production", signed_off_at=None, running_since=None)])
+    subject = pinned(passed=[deployment_record("production", signed_off_at=None, running_since=None)])
     deps = holding(running(UAT, subject), PRODUCTION, deployment(subject, "uat"))
     status, _ = await reconciled(deps, subject)
     assert (status.passed, status.in_use) == ("uat", True)
 
 
 async def test_a_release_is_no_longer_in_use_once_another_one_has_replaced_it():
-    subject = pinned(passed=[passage("uat")])
+    subject = pinned(passed=[deployment_record("uat")])
     status, _ = await reconciled(holding(running(UAT, NEXT), NEXT, deployment(NEXT, "uat")), subject)
     assert (status.passed, status.in_use) == ("uat", False)
 
 
-BEFORE = EarlierPassage(**passage("production").model_dump(include=set(EarlierPassage.model_fields)))
+BEFORE = EarlierDeploymentRecord(
+    **deployment_record("production").model_dump(include=set(EarlierDeploymentRecord.model_fields))
+)
 
 
 @pytest.mark.parametrize(
@@ -329,7 +331,7 @@ async def test_a_release_is_looked_at_again_at_the_first_of_its_deadlines():
 
 @pytest.mark.parametrize(("name", "is_owed"), [("production", True), ("uat", False), ("local", False)])
 async def test_a_hotfix_owes_its_back_merge_from_production_on(name, is_owed):
-    subject = pinned("2.3.2", [passage(name)], type="Hotfix", basedOn={"name": "payments-2.3.1"})
+    subject = pinned("2.3.2", [deployment_record(name)], type="Hotfix", basedOn={"name": "payments-2.3.1"})
     status, _ = await reconciled(holding(PRODUCTION, UAT, environment("local", "Local"), OLD), subject)
     assert (status.back_merge is not None, said(status, reasons.BACK_MERGED) is not None) == (is_owed, is_owed)
 
@@ -384,8 +386,8 @@ ROUTED = environment(promotesFrom=[], routes={"automatic": True})
 async def test_a_release_follows_its_open_changes_where_the_rules_say_so(target, changes, followed):
     deps = holding(target, *changes)
     await reconciled(deps, RELEASE)
-    follower = module._follower(deps, stored(deps, RELEASE), effective_of(deps), ())
-    assert [each.metadata.name for each in follower.changes] == followed
+    in_stack = module._in_stack(deps, stored(deps, RELEASE), effective_of(deps), ())
+    assert [each.metadata.name for each in in_stack.changes] == followed
 
 
 async def test_a_promotion_that_follows_a_change_names_it():
@@ -409,4 +411,4 @@ async def test_no_promotion_follows_a_change_into_an_environment_that_only_some_
 @pytest.mark.parametrize(("hours_ago", "expected"), [(1, "uat (removed)"), (72, "uat")])
 def test_a_removal_before_its_last_deployment_is_not_shown_as_the_fate_of_a_release(hours_ago, expected):
     removal = promotion(to="uat", action="Remove", phase=Phase.SUCCEEDED, finished=ago(hours_ago))
-    assert module._name_with_outcome(passage(deployed_at=ago(48), running_since=None), [removal]) == expected
+    assert module._name_with_outcome(deployment_record(deployed_at=ago(48), running_since=None), [removal]) == expected

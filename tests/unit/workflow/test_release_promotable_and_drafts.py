@@ -22,8 +22,8 @@ from tests.unit.policy.builders import (
     calendar,
     change,
     component,
+    deployment_record,
     environment,
-    passage,
     promotion,
 )
 from tests.unit.policy.tables.cases import ago, controlled, with_metadata, with_spec, with_status
@@ -72,21 +72,21 @@ async def promotable(deps, subject=YOUNG, promotions=()):
         pytest.param(with_spec(YOUNG, adopts="production"), [STRICT], [], None, id="an adoption"),
         pytest.param(
             YOUNG,
-            [AUTOMATIC, pinned("2.5.0", [passage("integration")])],
+            [AUTOMATIC, pinned("2.5.0", [deployment_record("integration")])],
             [],
             ("False", reasons.LOWER_VERSION),
             id="an automatic environment has a higher version",
         ),
         pytest.param(
             YOUNG,
-            [with_spec(AUTOMATIC, auto_promote=False), pinned("2.5.0", [passage("integration")])],
+            [with_spec(AUTOMATIC, auto_promote=False), pinned("2.5.0", [deployment_record("integration")])],
             [],
             ("True", reasons.NO_OBSTACLES),
             id="another one has",
         ),
         pytest.param(
             YOUNG,
-            [AUTOMATIC, STRICT, pinned("2.5.0", [passage("integration")])],
+            [AUTOMATIC, STRICT, pinned("2.5.0", [deployment_record("integration")])],
             [],
             ("False", reasons.OBSTACLES_FOUND),
             id="obstacles come first",
@@ -131,7 +131,7 @@ async def test_only_an_unusable_chart_is_planned_again_without_a_change(error, i
 
 
 LACKS = Obstacle(environments=("production",), gate=reasons.VERSION, message="lacks the fix")
-CANDIDATE = with_status(pinned(passed=[passage("uat")]), trains=(assign_train(RELEASE, calendar(), NOW).row,))
+CANDIDATE = with_status(pinned(passed=[deployment_record("uat")]), trains=(assign_train(RELEASE, calendar(), NOW).row,))
 
 
 @pytest.mark.parametrize(
@@ -179,9 +179,9 @@ async def test_a_new_process_keeps_the_condition_until_the_rules_change():
     ("passed", "is_looked_up"),
     [
         ([], True),
-        ([passage("uat")], True),
-        ([passage("production", signed_off_at=None)], True),
-        ([passage("uat"), passage("production")], False),
+        ([deployment_record("uat")], True),
+        ([deployment_record("production", signed_off_at=None)], True),
+        ([deployment_record("uat"), deployment_record("production")], False),
     ],
 )
 async def test_signatures_are_looked_up_early_for_environments_that_the_release_has_not_passed(passed, is_looked_up):
@@ -242,7 +242,7 @@ PLACE = assign_train(RELEASE, calendar(), NOW).row
 
 @pytest.mark.parametrize(("passed", "is_candidate"), [("uat", True), ("production", False)])
 def test_a_candidate_is_looked_at_again_when_another_release_is_promoted(passed, is_candidate):
-    subject = with_status(pinned(passed=[passage(passed)]), trains=(PLACE,))
+    subject = with_status(pinned(passed=[deployment_record(passed)]), trains=(PLACE,))
     deps, hotfix = holding(UAT, FOLLOWS, NEXT, subject), promotion(release_name="payments-2.5.0")
     environments = effective_of(deps)
     with deps.store.tracking_reads(key_of(subject)):
@@ -272,7 +272,7 @@ async def drafted(deps, subject=RELEASE):
 
 @pytest.mark.parametrize(("runs", "strategy"), [(False, "Uninstall"), (True, "HelmRollback")])
 async def test_a_change_is_drafted_once_for_a_promotion_that_needs_one(runs, strategy):
-    before = pinned("2.3.1", [passage("production")])
+    before = pinned("2.3.1", [deployment_record("production")])
     deps = holding(DRAFTS, environment("local", "Local"), before, RELEASE, WAITING)
     if runs:
         install(deps)
@@ -333,7 +333,7 @@ async def approve_pattern(deps, pattern):
     ],
 )
 async def test_a_draft_is_a_standard_change_if_an_approved_pattern_covers_it(objects, pattern):
-    deps = holding(ACCEPTS, pinned("2.3.1", [passage("production")]), SAME_CHART, WAITING)
+    deps = holding(ACCEPTS, pinned("2.3.1", [deployment_record("production")]), SAME_CHART, WAITING)
     install(deps)
     for name, application in (("c-fits", "payments"), ("a-other", "cards"), ("b-fits", "payments")):
         await approve_pattern(deps, standard(name, applications=[application], **FITS))
@@ -348,7 +348,7 @@ async def test_a_draft_is_a_standard_change_if_an_approved_pattern_covers_it(obj
 )
 async def test_a_draft_is_only_a_standard_change_if_the_pattern_covers_every_cluster(eu, us, kind):
     target = with_spec(ACCEPTS, target=REGIONS.spec.target)
-    deps = holding(target, *(pinned(each, [passage("production")]) for each in (eu, us)), SAME_CHART, WAITING)
+    deps = holding(target, *(pinned(each, [deployment_record("production")]) for each in (eu, us)), SAME_CHART, WAITING)
     install(deps, eu, "eu/payments-production")
     install(deps, us, "us/payments-production")
     await approve_pattern(deps, standard(**FITS))

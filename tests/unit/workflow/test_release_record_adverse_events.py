@@ -13,7 +13,7 @@ from lockflight.api.promotion import Phase
 from lockflight.api.release_record import PrunedVersion
 from lockflight.policy.audit.retention.archived import ArchivedObjects, archived_file, pruned_record
 from lockflight.policy.audit.retention.plan import Leaving
-from lockflight.policy.releases.lasting_record import passages_of_pruned
+from lockflight.policy.releases.lasting_record import deployment_records_of_pruned
 from lockflight.policy.supply_chain.trusted_signers import content_digest
 from lockflight.ports.errors import UnreachableError
 from lockflight.workflow.audit import release_record
@@ -76,11 +76,15 @@ async def test_a_release_that_is_created_again_gets_its_proof_from_the_trail(lat
     hub = ArchivedHub(UAT, place("production"))
     await record(hub, 9)
     await record(hub, 8, **later)
-    (passage,) = await release_record.earlier_passages(hub.deps, ONE)
-    assert (passage.name, passage.promotion_uid, passage.images) == ("uat", proof, (IMAGE,))
+    (deployment_record,) = await release_record.earlier_passages(hub.deps, ONE)
+    assert (deployment_record.name, deployment_record.promotion_uid, deployment_record.images) == (
+        "uat",
+        proof,
+        (IMAGE,),
+    )
     hub.cluster.delete("AuditRecord", ROOT, "payments-0000000001")
-    (passage,) = await release_record.earlier_passages(hub.deps, ONE)
-    assert passage.images == (() if proof == "9" else (IMAGE,))
+    (deployment_record,) = await release_record.earlier_passages(hub.deps, ONE)
+    assert deployment_record.images == (() if proof == "9" else (IMAGE,))
 
 
 @pytest.mark.parametrize(
@@ -98,8 +102,8 @@ async def test_a_version_is_used_once_it_was_deployed_to_uat(expected: bool, obj
 
 async def after_pruning(*, has_release: bool = True) -> ArchivedHub:
     """Release 1 was verified in UAT, and only deployed to production."""
-    passages = was_in("uat", verified_at=ago(9), digest=digest("1")), was_in("production", digest=digest("1"))
-    hub, release = ArchivedHub(), build(1, *passages)
+    deployment_records = was_in("uat", verified_at=ago(9), digest=digest("1")), was_in("production", digest=digest("1"))
+    hub, release = ArchivedHub(), build(1, *deployment_records)
     objects = ArchivedObjects(release=release if has_release else None, promotions=(ran(1),))
     await hub.deps.documents.keep_pruned(STACK, named(1), content := archived_file(objects), NOW)
     version = PrunedVersion(application="payments", version="1.0.0", digest=digest("1"), tier=Tier.UAT)
@@ -183,5 +187,7 @@ async def test_a_rejection_speaks_against_other_changes_than_its_own() -> None:
 def test_a_release_that_is_pruned_a_second_time_hands_on_the_proofs_that_it_was_brought_back_with() -> None:
     first = build(1, *(was_in(name, verified_at=ago(90), digest=digest("1")) for name in ("uat", "production")))
     again = was_in("uat", verified_at=ago(9), digest=digest("1"))
-    proofs = passages_of_pruned(build(1, again, status={"earlier_passages": passages_of_pruned(first)}))
+    proofs = deployment_records_of_pruned(
+        build(1, again, status={"earlier_passages": deployment_records_of_pruned(first)})
+    )
     assert {each.name: each.verified_at for each in proofs} == {"uat": ago(9), "production": ago(90)}

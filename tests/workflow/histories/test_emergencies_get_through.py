@@ -137,8 +137,8 @@ async def test_what_the_next_train_requires_does_not_stop_an_emergency_in_system
     await company.promote(fix, "system-test")
     await company.advance(minutes=5)
     assert await runs(company, "production") == "1.0.1"
-    passages = {each["name"]: each for each in (await company.status("Release", fix))["environments"]}
-    assert passages["system-test"]["warnings"] == [
+    deployment_records = {each["name"]: each for each in (await company.status("Release", fix))["environments"]}
+    assert deployment_records["system-test"]["warnings"] == [
         "web-1.0.0 requires payments >=1.1, but runs beside 1.0.1 in system-test"
     ]
 

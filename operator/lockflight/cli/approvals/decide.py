@@ -46,7 +46,7 @@ from lockflight.insight.rules.rule import describe_settings, describe_versions
 from lockflight.operations.approvals.decisions import Decider, Vote, change_of, conditions_to_confirm, require_valid
 from lockflight.operations.approvals.delegations import overlapping_delegations
 from lockflight.operations.approvals.rejections import rejections_to_accept, roles_to_take_back
-from lockflight.operations.approvals.subjects import APPROVALS, APPROVED, REJECTED, SIGN_OFFS, VERBS, Matter
+from lockflight.operations.approvals.subjects import APPROVALS, APPROVED, REJECTED, SIGN_OFFS, VERBS, ToDecide
 from lockflight.operations.approvals.vote_effects import warnings_for
 from lockflight.operations.calendar.under_way import note_too_late_for_change
 from lockflight.operations.common.errors import CliError, ForbiddenError, InputError, NotFoundError
@@ -152,12 +152,12 @@ class Subject:
     show: Callable[[], None]
     field: str = APPROVALS
     decider: Decider | None = None
-    matter: Matter | None = None
+    to_decide: ToDecide | None = None
 
-    def read(self, app: App) -> tuple[Decider, Matter]:
+    def read(self, app: App) -> tuple[Decider, ToDecide]:
         """Who decides, and the object behind what is shown. Raises CliError."""
         decider = self.decider or Decider(app)
-        return decider, self.matter or decider.read(self.kind, self.name, self.field)
+        return decider, self.to_decide or decider.read(self.kind, self.name, self.field)
 
 
 def decide(
@@ -170,21 +170,21 @@ def decide(
     result: str | None = None,
 ) -> Manifest | None:
     """Check the decision, show the object, ask, and append the decision. None if the user declines."""
-    decider, matter = subject.read(app)
-    vote = decider.check(matter, options.vote(decision))
+    decider, to_decide = subject.read(app)
+    vote = decider.check(to_decide, options.vote(decision))
     digest = subject.digest
-    if matter.is_no(decision):
-        digest = matter.digest_for(decision, options.plan) or ""
+    if to_decide.is_no(decision):
+        digest = to_decide.digest_for(decision, options.plan) or ""
         named = {"--generation": (options.generation, subject.generation), "--plan": (options.plan, digest)}
         for option in (option for option, (given, current) in named.items() if given not in (None, current)):
             note(f"warning: {option} has no effect, because this counts for {subject.name} as it is now")
-    elif matter.policy.is_versioned:
-        _check_version(app, matter, options, vote.role, is_relay=decider.is_program(matter))
+    elif to_decide.policy.is_versioned:
+        _check_version(app, to_decide, options, vote.role, is_relay=decider.is_program(to_decide))
     if not vote.lacks_reason:
         require_valid(vote.errors)
     if not app.as_data:
         subject.show()
-    for warning in warnings_for(app, matter, vote, decider.name):
+    for warning in warnings_for(app, to_decide, vote, decider.name):
         note(f"! {warning}")
     if vote.lacks_reason:
         vote = _with_reason(app, vote, yes=options.yes)
@@ -192,7 +192,7 @@ def decide(
     if not confirm(app, f"{question} as {vote.role}{plan}?", yes=options.yes):
         note(f"{subject.name}: nothing was changed")
         return None
-    written = decider.record(matter, subject.generation, vote.fields(digest))
+    written = decider.record(to_decide, subject.generation, vote.fields(digest))
     if not app.as_data:
         who = f"{decider.name} for {vote.on_behalf_of}" if vote.on_behalf_of else decider.name
         message = f"{result or decision.lower()} as {vote.role} by {who}{f', plan {digest}' if digest else ''}"
@@ -214,9 +214,9 @@ def _with_reason(app: App, vote: Vote, *, yes: bool) -> Vote:
     return vote
 
 
-def _check_version(app: App, matter: Matter, options: DecisionOptions, role: str, *, is_relay: bool) -> None:
+def _check_version(app: App, to_decide: ToDecide, options: DecisionOptions, role: str, *, is_relay: bool) -> None:
     """Raises CliError if an approval is for another version, or if a relay does not say which one it is for."""
-    subject = cast("ChangeRequest | Rule", matter.subject)
+    subject = cast("ChangeRequest | Rule", to_decide.subject)
     generation = subject.metadata.generation
     is_named = options.plan is not None and (options.generation is not None or generation == 1)
     if options.on_behalf_of and is_relay and not is_named:
@@ -225,15 +225,16 @@ def _check_version(app: App, matter: Matter, options: DecisionOptions, role: str
             "values that metadata.generation and status.planDigest had then"
         )
         raise CliError(msg)
-    if options.plan not in (None, matter.digest):
-        problem = f"the decision is for plan {options.plan!r}, but the plan of {matter.name} is {matter.digest}"
+    if options.plan not in (None, to_decide.digest):
+        problem = f"the decision is for plan {options.plan!r}, but the plan of {to_decide.name} is {to_decide.digest}"
     elif options.generation not in (None, generation):
-        problem = f"the decision is for generation {options.generation}, but {matter.name} is at {generation}"
+        problem = f"the decision is for generation {options.generation}, but {to_decide.name} is at {generation}"
     else:
         return
     if isinstance(subject, ChangeRequest):
         # Only the person knows the other options, such as a condition.
-        advice = f"{app.command(f'diff {matter.name}')}, and then give --generation {generation} --plan {matter.digest}"
+        diff = app.command(f"diff {to_decide.name}")
+        advice = f"{diff}, and then give --generation {generation} --plan {to_decide.digest}"
     else:
         advice = app.command(approve_arguments(subject, f"--role {role}"))
     msg = f"{problem}: it has to be reviewed again: {advice}"
@@ -259,7 +260,7 @@ def decide_on_changes(
     for name in dict.fromkeys(changes):
         try:
             subject = _change(app, decider, name, decision, zone)
-            if is_left_out is not None and subject.matter is not None and is_left_out(change_of(subject.matter)):
+            if is_left_out is not None and subject.to_decide is not None and is_left_out(change_of(subject.to_decide)):
                 continue
             written = _decide_on_change(app, subject, decision, options)
         except (CliError, InputError) as error:
@@ -279,7 +280,7 @@ def decide_on_changes(
 
 
 def _decide_on_change(app: App, subject: Subject, decision: Decision, options: DecisionOptions) -> Manifest | None:
-    if decision == APPROVED and subject.matter is not None and subject.matter.is_ratification:
+    if decision == APPROVED and subject.to_decide is not None and subject.to_decide.is_ratification:
         return decide(app, subject, decision, options, question=f"Ratify {subject.name}", result="ratified")
     if options.accepts_loss_of:
         accepted = describe_accepted(options.accepts_loss_of)
@@ -290,27 +291,29 @@ def _decide_on_change(app: App, subject: Subject, decision: Decision, options: D
         question = f"Take back condition {numbers}, and {VERBS[decision]} {subject.name}"
         result = f"condition {numbers} taken back, and {decision.lower()}"
     written = decide(app, subject, decision, options, question=question, result=result)
-    if written and decision in (REJECTED, "Withdrawn") and subject.matter:
-        note_too_late_for_change(app, change_of(subject.matter))
-    change = change_of(subject.matter) if written and decision == APPROVED and subject.matter else None
+    if written and decision in (REJECTED, "Withdrawn") and subject.to_decide:
+        note_too_late_for_change(app, change_of(subject.to_decide))
+    change = change_of(subject.to_decide) if written and decision == APPROVED and subject.to_decide else None
     # An approval is all that a rollback asks for.
     if change is not None and (waiting := [each for each in awaiting_acceptance(change) if not each.is_rollback]):
         loss = "values" if all(each.reason for each in waiting) else "a fix"
         note(f"! this does not accept the loss of {loss}, for which it still waits: {accept_command(change, waiting)}")
-    if change is not None and subject.matter is not None and (rejections := rejections_to_accept(subject.matter)):
+    if change is not None and subject.to_decide is not None and (rejections := rejections_to_accept(subject.to_decide)):
         command = app.command(approve_arguments(change, accept_options(rejections)))
         note(f"! {rejections[0]}, and this approval does not end that: to accept it, run {command}")
     return written
 
 
-def _subject(decider: Decider, matter: Matter, show: Callable[[], None]) -> Subject:
-    generation = matter.subject.metadata.generation
-    return Subject(matter.kind, matter.name, generation, matter.digest or "", show, matter.field, decider, matter)
+def _subject(decider: Decider, to_decide: ToDecide, show: Callable[[], None]) -> Subject:
+    generation = to_decide.subject.metadata.generation
+    return Subject(
+        to_decide.kind, to_decide.name, generation, to_decide.digest or "", show, to_decide.field, decider, to_decide
+    )
 
 
 def _change(app: App, decider: Decider, name: str, decision: Decision, zone: Callable[[], ZoneInfo | None]) -> Subject:
-    matter = decider.read(CHANGE_REQUEST, name, APPROVALS)
-    change = change_of(matter)
+    to_decide = decider.read(CHANGE_REQUEST, name, APPROVALS)
+    change = change_of(to_decide)
 
     def show() -> None:
         show_change_diff(read_change_diff(app, change), zone())
@@ -324,7 +327,7 @@ def _change(app: App, decider: Decider, name: str, decision: Decision, zone: Cal
                 output.line(f"this takes back your deferral: {deferral.entry.comment or 'no reason given'}")
         click.echo()
 
-    return _subject(decider, matter, show)
+    return _subject(decider, to_decide, show)
 
 
 def _unchanged[F: Callable[..., Any]](command: F) -> F:
@@ -386,10 +389,10 @@ def confirm_conditions(app: App, /, *, change: str, role: str | None, only: int 
     your approval of the plan shown.
     """
     subject = _change(app, Decider(app), change, APPROVED, partial(zone_of_stack, app))
-    decider, matter = subject.read(app)
+    decider, to_decide = subject.read(app)
     options = DecisionOptions(role, **given)
-    role = role or decider.confirming_role(matter, options.on_behalf_of, only)
-    chosen = conditions_to_confirm(matter, role, only)
+    role = role or decider.confirming_role(to_decide, options.on_behalf_of, only)
+    chosen = conditions_to_confirm(to_decide, role, only)
     options = replace(options, role=role, confirms=[each.index for each in chosen])
     question = f"Confirm {list_conditions(chosen)}, and approve {change}"
     written = decide(app, subject, APPROVED, options, question=question, result="confirmed")
@@ -463,8 +466,8 @@ def _implied_upstream(app: App, rule_object: Rule) -> list[str]:
 
 def _rule(app: App, kind: Kind, name: str) -> Subject:
     decider = Decider(app)
-    matter = decider.read(kind, name, APPROVALS)
-    rule_object = cast("Rule", matter.subject)
+    to_decide = decider.read(kind, name, APPROVALS)
+    rule_object = cast("Rule", to_decide.subject)
     meta, status = rule_object.metadata, rule_object.status
 
     def show() -> None:
@@ -485,7 +488,7 @@ def _rule(app: App, kind: Kind, name: str) -> Subject:
         if isinstance(rule_object, ReleaseCalendar):
             _show_moves(app, rule_object)
 
-    return _subject(decider, matter, show)
+    return _subject(decider, to_decide, show)
 
 
 def _show_moves(app: App, calendar: ReleaseCalendar) -> None:
@@ -535,11 +538,11 @@ def sign_off(app: App, /, *, promotion: str, refuse: bool, revoke: bool, **given
     verb = {"Approved": "Sign off", "Rejected": "Reject", "Withdrawn": "Withdraw your sign-off of"}[decision]
     result = "signed off" if decision == "Approved" else None
     decider = Decider(app)
-    matter = decider.read(PROMOTION, promotion, SIGN_OFFS)
-    signed = cast("Promotion", matter.subject)
-    if revoke and roles_to_take_back(matter, decider.name):
+    to_decide = decider.read(PROMOTION, promotion, SIGN_OFFS)
+    signed = cast("Promotion", to_decide.subject)
+    if revoke and roles_to_take_back(to_decide, decider.name):
         verb, result = "Permit a new test, and take back your rejection of", "rejection taken back"
-    subject = _subject(decider, matter, partial(_show_promotion, app, signed))
+    subject = _subject(decider, to_decide, partial(_show_promotion, app, signed))
     written = decide(app, subject, decision, DecisionOptions(**given), question=f"{verb} {promotion}", result=result)
     if app.as_data and written is not None:
         output.show_data(app, written)

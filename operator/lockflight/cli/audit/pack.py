@@ -35,7 +35,7 @@ from lockflight.operations.audit.packs import (
     pack_period,
     pack_whole_chains,
 )
-from lockflight.operations.audit.record_spool import Shelf
+from lockflight.operations.audit.record_spool import RecordSpool
 from lockflight.operations.audit.reports import quarter_period
 from lockflight.operations.common.errors import CliError
 from lockflight.policy.audit.chain import Head, InvalidCheckpoint, parse_checkpoint
@@ -310,7 +310,7 @@ def verify_pack(
     files = read(pack)
     try:
         findings = packs.check(files)
-        chains = packs.chains_of(files, Shelf().put)
+        chains = packs.chains_of(files, RecordSpool().put)
     except InvalidPack as error:
         raise CliError(str(error)) from error
     signed = signed_by(files, key) if key is not None else None

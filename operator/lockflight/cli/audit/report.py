@@ -351,7 +351,7 @@ def _train_data(row: TrainMetrics) -> dict[str, object]:
         "emergencies": row.emergencies,
         "hotfixes": row.hotfixes,
         **({"rollbacks": row.rollbacks} if row.rollbacks else {}),
-        "passages": row.passages,
+        "passages": row.deployment_records,
         "automated": row.automated,
         "changeFailureRate": row.change_failure_rate,
         "emergencyShare": row.emergency_share,

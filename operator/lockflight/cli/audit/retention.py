@@ -92,8 +92,13 @@ def restore(app: App, *, release: str, archive: Archive | None, timeout: timedel
 
 def _advise(app: App, release: Release) -> None:
     name, status = release.metadata.name, release.status
-    passages = (*(each.as_passage() for each in status.earlier_passages or ()), *status.environments)
-    last = max((each for each in passages if each.verified_at), key=lambda each: each.deployed_at, default=None)
+    deployment_records = (
+        *(each.as_deployment_record() for each in status.earlier_passages or ()),
+        *status.environments,
+    )
+    last = max(
+        (each for each in deployment_records if each.verified_at), key=lambda each: each.deployed_at, default=None
+    )
     if last is None:
         note(f"! nothing on record shows that {name} was verified anywhere, so no rollback can return to it")
     else:

@@ -52,7 +52,7 @@ from lockflight.operations.changes.emergencies import (
 )
 from lockflight.operations.common.errors import NotFoundError, TimedOutError
 from lockflight.operations.common.objects import get, wait_for
-from lockflight.operations.promotions.dry_run import Foresight
+from lockflight.operations.promotions.dry_run import DryRun
 from lockflight.operations.promotions.promoting import change_of, check_same_values, ensure_promotion
 from lockflight.operations.promotions.repeated_rollbacks import EarlierOrder, rolled_back_already, waiting_rollback
 from lockflight.operations.promotions.rollbacks import (
@@ -326,7 +326,7 @@ def _raise(app: App, request: Emergency, timeout: timedelta, *, current_values: 
         return
     if created := [test for test, result in tests if result == "created"]:
         change_request = _with_tests_under_way(change_request, release, created)
-    Foresight(app, release.metadata.name, target.metadata.name, action).note_waiting_work(name)
+    DryRun(app, release.metadata.name, target.metadata.name, action).note_waiting_work(name)
     _tell(app, change_request, target)
 
 

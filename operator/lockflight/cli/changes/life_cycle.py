@@ -126,10 +126,10 @@ def review(
     skipped checks have been made up for, or accepted in a role that may ratify it.
     """
     decider = Decider(app)
-    matter = decider.read(CHANGE_REQUEST, change, REVIEW)
-    change_request = change_of(matter)
+    to_decide = decider.read(CHANGE_REQUEST, change, REVIEW)
+    change_request = change_of(to_decide)
     assessment = Assessment(ReviewOutcome(outcome), summary, role or "", accepts, security_impact=security or "")
-    assessment = decider.check_review(matter, assessment, is_script=yes)
+    assessment = decider.check_review(to_decide, assessment, is_script=yes)
     drift = decider.drift(change_request) if revert_drift else None
     if revert_drift and drift is None:
         msg = f"change {change} records no drift that is still there: leave out --revert-drift"
@@ -146,7 +146,7 @@ def review(
     if not confirm(app, f"Review {change} as {assessment.role}: {outcome}?", yes=yes):
         note(f"{change}: nothing was changed")
         return
-    written = decider.record(matter, change_request.metadata.generation, assessment.fields())
+    written = decider.record(to_decide, change_request.metadata.generation, assessment.fields())
     output.show_object(
         app, written, CHANGE_REQUEST.plural, f"reviewed as {assessment.role} by {decider.name}: {outcome}"
     )

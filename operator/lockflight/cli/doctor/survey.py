@@ -25,7 +25,7 @@ from lockflight.operations.common.errors import CliError, ForbiddenError, NotFou
 from lockflight.operations.common.objects import first_problem, list_all, missing_operator
 from lockflight.operations.releases.builds import list_present
 from lockflight.policy.audit.backup.orders import BACKUP_ANSWER, parse_answer
-from lockflight.policy.audit.limits.report import ANNOTATION, LEASE, parse_outlook
+from lockflight.policy.audit.limits.report import ANNOTATION, LEASE, parse_limits_report
 from lockflight.policy.targets.deployers.application_sets import APPLICATION_SET, generating_set
 from lockflight.policy.targets.deployers.argocd import APPLICATION
 from lockflight.policy.targets.deployers.objects import Site
@@ -140,7 +140,7 @@ def take_survey(
         bundle_problem=bundle_problem,
         unread=reader.unread,
         last_backup=parse_answer(annotations.get(BACKUP_ANSWER, "")),
-        outlook=parse_outlook(limits.get("metadata", {}).get("annotations", {}).get(ANNOTATION, "")),
+        limits_report=parse_limits_report(limits.get("metadata", {}).get("annotations", {}).get(ANNOTATION, "")),
     )
 
 

@@ -23,7 +23,7 @@ from lockflight.operations.changes.consequences import read_consequences
 from lockflight.operations.common.errors import CliError
 from lockflight.operations.common.objects import create, get, wait_for
 from lockflight.operations.promotions.deployed import configuration_change
-from lockflight.operations.promotions.dry_run import Foresight
+from lockflight.operations.promotions.dry_run import DryRun
 from lockflight.operations.promotions.next_steps import Standstills
 from lockflight.operations.promotions.promoting import abort_promotion, change_of, ensure_promotion, free_name
 from lockflight.operations.releases.builds import promotions_of
@@ -234,7 +234,7 @@ def rerun(app: App, *, promotion: str) -> None:
         msg = f"the verification of {release} failed in {environment} {tries} times: fix it, and release a new version"
         raise CliError(msg)
     named = change_of(previous) if previous.spec.change_request_ref else None
-    Foresight(app, release, environment).check(named)
+    DryRun(app, release, environment).check(named)
     spec = {key: value for key, value in previous.spec.dump().items() if key != "abort"}
     name = free_name(release, environment, Action.DEPLOY, {p.metadata.name for p in same_request})
     created = create(app, Promotion, name, spec)

@@ -90,8 +90,8 @@ def deployments_so_far(app: App, release: Release, environment: str) -> frozense
     """The UIDs of its application's promotions that have begun there; None unless the release runs there, verified."""
     begun = [each for each in _into(app, release, environment) if each.status.execution is not None]
     is_changing = any(each.status.phase is not None and each.status.phase.executing for each in begun)
-    passages = (each for each in release.status.environments if each.digest == release.status.digest)
-    runs = any(each.name == environment and each.running_since and each.verified_at for each in passages)
+    deployment_records = (each for each in release.status.environments if each.digest == release.status.digest)
+    runs = any(each.name == environment and each.running_since and each.verified_at for each in deployment_records)
     return frozenset(each.metadata.uid for each in begun) if runs and not is_changing else None
 
 

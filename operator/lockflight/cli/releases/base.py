@@ -78,8 +78,8 @@ class WhatRuns:
     @cached_property
     def latest(self) -> Mapping[str, Release]:
         """The same, and where nothing runs, the release that ran last."""
-        passages = [(row, each) for each in self.releases.values() for row in each.status.environments]
-        return {row.name: each for row, each in sorted(passages, key=lambda pair: pair[0].deployed_at)} | {
+        deployment_records = [(row, each) for each in self.releases.values() for row in each.status.environments]
+        return {row.name: each for row, each in sorted(deployment_records, key=lambda pair: pair[0].deployed_at)} | {
             **self.running
         }
 

@@ -42,7 +42,7 @@ from lockflight.cli.releases.review import check_values, review
 from lockflight.operations.common.errors import AlreadyExistsError, CliError, NotFoundError
 from lockflight.operations.common.objects import create as make
 from lockflight.operations.common.objects import first_problem
-from lockflight.operations.promotions.dry_run import Foresight
+from lockflight.operations.promotions.dry_run import DryRun
 from lockflight.operations.releases.builds import releases_of_application
 from lockflight.policy.releases.fixes.inheritance import components_of, counterparts, with_inherited_values
 from lockflight.policy.releases.versions import is_version, without_config
@@ -224,8 +224,8 @@ def _marked(spec: ReleaseSpec, content: Content, runs: WhatRuns, base: Release |
 
 def _refuse_dead_end(app: App, hotfix: Release, production: Sequence[Environment]) -> None:
     """Raise CliError if all of production would reject it, such as for its branch or tag."""
-    views = [Foresight(app, hotfix.metadata.name, each.metadata.name, planned=hotfix) for each in production]
-    refusals = [each.prospect().refusal for each in views]
+    views = [DryRun(app, hotfix.metadata.name, each.metadata.name, planned=hotfix) for each in production]
+    refusals = [each.foreseen().refusal for each in views]
     if refusals and all(refusals):
         views[0].refuse(refusals[0])
 

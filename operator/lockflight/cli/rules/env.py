@@ -23,9 +23,9 @@ from lockflight.operations.releases.builds import Scope
 from lockflight.policy.approvals.rights import AssumedRights
 from lockflight.policy.common.verdicts import NamedVerdict
 from lockflight.policy.gates.demands import entry_requirements, exit_requirements
-from lockflight.policy.gates.forecast.forecast_input import Outlook
+from lockflight.policy.gates.forecast.forecast_input import ForecastInput
 from lockflight.policy.gates.start_decision import sign_offs
-from lockflight.policy.history.passed_environments import find_passage
+from lockflight.policy.history.passed_environments import find_deployment_record
 from lockflight.policy.promotions.gate_input import EffectiveEnvironment, PartialInput
 from lockflight.policy.targets.places import describe_left_behind
 from lockflight.workflow.rules.lookup import calendar_of
@@ -120,21 +120,25 @@ def _item_rows(
 
 def _stands(objects: StackObjects, release: Release, name: str, now: datetime) -> dict[str, tuple[str, str]]:
     """The state of each requirement for a release, and the reason."""
-    outlook, promotions = objects.outlook(release, name), objects.promotions(release.metadata.name, name)
+    forecast_input, promotions = objects.forecast_input(release, name), objects.promotions(release.metadata.name, name)
     latest = max(promotions, key=lambda p: str(p.metadata.creation_timestamp or ""), default=None)
-    by_gate = {row.gate: _of_gate(row, outlook) for row in outlook.verdicts(now)}
-    return by_gate | _of_outputs(outlook.snapshot, release, name, latest)
+    by_gate = {row.gate: _of_gate(row, forecast_input) for row in forecast_input.verdicts(now)}
+    return by_gate | _of_outputs(forecast_input.gate_input, release, name, latest)
 
 
-def _of_gate(row: NamedVerdict, outlook: Outlook) -> tuple[str, str]:
+def _of_gate(row: NamedVerdict, forecast_input: ForecastInput) -> tuple[str, str]:
     verdict = row.verdict
-    if verdict.outcome is Outcome.PASSED and row.gate in outlook.not_checked and outlook.by_operator(row.gate) is None:
-        return _UNKNOWN, f"not checked: {outlook.not_checked[row.gate]}"
+    if (
+        verdict.outcome is Outcome.PASSED
+        and row.gate in forecast_input.not_checked
+        and forecast_input.by_operator(row.gate) is None
+    ):
+        return _UNKNOWN, f"not checked: {forecast_input.not_checked[row.gate]}"
     return (_PASSED if verdict.open else _MISSING), "" if verdict.open else verdict.with_command
 
 
 def _of_outputs(s: PartialInput, release: Release, name: str, latest: Promotion | None) -> dict[str, tuple[str, str]]:
-    row = find_passage(s, name)
+    row = find_deployment_record(s, name)
     if row is not None and row.withdrawn:
         return {"sign-offs": (_MISSING, row.withdrawn)}
     states: dict[str, tuple[str, str]] = {}

@@ -27,7 +27,7 @@ from lockflight.operations.common.stacks import calendars_of_production
 from lockflight.operations.releases.builds import Scope
 from lockflight.policy.common.verdicts import NamedVerdict
 from lockflight.policy.gates.forecast.forecast import waiting_for
-from lockflight.policy.gates.forecast.forecast_input import Outlook
+from lockflight.policy.gates.forecast.forecast_input import ForecastInput
 from lockflight.policy.gates.forecast.path import (
     GatesAtTime,
     PathStage,
@@ -164,7 +164,7 @@ def _details(path: ReleasePath, stage: PathStage, role_holders: RoleHolders, zon
     if stage.blocked is not None:
         output.line(f"{stage.blocked.gate} stays closed: {stage.blocked.verdict.message}", 2)
     if stage.duration is not None:
-        environment = stage.outlook.snapshot.environment if stage.outlook is not None else None
+        environment = stage.forecast_input.gate_input.environment if stage.forecast_input is not None else None
         where = " in each cluster" if environment is not None and environment.clusters else ""
         length = format_duration(stage.duration.duration)
         output.line(f"expected to take {length}{where}: {stage.duration.explanation}", 2)
@@ -178,18 +178,20 @@ def _gates(stage: PathStage) -> None:
     for label, names in (("closed", closed), ("open", open_)):
         if names:
             output.line(f"{label} when it is reached: {', '.join(names)}", 2)
-    for gate, reason in _not_checked(stage.outlook, stage.gates).items():
+    for gate, reason in _not_checked(stage.forecast_input, stage.gates).items():
         output.line(f"not checked for {gate}: {reason}", 2)
 
 
-def _not_checked(outlook: Outlook | None, gates: Iterable[NamedVerdict]) -> dict[str, str]:
+def _not_checked(forecast_input: ForecastInput | None, gates: Iterable[NamedVerdict]) -> dict[str, str]:
     """What could not be checked, by gate. The operator checks it when the release is promoted."""
-    if outlook is None:
+    if forecast_input is None:
         return {}
     passed = [
-        row.gate for row in gates if row.verdict.outcome is Outcome.PASSED and outlook.by_operator(row.gate) is None
+        row.gate
+        for row in gates
+        if row.verdict.outcome is Outcome.PASSED and forecast_input.by_operator(row.gate) is None
     ]
-    return {gate: outlook.not_checked[gate] for gate in passed if gate in outlook.not_checked}
+    return {gate: forecast_input.not_checked[gate] for gate in passed if gate in forecast_input.not_checked}
 
 
 def _why_not(gates_then: GatesAtTime, path: ReleasePath, zone: ZoneInfo) -> None:
@@ -244,21 +246,21 @@ def _leg_data(stage: PathStage, role_holders: RoleHolders) -> dict[str, Any]:
             {"gate": h.gate, "since": _iso(h.since), "until": _iso(h.until), "message": h.message} for h in stage.delays
         ],
         "notes": [{"at": _iso(n.at), "what": n.text} for n in stage.notes],
-        "gates": _gate_rows(stage.gates, stage.outlook),
-        "blockedBy": _gate_rows([stage.blocked], stage.outlook)[0] if stage.blocked else None,
+        "gates": _gate_rows(stage.gates, stage.forecast_input),
+        "blockedBy": _gate_rows([stage.blocked], stage.forecast_input)[0] if stage.blocked else None,
     }
 
 
 def _then_data(gates_then: GatesAtTime) -> dict[str, Any]:
     return {
         "at": _iso(gates_then.at),
-        "gates": _gate_rows(gates_then.gates, gates_then.outlook),
-        "shutAnyway": _gate_rows(gates_then.closed_anyway, gates_then.outlook),
+        "gates": _gate_rows(gates_then.gates, gates_then.forecast_input),
+        "shutAnyway": _gate_rows(gates_then.closed_anyway, gates_then.forecast_input),
     }
 
 
-def _gate_rows(gates: Sequence[NamedVerdict], outlook: Outlook | None) -> list[dict[str, Any]]:
-    not_checked = _not_checked(outlook, gates)
+def _gate_rows(gates: Sequence[NamedVerdict], forecast_input: ForecastInput | None) -> list[dict[str, Any]]:
+    not_checked = _not_checked(forecast_input, gates)
     return [
         {
             "name": row.gate,
@@ -266,7 +268,9 @@ def _gate_rows(gates: Sequence[NamedVerdict], outlook: Outlook | None) -> list[d
             "reason": row.verdict.reason,
             "message": row.verdict.message,
             "retryAt": _iso(row.verdict.retry_at),
-            "judgedBy": "operator" if outlook is not None and outlook.by_operator(row.gate) is not None else "plan",
+            "judgedBy": "operator"
+            if forecast_input is not None and forecast_input.by_operator(row.gate) is not None
+            else "plan",
             "notChecked": not_checked.get(row.gate),
         }
         for row in gates

@@ -84,16 +84,20 @@ def with_archived[T: Release | Promotion | ChangeRequest](
 
 
 def _with_past(release: Release, earlier: Release) -> Release:
-    """A release that was brought back has the maker, the evidence, and the passages that it had before it left."""
+    """A release that was brought back has the maker, the evidence, and the deployment records that it had before it
+    left."""
     if release.status.digest not in (None, earlier.status.digest):
         return release
     old, new = earlier.status, release.status
-    passages = {each.name: each for each in old.environments}
-    for passage in new.environments:
-        signed_off_at = passage.signed_off_at or passages.get(passage.name, passage).signed_off_at
-        passages[passage.name] = passage.with_fields(signed_off_at=signed_off_at)
+    deployment_records = {each.name: each for each in old.environments}
+    for deployment_record in new.environments:
+        signed_off_at = (
+            deployment_record.signed_off_at
+            or deployment_records.get(deployment_record.name, deployment_record).signed_off_at
+        )
+        deployment_records[deployment_record.name] = deployment_record.with_fields(signed_off_at=signed_off_at)
     status = old.with_fields(
-        environments=tuple(passages.values()),
+        environments=tuple(deployment_records.values()),
         evidence=(*old.evidence, *new.evidence),
         scans=(*(old.scans or ()), *(new.scans or ())) or None,
         earlier_passages=new.earlier_passages,

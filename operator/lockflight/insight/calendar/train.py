@@ -396,7 +396,7 @@ class StackContent:
     steps_of: Callable[[Release], Sequence[NextStep]] = field(
         default=lambda release: release.status.next_steps or (), kw_only=True
     )
-    passages_of: Callable[[Release], Collection[str]] = field(
+    deployment_records_of: Callable[[Release], Collection[str]] = field(
         default=lambda release: [each.name for each in release.status.environments], kw_only=True
     )
     """Where a release has been. The outline of a release does not say that itself."""
@@ -563,10 +563,10 @@ def _is_overtaken(train: TrainStatus, content: StackContent, place: Place) -> bo
     if _is_meant(release, content, production) and not _may_go_before(release, changes):
         return False
     return any(
-        passage.name in production and passage.deployed_at < train.production_until
+        deployment_record.name in production and deployment_record.deployed_at < train.production_until
         for other in content.releases
         if other.spec.application == application and version_order(other.spec.version) > own
-        for passage in other.status.environments
+        for deployment_record in other.status.environments
     )
 
 
@@ -584,7 +584,7 @@ def _with_progress(train: TrainStatus, content: StackContent, place: Place, envi
     # has the bulk change, if there is one.
     undone = change.status.undoes if change is not None and has_started else None
     if row.path is not None and row.path.release == row.release:
-        s = (row.path.stages[-1].outlook or content.gates.outlook(release, environment)).snapshot
+        s = (row.path.stages[-1].forecast_input or content.gates.forecast_input(release, environment)).gate_input
         change, undone = s.objects.bulk_change or change, undone_fixes(s, now)
     state = row.standing.headline if is_past else state_of_promotion(last, now)
     is_controlled = environments[environment].spec.change_control is not None
@@ -663,9 +663,11 @@ def _was_tried(content: StackContent, release: Release, production: Sequence[str
 
 
 def _has_started(content: StackContent, release: Release, production: Sequence[str]) -> bool:
-    """Whether its deployment to production has begun. Its passage outlasts the promotion."""
-    has_passage = any(name in production for name in content.passages_of(release))
-    return has_passage or any(each.status.execution for each in _into(content, release.metadata.name, production))
+    """Whether its deployment to production has begun. Its deployment record outlasts the promotion."""
+    has_deployment_record = any(name in production for name in content.deployment_records_of(release))
+    return has_deployment_record or any(
+        each.status.execution for each in _into(content, release.metadata.name, production)
+    )
 
 
 def _is_scheduled(release: Release) -> bool:
@@ -719,7 +721,12 @@ def _candidates(
         is_own_train = place.has_boarded(train) or place.has_missed(train)
         # A drop cancels the change that had marked the candidate.
         was_dropped = release.metadata.name in content.changes_by_release and place.drop_from(train) is not None
-        return is_own_train, was_dropped, len(content.passages_of(release)), version_order(release.spec.version)
+        return (
+            is_own_train,
+            was_dropped,
+            len(content.deployment_records_of(release)),
+            version_order(release.spec.version),
+        )
 
     viable = [each for each in places if not _gives_way(each.release, places, content, production)]
     return [each for each in viable if _is_meant(each.release, content, production)] or [max(viable, key=progress)]
@@ -740,8 +747,10 @@ def _gives_way(release: Release, places: Sequence[Place], content: StackContent,
 def _is_meant(release: Release, content: StackContent, production: Sequence[str]) -> bool:
     name = release.metadata.name
     promotions = _into(content, name, production)
-    has_only_passage = not promotions and _has_started(content, release, production)
-    promoted = has_only_passage or any(p.status.phase not in (Phase.SUPERSEDED, Phase.ABORTED) for p in promotions)
+    has_only_deployment_record = not promotions and _has_started(content, release, production)
+    promoted = has_only_deployment_record or any(
+        p.status.phase not in (Phase.SUPERSEDED, Phase.ABORTED) for p in promotions
+    )
     changes = content.changes_by_release.get(name, ())
     return promoted or any(_covers(change, release, environment) for change in changes for environment in production)
 
@@ -874,10 +883,10 @@ def _standing_with(way: Way, steps: Sequence[TrainStep]) -> tuple[Standing, str]
 def _closing_before_start(way: Way) -> NamedVerdict | None:
     """A gate that is open now, and so has no step, although what has opened it expires too early."""
     stage = way.path.stages[-1] if way.path is not None else None
-    if stage is None or stage.outlook is None or stage.start is None:
+    if stage is None or stage.forecast_input is None or stage.start is None:
         return None
     open_now = {each.gate for each in stage.gates if each.verdict.open}
-    at_start = stage.outlook.verdicts(stage.start)
+    at_start = stage.forecast_input.verdicts(stage.start)
     return next((each for each in at_start if each.gate in open_now and not each.verdict.open), None)
 
 
@@ -1073,7 +1082,7 @@ def _other_setbacks(setbacks: Iterable[Outcome], told: Outcome | None) -> tuple[
 def _decisive_deployment(
     release: Release, environment: str, promotions: Sequence[Promotion], outcome: Outcome | None
 ) -> tuple[Promotion | None, PromotionStatus]:
-    """The decisive promotion and its status. If that was deleted, the passage tells that it had succeeded."""
+    """The decisive promotion and its status. If that was deleted, the deployment record tells that it had succeeded."""
     if outcome is not None and _simply_runs(outcome):
         # What waits to deploy it again, such as with new values, does not change that it is live.
         promotions = [each for each in promotions if has_ended(each) or each.status.execution]
@@ -1081,9 +1090,13 @@ def _decisive_deployment(
     is_last_word = last is not None and (
         not has_ended(last) or last.status.phase in _DEPLOYED or (outcome is not None and outcome.promotion is last)
     )
-    for passage in () if is_last_word else release.status.environments:
-        if passage.name == environment and passage.verified_at and passage.promotion_uid not in known:
-            return None, PromotionStatus(phase=Phase.SUCCEEDED, deployed_at=passage.promoted_at)
+    for deployment_record in () if is_last_word else release.status.environments:
+        if (
+            deployment_record.name == environment
+            and deployment_record.verified_at
+            and deployment_record.promotion_uid not in known
+        ):
+            return None, PromotionStatus(phase=Phase.SUCCEEDED, deployed_at=deployment_record.promoted_at)
     return last, last.status if last is not None else PromotionStatus()
 
 

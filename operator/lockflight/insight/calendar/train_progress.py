@@ -75,25 +75,25 @@ def stages_before_production(
     for name, environment in sorted(environments.items(), key=lambda each: each[1].spec.tier.rank):
         if environment.spec.tier not in (Tier.LOCAL, Tier.PRODUCTION):
             promotion = promotions.get(name)
-            state = _state_of_passage(release, environment, promotion) or state_of_promotion(promotion, now)
+            state = _state_of_deployment_record(release, environment, promotion) or state_of_promotion(promotion, now)
             stages.append(
                 TrainStage(name, environment.spec.tier, state, promotion.metadata.name if promotion else None)
             )
     return stages
 
 
-def _state_of_passage(
+def _state_of_deployment_record(
     release: Release, environment: EffectiveEnvironment, promotion: Promotion | None
 ) -> Headline | None:
     """The proof outlasts the promotion, and may have been taken back since."""
-    passage = next((each for each in release.status.environments if each.name == environment.name), None)
-    if passage is None:
+    deployment_record = next((each for each in release.status.environments if each.name == environment.name), None)
+    if deployment_record is None:
         return None
-    if passage.withdrawn or passage.unhealthy:
-        return Headline("Withdrawn" if passage.withdrawn else "Unhealthy", Tone.BAD)
-    if passage.needs_check:
+    if deployment_record.withdrawn or deployment_record.unhealthy:
+        return Headline("Withdrawn" if deployment_record.withdrawn else "Unhealthy", Tone.BAD)
+    if deployment_record.needs_check:
         return Headline("No check ran", Tone.BAD)
-    if not passage.signed:
+    if not deployment_record.signed:
         return None
     was_signed_off = promotion is not None and promotion.status.phase is Phase.SUCCEEDED and promotion.status.sign_offs
     return Headline("Signed off" if was_signed_off else "Passed", Tone.GOOD)

@@ -14,9 +14,9 @@ def train_views(
     stacks: Iterable[StackObjects], day: str | None, now: datetime, *, needs_forecasts: bool = True
 ) -> tuple[list[TrainView], list[str]]:
     """The train of each calendar that production follows, and what is wrong with the others."""
-    followers = ((stack, replace(stack.train_content(), needs_forecasts=needs_forecasts)) for stack in stacks)
+    by_stack = ((stack, replace(stack.train_content(), needs_forecasts=needs_forecasts)) for stack in stacks)
     views, problems = [], []
-    for calendar, contents in by_calendar(followers):
+    for calendar, contents in by_calendar(by_stack):
         releases = [release for content in contents for release in content.releases]
         try:
             views.append(train_view(calendar, find_train(calendar, day, now, releases), contents, now))

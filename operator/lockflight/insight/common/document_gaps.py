@@ -12,7 +12,7 @@ from lockflight.api.auditrecord import AuditRecord
 from lockflight.api.changerequest import ChangeRequest
 from lockflight.api.environment import Environment
 from lockflight.api.promotion import Promotion
-from lockflight.api.release import Passage, Release
+from lockflight.api.release import DeploymentRecord, Release
 from lockflight.insight.audit.pruned import archived_before, entries_in, is_of_release, names_in, names_of, subjects_of
 from lockflight.insight.common.document import Material
 from lockflight.policy.audit.losses import Gap, describe_gaps, describe_losses, losses_in
@@ -40,7 +40,7 @@ def gaps_of_release(m: Material, release: Release) -> list[str]:
         f"lockflight -n {m.stack} report release {name}",
         release.metadata.creation_timestamp,
         lacks_objects=lacks_objects,
-        orphans=passages_without_promotion(m, [release]),
+        orphans=deployment_records_without_promotion(m, [release]),
     )
 
 
@@ -49,7 +49,7 @@ def gaps_of_change(m: Material, change: ChangeRequest, own_records: Sequence[Aud
     known = {each.metadata.uid for each in _objects(m)}
     uses = (use for use in change.status.used_by if use.promotion_uid not in known)
     releases = [each for each in m.releases if each.metadata.name == change.spec.release]
-    # One that was rejected has not used the change, and has left no passage.
+    # One that was rejected has not used the change, and has left no deployment record.
     may_lack_promotions = any(each.status.pruned for each in releases) and any(
         _was_pruned(m, name, change.metadata.creation_timestamp) for name in change.spec.environments
     )
@@ -110,26 +110,29 @@ def gaps_of_environment(
         lacks_objects = _lacks_subjects(m, own_records) or _lacks_deployments(m, releases, [name])
     options = [*([f"--from {_time(start)}"] if start else []), *([f"--to {_time(end)}"] if end <= m.now else [])]
     command = f"lockflight -n {m.stack} report environment {name}"
-    orphans = passages_without_promotion(m, m.releases, name, period)
+    orphans = deployment_records_without_promotion(m, m.releases, name, period)
     return _gaps(m, " ".join([command, *options]), start, lacks_objects=lacks_objects, orphans=orphans)
 
 
-def passages_without_promotion(
+def deployment_records_without_promotion(
     m: Material,
     releases: Iterable[Release],
     environment: str | None = None,
     period: tuple[datetime | None, datetime | None] = (None, None),
-) -> list[Passage]:
+) -> list[DeploymentRecord]:
     """The deployments of these releases whose promotions the document lacks, whoever has deleted them."""
     if not m.has_promotions:
         return []
     (start, end), known = period, {each.metadata.uid for each in _objects(m)}
     return [
-        passage
+        deployment_record
         for release in releases
-        for passage in release.status.environments
-        if passage.promotion_uid and passage.promotion_uid not in known and environment in (None, passage.name)
-        if (start is None or start <= passage.promoted_at) and (end is None or passage.promoted_at < end)
+        for deployment_record in release.status.environments
+        if deployment_record.promotion_uid
+        and deployment_record.promotion_uid not in known
+        and environment in (None, deployment_record.name)
+        if (start is None or start <= deployment_record.promoted_at)
+        and (end is None or deployment_record.promoted_at < end)
     ]
 
 
@@ -162,7 +165,7 @@ def lost_since(stack: str, records: Sequence[AuditRecord], gaps: Sequence[Gap], 
 
 
 def _gaps(
-    m: Material, command: str, since: datetime | None, *, lacks_objects: bool, orphans: Iterable[Passage] = ()
+    m: Material, command: str, since: datetime | None, *, lacks_objects: bool, orphans: Iterable[DeploymentRecord] = ()
 ) -> list[str]:
     problems = [_OBJECTS] if lacks_objects else []
     begin = archived_before(m.records or (), m.stack)
@@ -191,22 +194,26 @@ def _lacks_deployments(m: Material, releases: Iterable[Release], environments: C
     promotions = [each for each in _objects(m) if isinstance(each, Promotion)]
     known = {each.metadata.uid for each in promotions}
     for release in releases:
-        for passage in release.status.environments:
-            if environments is not None and passage.name not in environments:
+        for deployment_record in release.status.environments:
+            if environments is not None and deployment_record.name not in environments:
                 continue
-            if passage.promotion_uid not in known and _was_pruned(m, passage.name, passage.deployed_at):
+            if deployment_record.promotion_uid not in known and _was_pruned(
+                m, deployment_record.name, deployment_record.deployed_at
+            ):
                 return True
-            if _was_pruned(m, passage.name, passage.replaced_at) and not _has_successor(release, passage, promotions):
+            if _was_pruned(m, deployment_record.name, deployment_record.replaced_at) and not _has_successor(
+                release, deployment_record, promotions
+            ):
                 return True
     return False
 
 
-def _has_successor(release: Release, passage: Passage, promotions: Iterable[Promotion]) -> bool:
-    at, target = passage.replaced_at, (passage.name, release.spec.application)
+def _has_successor(release: Release, deployment_record: DeploymentRecord, promotions: Iterable[Promotion]) -> bool:
+    at, target = deployment_record.replaced_at, (deployment_record.name, release.spec.application)
     return at is None or any(
         each.status.execution.started_at <= at <= (each.status.finished_at or at)
         for each in promotions
-        if each.status.execution and each.metadata.uid != passage.promotion_uid
+        if each.status.execution and each.metadata.uid != deployment_record.promotion_uid
         if (each.spec.environment_ref.name, each.status.application or release.spec.application) == target
     )
 

@@ -23,8 +23,10 @@ _OF_VOLUME: Final = (Limit.ARCHIVE_SPACE, Limit.ARCHIVE_INODES)
 
 def next_limit(survey: Survey) -> Iterator[Finding]:
     """A warning for each limit that is near; otherwise, how long the installation lasts."""
-    outlook, missing = survey.outlook, _missing_retention(survey.chart)
-    reached = sorted(((each.reached_on, each) for each in outlook.limits if each.reached_on), key=lambda each: each[0])
+    limits_report, missing = survey.limits_report, _missing_retention(survey.chart)
+    reached = sorted(
+        ((each.reached_on, each) for each in limits_report.limits if each.reached_on), key=lambda each: each[0]
+    )
     near = [(day, each) for day, each in reached if _is_near(survey, day)]
     for day, each in near:
         fix = missing if missing and each.limit not in _OF_VOLUME else _LIMITS[each.limit][1]
@@ -33,7 +35,7 @@ def next_limit(survey: Survey) -> Iterator[Finding]:
         return
     if reached:
         message = f"the next one: {_describe(survey, *reached[0])}"
-    elif has_rate(outlook.samples):
+    elif has_rate(limits_report.samples):
         message = "none is reached within ten years at the present rate"
     elif missing:
         message = "releases pile up, and the default limits hold about 15,000; a forecast needs a week of measurements"
@@ -44,7 +46,7 @@ def next_limit(survey: Survey) -> Iterator[Finding]:
 
 def expiring_rules(survey: Survey) -> Iterator[Finding]:
     """A warning for each rule that runs out soon."""
-    for end in survey.outlook.rules:
+    for end in survey.limits_report.rules:
         if _is_near(survey, end.day) and end.kind in BY_NAME:
             fix = f"{end.fix}: kubectl -n {end.namespace} edit {BY_NAME[end.kind].short} {end.name}"
             yield Finding("rules", Level.WARNING, f"{end.kind} {end.namespace}/{end.name} {end.what}", fix)

@@ -16,7 +16,7 @@ from lockflight.api.identities import Identities
 from lockflight.api.release import Release
 from lockflight.api.schema import at
 from lockflight.policy.audit.backup.orders import Answer
-from lockflight.policy.audit.limits.report import Outlook
+from lockflight.policy.audit.limits.report import LimitsReport
 from lockflight.policy.plans.registries import RegistryIdentity
 from lockflight.policy.targets.deployers.objects import ToolKind
 from lockflight.policy.targets.deployers.settings.installation import ArgoSettings
@@ -209,7 +209,7 @@ class Survey:
     """What became of the operator's last attempt."""
     application_sets: Sequence[Manifest] = ()
     """Those that generate Applications of ``tool_targets``."""
-    outlook: Outlook = field(default_factory=Outlook)
+    limits_report: LimitsReport = field(default_factory=LimitsReport)
 
 
 def installed_values(deployment: Manifest, account: Manifest, network_policy: Manifest | None) -> dict[str, Any]:

@@ -114,7 +114,9 @@ def _row(row: TrainMetrics) -> tuple[str, ...]:
         _share(row.failed, row.change_failure_rate),
         _share(row.emergencies, row.emergency_share),
         str(row.hotfixes),
-        f"{row.automated} of {row.passages} passages ({row.automated_share:.0%})" if row.passages else "-",
+        f"{row.automated} of {row.deployment_records} passages ({row.automated_share:.0%})"
+        if row.deployment_records
+        else "-",
         _duration(row.lead_time),
         str(row.rollbacks),
     )

@@ -44,10 +44,10 @@ class TrainMetrics:
     """Deployments and rollbacks under an emergency change."""
     hotfixes: int = 0
     """Deployments of a release of type Hotfix."""
-    passages: int = 0
+    deployment_records: int = 0
     """How often a release of the train passed any environment."""
     automated: int = 0
-    """Passages with at least one automated check, not only manual sign-offs."""
+    """Deployment records with at least one automated check, not only manual sign-offs."""
     leads: tuple[timedelta, ...] = ()
     """For each deployment, the time from the commit or the creation of the release until it ran in production."""
     rollbacks: int = 0
@@ -65,8 +65,8 @@ class TrainMetrics:
 
     @property
     def automated_share(self) -> float | None:
-        """Between 0 and 1; None without passages."""
-        return self.automated / self.passages if self.passages else None
+        """Between 0 and 1; None without deployment records."""
+        return self.automated / self.deployment_records if self.deployment_records else None
 
     @property
     def lead_time(self) -> timedelta | None:
@@ -107,8 +107,8 @@ def maturity(
     """Calculate the metrics of ``trains``. ``production`` names the production environments.
 
     A deployment belongs to the train that it took, if any, and a rollback to that of the deployment before it while
-    that train is in production. Passages belong to the train that deployed the release to production. What began
-    before the first train counts only from ``since`` on.
+    that train is in production. Deployment records belong to the train that deployed the release to production. What
+    began before the first train counts only from ``since`` on.
     """
     rows = {t.name: TrainMetrics(t.name) for t in trains} | {WITHOUT_TRAIN: TrainMetrics(WITHOUT_TRAIN)}
     train_by_release: dict[str, str] = {}
@@ -128,7 +128,9 @@ def maturity(
         has_passed = each.action is Action.DEPLOY and each.phase is Phase.SUCCEEDED and not each.is_adoption
         if has_passed and each.release in train_by_release:
             row = rows[train_by_release[each.release]]
-            rows[row.train] = replace(row, passages=row.passages + 1, automated=row.automated + each.is_checked)
+            rows[row.train] = replace(
+                row, deployment_records=row.deployment_records + 1, automated=row.automated + each.is_checked
+            )
     metrics = tuple(rows.values())
     total = _total(metrics)
     return Maturity(metrics, total, tuple(_reasons_against(metrics, total, thresholds)))
@@ -179,7 +181,7 @@ def _total(rows: Sequence[TrainMetrics]) -> TrainMetrics:
         failed=sum(row.failed for row in rows),
         emergencies=sum(row.emergencies for row in rows),
         hotfixes=sum(row.hotfixes for row in rows),
-        passages=sum(row.passages for row in rows),
+        deployment_records=sum(row.deployment_records for row in rows),
         automated=sum(row.automated for row in rows),
         leads=tuple(lead for row in rows for lead in row.leads),
         rollbacks=sum(row.rollbacks for row in rows),

@@ -11,7 +11,7 @@ from lockflight.api.analysis import AnalysisState
 from lockflight.api.common import Tier, parse_duration
 from lockflight.api.environment import Environment
 from lockflight.api.promotion import Phase, Promotion
-from lockflight.api.release import Passage, Release
+from lockflight.api.release import DeploymentRecord, Release
 from lockflight.insight.promotions.board import ordered
 from lockflight.policy.history.outcomes import Outcomes
 from lockflight.policy.history.soak_time import soaked_time
@@ -58,7 +58,7 @@ class Displaced:
 
 def has_displaced(releases: Sequence[Release]) -> bool:
     """A quick check whether ``find_displaced`` could return anything."""
-    return any(passage.displaced for release in releases for passage in release.status.environments)
+    return any(deployment_record.displaced for release in releases for deployment_record in release.status.environments)
 
 
 def find_displaced(
@@ -121,10 +121,14 @@ class _Place:
 
     def _made_way(self) -> Iterator[Release]:
         """What was displaced, unless it or something newer has been here since, or it has failed."""
-        passages = [(each, passage) for each in self.releases.values() if (passage := self._passage(each))]
-        for _, passage in passages:
-            release = self.releases.get(passage.displaced or "")
-            later = (each for each, other in passages if other.deployed_at > passage.deployed_at)
+        deployment_records = [
+            (each, deployment_record)
+            for each in self.releases.values()
+            if (deployment_record := self._deployment_record(each))
+        ]
+        for _, deployment_record in deployment_records:
+            release = self.releases.get(deployment_record.displaced or "")
+            later = (each for each, other in deployment_records if other.deployed_at > deployment_record.deployed_at)
             if release is None or not all(_is_higher(release, each) for each in later):
                 continue
             while (successor := successor_of(release, self.releases.values())) is not None:
@@ -133,7 +137,7 @@ class _Place:
             if release.spec.adopts is None and not self._has_failed(release):
                 yield release
 
-    def _passage(self, release: Release) -> Passage | None:
+    def _deployment_record(self, release: Release) -> DeploymentRecord | None:
         uid = self.environment.metadata.uid
         return next((each for each in release.status.environments if each.environment_uid == uid), None)
 
@@ -150,8 +154,8 @@ class _Place:
         return is_rejected or any(outcome is not None and outcome.is_taken_back for outcome in outcomes)
 
     def _is_unfinished(self, release: Release) -> bool:
-        passage = self._passage(release)
-        return passage is None or not passage.signed or self._lacks_soak(release)
+        deployment_record = self._deployment_record(release)
+        return deployment_record is None or not deployment_record.signed or self._lacks_soak(release)
 
     def _obstacle(self, fix: Release) -> str | None:
         for each in self.promotions:
@@ -174,9 +178,9 @@ class _Place:
         return "soak" if self._lacks_soak(fix) else None
 
     def _lacks_soak(self, release: Release) -> bool:
-        passage = self._passage(release)
-        if passage is None or not passage.signed:
+        deployment_record = self._deployment_record(release)
+        if deployment_record is None or not deployment_record.signed:
             return False
         reached = {each.name for each in release.status.environments if each.verified_at}
-        soaked = soaked_time(passage, self.now)
+        soaked = soaked_time(deployment_record, self.now)
         return any(soaked < required for name, required in self.soaks.items() if name not in reached)

@@ -30,7 +30,7 @@ from lockflight.insight.common.document import (
     trail,
     verification,
 )
-from lockflight.insight.common.document_gaps import NOT_KNOWN, gaps_of_release, passages_without_promotion
+from lockflight.insight.common.document_gaps import NOT_KNOWN, deployment_records_without_promotion, gaps_of_release
 from lockflight.insight.common.document_sources import about_release
 from lockflight.insight.common.wording import at
 from lockflight.insight.promotions.measurements_section import measurements
@@ -53,7 +53,7 @@ def release_note(release: Release, m: Material) -> Document:
     subjects = {p.metadata.uid for p in promotions} | {c.metadata.uid for c in changes} | {release.metadata.uid}
     subjects |= {r.metadata.uid for r in m.others if (r.kind, r.metadata.name) == (release.kind, release.metadata.name)}
     records = None if m.records is None else [r for r in m.records if r.spec.subject.uid in subjects]
-    unknown = NOT_KNOWN if passages_without_promotion(m, [release]) else None
+    unknown = NOT_KNOWN if deployment_records_without_promotion(m, [release]) else None
     return document(
         f"Release {release.spec.application} {release.spec.version}",
         m.subtitle,
@@ -62,7 +62,7 @@ def release_note(release: Release, m: Material) -> Document:
         section("Scope", _scope(release)),
         section("Content", _source(release), _components(release), _needs(release), _data(release)),
         section("Evidence", _evidence(release), _replaced_failures(release, promotions)),
-        section("Deployment path", _passages(release, m), _beside(release)),
+        section("Deployment path", _deployment_records(release, m), _beside(release)),
         section(
             "Changes and approvals",
             _changes(changes),
@@ -221,7 +221,7 @@ def _beside(release: Release) -> Block | None:
     return table(("Environment", "Verified together with", "Version", "Digest"), rows, "") if rows else None
 
 
-def _passages(release: Release, m: Material) -> Block:
+def _deployment_records(release: Release, m: Material) -> Block:
     order = {e.metadata.name: (e.spec.tier.rank, e.metadata.name) for e in m.environments}
     # The time in the subtitle has no seconds, and documents with the same subtitle agree.
     as_of = m.now.replace(second=0, microsecond=0)

@@ -10,7 +10,7 @@ from lockflight.api.common import Tier
 from lockflight.api.environment import Environment
 from lockflight.api.next_steps import StepAction
 from lockflight.api.promotion import Action, Phase, Promotion
-from lockflight.api.release import Passage, Refusal, Release
+from lockflight.api.release import DeploymentRecord, Refusal, Release
 from lockflight.insight.promotions.headline import (
     Headline,
     Tone,
@@ -86,24 +86,24 @@ def timeline(pipeline: Pipeline, objects: StackObjects, release: Release, promot
         if environment.metadata.name not in stages and _is_on_the_way(environment):
             path = forecast_path(objects, release, environment.metadata.name, pipeline.now).with_next_steps(next_steps)
             stages = {stage.environment: stage for stage in path.stages} | stages
-    passages, created = passages_of(release), release.metadata.creation_timestamp or pipeline.now
+    deployment_records, created = deployment_records_of(release), release.metadata.creation_timestamp or pipeline.now
     own = [each for each in promotions if each.spec.release_ref.name == release.metadata.name]
     outcomes, steps = pipeline.stack.outcomes.with_release(release), []
     for environment in environments:
         name = environment.metadata.name
         promotion = _latest(each for each in own if each.spec.environment_ref.name == name)
         outcome = outcomes.of_release(pipeline.stack.name, release.metadata.name, name)
-        if _is_on_the_way(environment) or name in passages or promotion is not None:
-            upstream = (passages.get(each) for each in objects.effective_environments[name].promotes_from)
+        if _is_on_the_way(environment) or name in deployment_records or promotion is not None:
+            upstream = (deployment_records.get(each) for each in objects.effective_environments[name].promotes_from)
             passed = [each.signed_off_at if each else None for each in upstream]
             reached = None if None in passed else max(filter(None, passed), default=created)
-            stay = _Stay(name, passages.get(name), promotion, outcome, release.status.refusal_by(name))
+            stay = _Stay(name, deployment_records.get(name), promotion, outcome, release.status.refusal_by(name))
             step = _step(pipeline, stay, reached, stages.get(name))
             steps.append(replace(step, notes=tuple(_notes(pipeline, release, stay))))
     return Timeline(release, created, pipeline.now, tuple(steps))
 
 
-def passages_of(release: Release) -> Mapping[str, Passage]:
+def deployment_records_of(release: Release) -> Mapping[str, DeploymentRecord]:
     """Where the release was deployed with its present content, by environment."""
     return {row.name: row for row in release.status.environments if row.digest == release.status.digest}
 
@@ -111,13 +111,15 @@ def passages_of(release: Release) -> Mapping[str, Passage]:
 def progress(pipeline: Pipeline, release: Release, promotions: Iterable[Promotion]) -> list[Headline | None]:
     """How far a release came, for each environment of the stack; None where it has not been."""
     own = [each for each in promotions if each.spec.release_ref.name == release.metadata.name]
-    passages, row = passages_of(release), list[Headline | None]()
+    deployment_records, row = deployment_records_of(release), list[Headline | None]()
     outcomes = pipeline.stack.outcomes.with_release(release)
     for name in (environment.metadata.name for environment in pipeline.stack.environments):
         promotion = _latest(each for each in own if each.spec.environment_ref.name == name)
         outcome = outcomes.of_release(pipeline.stack.name, release.metadata.name, name)
         row.append(
-            _state(pipeline, _Stay(name, passages.get(name), promotion, outcome, release.status.refusal_by(name)))
+            _state(
+                pipeline, _Stay(name, deployment_records.get(name), promotion, outcome, release.status.refusal_by(name))
+            )
         )
     return row
 
@@ -141,7 +143,7 @@ class _Stay:
     """What is known of a release in one environment."""
 
     environment: str
-    passage: Passage | None
+    deployment_record: DeploymentRecord | None
     promotion: Promotion | None
     """The open deployment, or else the last one."""
     outcome: Outcome | None
@@ -177,7 +179,7 @@ def _latest(promotions: Iterable[Promotion]) -> Promotion | None:
 
 
 def _state(pipeline: Pipeline, stay: _Stay) -> Headline | None:
-    passage, promotion, outcome = stay.passage, stay.promotion, stay.outcome
+    deployment_record, promotion, outcome = stay.deployment_record, stay.promotion, stay.outcome
     if outcome is not None and outcome.is_taken_back:
         if promotion is not None and not has_ended(promotion):
             return pipeline.headline(promotion)
@@ -189,26 +191,26 @@ def _state(pipeline: Pipeline, stay: _Stay) -> Headline | None:
         ):
             return pipeline.headline(outcome.promotion)
         return outcome_headline(outcome, pipeline.now, pipeline.zone)
-    if passage is not None and passage.withdrawn is not None:
+    if deployment_record is not None and deployment_record.withdrawn is not None:
         return Headline("Sign-off withdrawn", Tone.BAD)
-    if passage is not None and passage.unhealthy is not None and promotion is None:
+    if deployment_record is not None and deployment_record.unhealthy is not None and promotion is None:
         return Headline("Failed its watch period", Tone.BAD)
-    if passage is not None and passage.signed:
+    if deployment_record is not None and deployment_record.signed:
         return pipeline.headline(promotion) if promotion and failed_watch(promotion) else Headline("Passed", Tone.GOOD)
     if promotion is not None:
         return pipeline.headline(promotion)
     if stay.refusal is not None:
         return refusal_headline(stay.refusal)
-    return Headline("Deployed, not passed", Tone.QUIET) if passage is not None else None
+    return Headline("Deployed, not passed", Tone.QUIET) if deployment_record is not None else None
 
 
 def _step(pipeline: Pipeline, stay: _Stay, reached: datetime | None, stage: PathStage | None) -> TimelineStep:
     """``reached`` is when the release had passed everything upstream."""
-    name, passage, state, now = stay.environment, stay.passage, _state(pipeline, stay), pipeline.now
+    name, deployment_record, state, now = stay.environment, stay.deployment_record, _state(pipeline, stay), pipeline.now
     promotion = (stay.setback.promotion if stay.setback else None) or stay.promotion
     status = promotion.status if promotion is not None else None
     requested = reached or (promotion.metadata.creation_timestamp if promotion is not None else None)
-    started = _started_at(promotion, passage)
+    started = _started_at(promotion, deployment_record)
     if state is not None and (state.tone is Tone.GOOD or promotion is None or has_ended(promotion)):
         ended = _ended_at(stay, promotion) or started
         return TimelineStep(name, state, ended, promotion=promotion, bars=_past(requested, started, ended))
@@ -225,16 +227,20 @@ def _step(pipeline: Pipeline, stay: _Stay, reached: datetime | None, stage: Path
     return TimelineStep(name, state, start, is_forecast=True, detail=_conditions(stage), promotion=promotion, bars=bars)
 
 
-def _started_at(promotion: Promotion | None, passage: Passage | None) -> datetime | None:
+def _started_at(promotion: Promotion | None, deployment_record: DeploymentRecord | None) -> datetime | None:
     if promotion is not None and promotion.status.execution:
         return promotion.status.execution.started_at
-    return passage.deployed_at if passage else None
+    return deployment_record.deployed_at if deployment_record else None
 
 
 def _ended_at(stay: _Stay, promotion: Promotion | None) -> datetime | None:
     """When the release was taken back, or else signed off, or else when its promotion ended."""
     taken_back = stay.setback.at if stay.setback else None
-    passed = stay.passage.signed_off_at if stay.passage is not None and stay.passage.signed else None
+    passed = (
+        stay.deployment_record.signed_off_at
+        if stay.deployment_record is not None and stay.deployment_record.signed
+        else None
+    )
     refused = stay.refusal.at if stay.refusal is not None else None
     return taken_back or passed or (promotion.status.finished_at if promotion else refused)
 

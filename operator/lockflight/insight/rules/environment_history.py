@@ -36,7 +36,7 @@ from lockflight.insight.common.document import (
     trail,
     verification,
 )
-from lockflight.insight.common.document_gaps import NOT_KNOWN, gaps_of_environment, passages_without_promotion
+from lockflight.insight.common.document_gaps import NOT_KNOWN, deployment_records_without_promotion, gaps_of_environment
 from lockflight.insight.promotions.board import running_version
 from lockflight.insight.rules.changed_rules import changed_rules, rules_of_environment
 from lockflight.insight.targets.artifacts_section import artifacts
@@ -101,7 +101,7 @@ def environment_history(environment: Environment, m: Material, start: datetime |
     gaps = gaps_of_environment(m, environment, (start, end), promotions, [*(records or ()), *of_changes])
     sealed = _sealed(name, m, promotions, start, end)
     # If promotions of the period were deleted, an empty table must not say that nothing was deployed.
-    unknown = NOT_KNOWN if sealed or passages_without_promotion(m, m.releases, name, (start, end)) else None
+    unknown = NOT_KNOWN if sealed or deployment_records_without_promotion(m, m.releases, name, (start, end)) else None
     return document(
         f"Environment {name}",
         f"{m.subtitle}; {period_text(start, end, m.zone)}",

@@ -25,12 +25,12 @@ from lockflight.policy.approvals.persons import persons_of
 from lockflight.policy.approvals.rights import ASSUMED_RIGHTS, Question, Rights
 from lockflight.policy.common.request import Request
 from lockflight.policy.gates.forecast.forecast_input import (
-    Outlook,
+    ForecastInput,
     ReadableTarget,
     as_of,
     expected_namespace,
+    forecast_input,
     join_clusters,
-    outlook,
 )
 from lockflight.policy.history.running_revisions import revisions_from_status
 from lockflight.policy.plans.model import Revision
@@ -45,7 +45,7 @@ from lockflight.policy.promotions.gate_input import (
 from lockflight.policy.promotions.waves import current_cluster, promotions_in, recorded_deployment
 from lockflight.policy.targets.access.guard import TargetNamespace
 from lockflight.workflow.gates.stored_input import (
-    build_snapshot,
+    build_gate_input,
     effective_environment,
     in_cluster,
     releases_in_production,
@@ -191,9 +191,9 @@ class StackObjects:
         """The gates' input for each promotion that has yet to start, without the state of its target."""
         for each in TargetPromotions(self.store.list(Promotion, self.stack)).open:
             if each.status.execution is None and not each.spec.abort:
-                yield build_snapshot(self, Request.of(each))
+                yield build_gate_input(self, Request.of(each))
 
-    def outlook(self, release: Release, environment: str, request: Request | None = None) -> Outlook:
+    def forecast_input(self, release: Release, environment: str, request: Request | None = None) -> ForecastInput:
         """The gates' input for ``release`` and an environment. In a forecast, the release may have progressed.
 
         Without ``request``, it is for the open deployment, or for a new one.
@@ -202,24 +202,24 @@ class StackObjects:
         if request is None and (promotion := self.open_promotion(name, environment)) is not None:
             request = Request.of(promotion)
         request = request or Request(stack=self.stack, release=name, environment=environment, previewed_at=self._now)
-        s = build_snapshot(self, request, release)
+        s = build_gate_input(self, request, release)
         s = with_objects(s, releases_by_name=ApplicationReleases({**s.objects.releases_by_name, name: release}))
         rights = self._reader.rights(questions(s))
         s = with_observed(
             s, rights=replace(rights, answers={**_lost_roles(s), **rights.answers}, persons=s.observed.rights.persons)
         )
         if s.environment is None:
-            return Outlook(s)
+            return ForecastInput(s)
         begun = bool(request.status.waves) and request.has_begun
         clusters = (current_cluster(request),) if begun else _clusters_to_deploy(s, s.environment, release)
-        return join_clusters([self._outlook_of_cluster(release, in_cluster(s, cluster)) for cluster in clusters])
+        return join_clusters([self._forecast_input_of_cluster(release, in_cluster(s, cluster)) for cluster in clusters])
 
-    def _outlook_of_cluster(self, release: Release, s: PartialInput) -> Outlook:
+    def _forecast_input_of_cluster(self, release: Release, s: PartialInput) -> ForecastInput:
         if s.environment is None or s.effective is None:
-            return Outlook(s)
+            return ForecastInput(s)
         target = self._target(release, s.environment)
         s = with_observed(s, running_releases=releases_in_production(s, target.revisions, s.effective))
-        return outlook(s, replace(target, neighbors=related_applications.neighbors_from_status(self, s)))
+        return forecast_input(s, replace(target, neighbors=related_applications.neighbors_from_status(self, s)))
 
     def _target(self, release: Release, environment: Environment) -> ReadableTarget:
         """The state of the target. What the user cannot read is taken from the operator's status."""

@@ -115,7 +115,7 @@ def deployments_in(
         if change.kind in (RecordedKind.DEPLOYMENT, RecordedKind.ROLLBACK) and brings_release:
             by_place[_place(change)].append(change)
     trail = _Trail(SealedHistories(records), SealedOutcomes(records), persons_at)
-    found = (each for starts in by_place.values() for each in _Follower(trail).follow(starts, begin))
+    found = (each for starts in by_place.values() for each in _Starts(trail).follow(starts, begin))
     return tuple(sorted(found, key=lambda each: (each.first.at, each.place, each.first.record.spec.sequence)))
 
 
@@ -143,7 +143,7 @@ class _Trail:
     persons_at: Callable[[datetime], Persons]
 
 
-class _Follower:
+class _Starts:
     """Follows the starts of one application in one environment."""
 
     def __init__(self, trail: _Trail) -> None:

@@ -77,7 +77,7 @@ def new_waits(stack: StackObjects) -> Iterator[WiderStop]:
         promotion, known = s.request.actual_promotion, {each.reason for each in s.request.status.gates}
         # The installed operator has not put rejections and inherited stops into any status.
         release = with_rejections(stack, s.release, rejected_tests_in_objects(stack, s.release))
-        inputs = stack.outlook(release, s.request.environment, s.request).snapshot
+        inputs = stack.forecast_input(release, s.request.environment, s.request).gate_input
         inputs = with_observed(inputs, adverse_events=tuple(_events_for_change(stack, inputs, release)))
         fix = f"nothing, if that is right; afterwards, see lockflight -n {s.stack} why {promotion.metadata.name}"
         for verdict in (each.verdict for each in evaluate_all(inputs, stack.now())):

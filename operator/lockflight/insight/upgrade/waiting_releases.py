@@ -101,7 +101,7 @@ def waiting_releases(
                 continue
             names = (*service_of(environment, release).ran_as, release.spec.application)
             recorded = tuple(each for application in names for each in records.promotions(application, name))
-            s = with_observed(gates.outlook(release, name).snapshot, recorded_promotions=recorded)
+            s = with_observed(gates.forecast_input(release, name).gate_input, recorded_promotions=recorded)
             s = with_objects(s, changes=(part,), bulk_change=change if change is not part else None)
             undone = tuple(each for each in undone_fixes(s, now) if each.blocks)
             if environment.status.fixes is not None:

@@ -39,7 +39,7 @@ from lockflight.operations.approvals.subjects import (
     SETBACKS,
     WITHDRAWN,
     Decidable,
-    Matter,
+    ToDecide,
     foreseen_refusal,
     lacked_approval,
     release_name,
@@ -167,7 +167,7 @@ def require_valid(errors: Mapping[str, str]) -> None:
 
 
 class Decider:
-    """A person who decides in one stack: first ``check``, then show the matter, then ``record``."""
+    """A person who decides in one stack: first ``check``, then show the subject, then ``record``."""
 
     def __init__(self, app: Session) -> None:
         self._app, self._user = app, app.api.whoami()
@@ -178,19 +178,19 @@ class Decider:
         """The user name."""
         return self._user.user
 
-    def read(self, kind: Kind, name: str, field: str) -> Matter:
-        """The matter as it is now. Raises NotFoundError."""
+    def read(self, kind: Kind, name: str, field: str) -> ToDecide:
+        """The subject as it is now. Raises NotFoundError."""
         subject: Decidable = get(self._app, kind.model, name)  # type: ignore[assignment]
         release = None
         with suppress(ForbiddenError, NotFoundError):
             if wanted := release_name(subject):
                 release = parse(self._app, Release, self._app.api.get(RELEASE, self._app.namespace, wanted))
-        return self.matter(subject, field, release)
+        return self.to_decide(subject, field, release)
 
-    def matter(self, subject: Decidable, field: str, release: Release | None) -> Matter:
-        """The matter of objects that were just read."""
+    def to_decide(self, subject: Decidable, field: str, release: Release | None) -> ToDecide:
+        """The subject of objects that were just read."""
         environments = self._environments
-        return Matter(subject, field, release, environments, persons_of(environments) if environments else None)
+        return ToDecide(subject, field, release, environments, persons_of(environments) if environments else None)
 
     @cached_property
     def _environments(self) -> Sequence[Environment]:
@@ -200,62 +200,62 @@ class Decider:
                 environments += list_all(self._app, Environment, namespace)
         return environments
 
-    def is_program(self, matter: Matter) -> bool:
+    def is_program(self, to_decide: ToDecide) -> bool:
         """Whether this is an account that relays what people decided elsewhere."""
-        return (matter.persons or BUILT_IN).identify(self.name).kind is NameKind.PROGRAM
+        return (to_decide.persons or BUILT_IN).identify(self.name).kind is NameKind.PROGRAM
 
-    def check(self, matter: Matter, vote: Vote) -> Vote:
+    def check(self, to_decide: ToDecide, vote: Vote) -> Vote:
         """The vote with its role. Raises CliError if it would not count, and InputError if the role is ambiguous."""
-        if closed := why_closed(matter, vote.choice):
-            raise CliError(closed + self._where_to_look(matter))
+        if closed := why_closed(to_decide, vote.choice):
+            raise CliError(closed + self._where_to_look(to_decide))
         if vote.choice == APPROVED:
-            self._check_independence(matter, vote.on_behalf_of)
+            self._check_independence(to_decide, vote.on_behalf_of)
         elif vote.choice == WITHDRAWN:
-            check_withdrawal(matter, self.name, vote.role)
-        if (vote.condition or vote.confirms) and not isinstance(matter.subject, ChangeRequest):
+            check_withdrawal(to_decide, self.name, vote.role)
+        if (vote.condition or vote.confirms) and not isinstance(to_decide.subject, ChangeRequest):
             msg = "only the approval of a change can have a condition"
             raise CliError(msg)
-        if vote.condition and matter.is_ratification:
-            msg = f"emergency {matter.name} has been carried out, so a condition would hold nothing back"
+        if vote.condition and to_decide.is_ratification:
+            msg = f"emergency {to_decide.name} has been carried out, so a condition would hold nothing back"
             raise CliError(msg, advice="ratify it without --condition, or defer it until that is met")
-        own = matter.own_decision(self.name)
-        if vote.choice == DEFERRED and own is not None and own.choice == DEFERRED and not _is_answered(matter, own):
+        own = to_decide.own_decision(self.name)
+        if vote.choice == DEFERRED and own is not None and own.choice == DEFERRED and not _is_answered(to_decide, own):
             # A person has few entries per generation, and needs one to approve.
             msg = f"nothing was recorded, because your deferral still stands: {own.comment}"
             raise CliError(msg)
         if vote.takes_back:
-            vote = replace(vote, role=_role_to_take_back(matter, vote, vote.on_behalf_of or self.name))
-        vote = replace(vote, role=self._role(matter, vote))
-        if vote.accepts_loss_of and vote.role not in (roles := _roles_to_accept(matter, vote.accepts_loss_of)):
+            vote = replace(vote, role=_role_to_take_back(to_decide, vote, vote.on_behalf_of or self.name))
+        vote = replace(vote, role=self._role(to_decide, vote))
+        if vote.accepts_loss_of and vote.role not in (roles := _roles_to_accept(to_decide, vote.accepts_loss_of)):
             msg = f"the role {vote.role} cannot accept the loss"
             raise ForbiddenError(msg, advice=f"ask somebody with the role {' or '.join(roles)}")
         for index in vote.confirms:
-            conditions_to_confirm(matter, vote.role, index)
-        if vote.choice != REJECTED and vote.on_behalf_of and not self.is_program(matter):
-            self._check_delegation(matter, vote.on_behalf_of, vote)
+            conditions_to_confirm(to_decide, vote.role, index)
+        if vote.choice != REJECTED and vote.on_behalf_of and not self.is_program(to_decide):
+            self._check_delegation(to_decide, vote.on_behalf_of, vote)
         return vote
 
-    def confirming_role(self, matter: Matter, on_behalf_of: str | None, index: int | None) -> str:
+    def confirming_role(self, to_decide: ToDecide, on_behalf_of: str | None, index: int | None) -> str:
         """The person's only role in which a condition is open. Raises CliError and InputError."""
-        indexes = [each.index for each in conditions_to_confirm(matter, index=index)]
-        return self._role(matter, Vote(APPROVED, confirms=indexes, on_behalf_of=on_behalf_of))
+        indexes = [each.index for each in conditions_to_confirm(to_decide, index=index)]
+        return self._role(to_decide, Vote(APPROVED, confirms=indexes, on_behalf_of=on_behalf_of))
 
-    def check_review(self, matter: Matter, assessment: Assessment, *, is_script: bool = False) -> Assessment:
+    def check_review(self, to_decide: ToDecide, assessment: Assessment, *, is_script: bool = False) -> Assessment:
         """The assessment with its role. Raises CliError if it would not count, and InputError.
 
         A script that calls a setback Successful is only warned: the operator closes the change with its true outcome.
         So is one that leaves out the impact on security, which the change record then says.
         """
         require_valid(assessment.errors)
-        role, change = self.check(matter, Vote(APPROVED, assessment.role)).role, change_of(matter)
+        role, change = self.check(to_decide, Vote(APPROVED, assessment.role)).role, change_of(to_decide)
         actual = actual_outcome(change)
         if assessment.outcome is ReviewOutcome.SUCCESSFUL and actual is not ReviewOutcome.SUCCESSFUL:
-            msg = f"change {matter.name} cannot be closed as Successful, because {SETBACKS[actual]}"
+            msg = f"change {to_decide.name} cannot be closed as Successful, because {SETBACKS[actual]}"
             if not is_script:
                 raise CliError(msg, advice=f"give another outcome, such as --outcome {actual}")
             self._app.note(f"! {msg}: it is closed as {actual}")
         if owes_security_impact(change) and not assessment.security_impact.strip():
-            msg = f"emergency {matter.name} has left its impact on security to the review"
+            msg = f"emergency {to_decide.name} has left its impact on security to the review"
             if not is_script:
                 raise CliError(msg, advice="state it with --security-impact TEXT")
             self._app.note(f"! {msg}: without --security-impact, its record says that this was never assessed")
@@ -269,52 +269,52 @@ class Decider:
         """The drift that an unauthorized change records, as it is now."""
         return drift_of_record(record, get(self._app, Environment, record.spec.environments[0]))
 
-    def refusal(self, matter: Matter, vote: Vote) -> str | None:
+    def refusal(self, to_decide: ToDecide, vote: Vote) -> str | None:
         """Why the vote would be refused, here or by the API server. Pages ask before they offer it."""
         try:
-            self.check(matter, vote)
+            self.check(to_decide, vote)
         except CliError as error:
             return error.problem
-        return foreseen_refusal(matter, self.name) if vote.choice == APPROVED else None
+        return foreseen_refusal(to_decide, self.name) if vote.choice == APPROVED else None
 
-    def record(self, matter: Matter, generation: int, fields: Mapping[str, Any]) -> Manifest:
+    def record(self, to_decide: ToDecide, generation: int, fields: Mapping[str, Any]) -> Manifest:
         """Sign and append an entry for the generation and digest that were shown. Raises CliError.
 
         A "no" to a change or a rule is recorded even if that has changed since.
         """
-        if matter.is_no(fields.get("decision", APPROVED)):
-            generation = matter.subject.metadata.generation
-            fields = {**fields, "planDigest": matter.digest_for(fields["decision"], fields.get("planDigest"))}
+        if to_decide.is_no(fields.get("decision", APPROVED)):
+            generation = to_decide.subject.metadata.generation
+            fields = {**fields, "planDigest": to_decide.digest_for(fields["decision"], fields.get("planDigest"))}
         else:
-            require_unchanged(matter, generation, fields.get("planDigest"))
+            require_unchanged(to_decide, generation, fields.get("planDigest"))
         entry = signed(self.name, self._user.groups, generation, **fields)
-        return self._app.api.append(matter.kind, self._app.namespace, matter.name, matter.field, entry)
+        return self._app.api.append(to_decide.kind, self._app.namespace, to_decide.name, to_decide.field, entry)
 
-    def _where_to_look(self, matter: Matter) -> str:
-        if matter.field == REVIEW:
+    def _where_to_look(self, to_decide: ToDecide) -> str:
+        if to_decide.field == REVIEW:
             return ""
-        if isinstance(matter.subject, ChangeRequest | Promotion):
-            return f"; see {self._app.command(('why ' if matter.kind is PROMOTION else 'diff ') + matter.name)}"
-        return f"; see kubectl -n {self._app.namespace} describe {matter.kind.short} {matter.name}"
+        if isinstance(to_decide.subject, ChangeRequest | Promotion):
+            return f"; see {self._app.command(('why ' if to_decide.kind is PROMOTION else 'diff ') + to_decide.name)}"
+        return f"; see kubectl -n {self._app.namespace} describe {to_decide.kind.short} {to_decide.name}"
 
-    def _check_independence(self, matter: Matter, on_behalf_of: str | None) -> None:
-        """Raises ForbiddenError for those who made or requested the matter."""
-        action = "ratify" if matter.is_ratification else matter.policy.action_text
-        if reason := _why_barred(matter, self.name):
+    def _check_independence(self, to_decide: ToDecide, on_behalf_of: str | None) -> None:
+        """Raises ForbiddenError for those who made or requested the subject."""
+        action = "ratify" if to_decide.is_ratification else to_decide.policy.action_text
+        if reason := _why_barred(to_decide, self.name):
             msg = f"four eyes: you are {reason}, so you cannot {action}: ask somebody else"
             raise ForbiddenError(msg)
-        if on_behalf_of and (reason := _why_barred(matter, on_behalf_of)):
+        if on_behalf_of and (reason := _why_barred(to_decide, on_behalf_of)):
             msg = f"four eyes: {on_behalf_of} is {reason}, so nobody can {action} on their behalf"
             raise ForbiddenError(msg)
 
-    def _check_delegation(self, matter: Matter, person: str, vote: Vote) -> None:
+    def _check_delegation(self, to_decide: ToDecide, person: str, vote: Vote) -> None:
         """Raises ForbiddenError for a withdrawal without a delegation, and warns of such an approval.
 
         The deputy may not be able to read all delegations. Then the operator decides whether the entry counts.
         """
         app, role = self._app, vote.role
         delegations, unread = read_delegations(app)
-        own = (each for each in delegations if appoints(each, person, self.name, role, matter.persons or BUILT_IN))
+        own = (each for each in delegations if appoints(each, person, self.name, role, to_decide.persons or BUILT_IN))
         if any(is_in_force(each, app.now()) for each in own):
             return
         command = app.command(f"delegate to {self.name} --role {role} --reason WHY --end 2w")
@@ -328,43 +328,45 @@ class Decider:
             f"! this {noun} will not count: {lack}{unless}. {person} can give you one, before you {verb}: {command}"
         )
 
-    def _roles_to_withdraw(self, matter: Matter, vote: Vote) -> list[str]:
+    def _roles_to_withdraw(self, to_decide: ToDecide, vote: Vote) -> list[str]:
         """The role of the withdrawal, or those that it may mean.
 
         Raises CliError if the person has never decided in that role, because the withdrawal would then stop nothing.
         """
-        if rejected := [role for role in roles_to_take_back(matter, self.name) if vote.role in ("", role)]:
+        if rejected := [role for role in roles_to_take_back(to_decide, self.name) if vote.role in ("", role)]:
             return rejected
-        same, person = (matter.persons or BUILT_IN).same, vote.on_behalf_of or self.name
+        same, person = (to_decide.persons or BUILT_IN).same, vote.on_behalf_of or self.name
         if vote.takes_back:
             return [vote.role]
-        said = matter.entries
-        if isinstance(matter.subject, ChangeRequest):
-            inherited = (each.entry for each in standing_deferrals(matter.subject) if each.change)
-            said = (*matter.subject.status.decisions.values(), *inherited)
+        said = to_decide.entries
+        if isinstance(to_decide.subject, ChangeRequest):
+            inherited = (each.entry for each in standing_deferrals(to_decide.subject) if each.change)
+            said = (*to_decide.subject.status.decisions.values(), *inherited)
         last = {(getattr(each, "on_behalf_of", None) or each.by or "", each.role): each for each in said}
         standing = {key: each for key, each in last.items() if getattr(each, "choice", None) != WITHDRAWN}
         entries = last if vote.role else standing
         if roles := [role for decider, role in entries if same(decider, person) and vote.role in ("", role)]:
             return roles
         in_role = f" as {vote.role}" if vote.role else ""
-        problem = f"there is no decision of {person}{in_role} on {matter.name} to withdraw"
+        problem = f"there is no decision of {person}{in_role} on {to_decide.name} to withdraw"
         options = [
             f"--role {role}" if same(decider, self.name) else f"--role {role} --on-behalf-of {decider}"
             for (decider, role), each in standing.items()
             # A program relays the decisions of many people, none of which is its own.
-            if same(each.by or "", self.name) and not self.is_program(matter)
+            if same(each.by or "", self.name) and not self.is_program(to_decide)
         ]
         if options:
             raise CliError(problem, advice=f"to withdraw the one that you entered, give {' or '.join(options)}")
         raise CliError(problem, advice="those of others stand: to stop it, reject it or put it on hold")
 
-    def _role(self, matter: Matter, vote: Vote) -> str:
+    def _role(self, to_decide: ToDecide, vote: Vote) -> str:
         """The role of the vote, or the only one that fits. Raises ForbiddenError and InputError."""
-        verb = matter.policy.verb
+        verb = to_decide.policy.verb
         if vote.on_behalf_of:
-            verb = RELAY if self.is_program(matter) else DEPUTIZE
-        candidates = [self._roles_to_withdraw(matter, vote)] if vote.choice == WITHDRAWN else _candidates(matter, vote)
+            verb = RELAY if self.is_program(to_decide) else DEPUTIZE
+        candidates = (
+            [self._roles_to_withdraw(to_decide, vote)] if vote.choice == WITHDRAWN else _candidates(to_decide, vote)
+        )
         held = next(filter(None, (self._held(verb, roles) for roles in candidates)), [])
         all_roles = list(dict.fromkeys(role for roles in candidates for role in roles))
         if not all_roles:
@@ -377,25 +379,25 @@ class Decider:
         if not held:
             msg = f"you do not have the role {' or '.join(all_roles)} in {self._app.namespace}"
             raise ForbiddenError(msg, advice=f"{self._app.command('whoami')} shows your roles")
-        self._check_person(matter, vote, verb, held[0])
+        self._check_person(to_decide, vote, verb, held[0])
         if len(held) > 1:
             msg = f"you have several roles that count here: give --role {' or --role '.join(held)}"
             raise InputError(msg, field="role")
         return held[0]
 
-    def _check_person(self, matter: Matter, vote: Vote, verb: str, role: str) -> None:
+    def _check_person(self, to_decide: ToDecide, vote: Vote, verb: str, role: str) -> None:
         """Raises ForbiddenError if the role is of no use to this person."""
         if self._may(CANARY, APPROVAL_ROLES, CANARY) or self._may(verb, CANARY, CANARY):
             msg = "you are an administrator, and wildcards grant no role"
             raise ForbiddenError(msg, advice=f"the role {role} has to be granted by name")
-        refusal = matter.persons.identify(self.name).refusal if matter.persons and verb != RELAY else None
+        refusal = to_decide.persons.identify(self.name).refusal if to_decide.persons and verb != RELAY else None
         if refusal:
-            msg = f"only a person can {matter.policy.action_text}, and {refusal}"
+            msg = f"only a person can {to_decide.policy.action_text}, and {refusal}"
             raise ForbiddenError(msg)
-        needs_approver = matter.field == REVIEW and role == RELEASE_MANAGER and lacked_approval(change_of(matter))
+        needs_approver = to_decide.field == REVIEW and role == RELEASE_MANAGER and lacked_approval(change_of(to_decide))
         if needs_approver and not self._held(APPROVE, [role]):
             raise ForbiddenError(NOT_FOR_RELEASE_MANAGERS)
-        is_restricted = vote.choice == APPROVED and matter.excludes_developers
+        is_restricted = vote.choice == APPROVED and to_decide.excludes_developers
         if is_restricted and any(self._may("create", kind.plural) for kind in (RELEASE, PROMOTION)):
             msg = f"you may create releases or promotions in {self._app.namespace}, so you cannot approve this"
             raise ForbiddenError(msg, advice="ask somebody else")
@@ -411,31 +413,31 @@ class Decider:
         return self._rights[key]
 
 
-def _candidates(matter: Matter, vote: Vote) -> list[list[str]]:
+def _candidates(to_decide: ToDecide, vote: Vote) -> list[list[str]]:
     """The roles that a vote may mean, in groups, the best first. Raises CliError."""
     if vote.role:
         return [[vote.role]]
     if vote.confirms:
-        return [[each.role for each in conditions_to_confirm(matter) if each.index in vote.confirms]]
+        return [[each.role for each in conditions_to_confirm(to_decide) if each.index in vote.confirms]]
     if vote.accepts_loss_of:
-        return [_roles_to_accept(matter, vote.accepts_loss_of)]
-    return [matter.asked_roles, matter.other_roles]
+        return [_roles_to_accept(to_decide, vote.accepts_loss_of)]
+    return [to_decide.asked_roles, to_decide.other_roles]
 
 
-def _is_answered(matter: Matter, deferral: Decision) -> bool:
+def _is_answered(to_decide: ToDecide, deferral: Decision) -> bool:
     """An answered deferral stops nothing, so its author may defer again."""
-    deferrals = standing_deferrals(matter.subject) if isinstance(matter.subject, ChangeRequest) else ()
+    deferrals = standing_deferrals(to_decide.subject) if isinstance(to_decide.subject, ChangeRequest) else ()
     return any(each.answers for each in deferrals if each.entry is deferral)
 
 
-def _role_to_take_back(matter: Matter, vote: Vote, person: str) -> str:
+def _role_to_take_back(to_decide: ToDecide, vote: Vote, person: str) -> str:
     """The role of the conditions that the vote takes back. Raises CliError unless they are open, and the person's."""
     role = vote.role
     for number in vote.takes_back:
-        (condition,) = conditions_to_confirm(matter, role, number, verb="take back")
+        (condition,) = conditions_to_confirm(to_decide, role, number, verb="take back")
         if condition.by != person:
             msg = f"condition {number} is that of {condition.by}, and only its author can take it back"
-            confirm = f"{confirm_command(change_of(matter), condition.role)} --only {number}"
+            confirm = f"{confirm_command(change_of(to_decide), condition.role)} --only {number}"
             raise ForbiddenError(
                 msg, advice=f"once it is met, anybody with the role {condition.role} can run {confirm}"
             )
@@ -443,10 +445,10 @@ def _role_to_take_back(matter: Matter, vote: Vote, person: str) -> str:
     return role
 
 
-def _roles_to_accept(matter: Matter, names: Sequence[str]) -> list[str]:
+def _roles_to_accept(to_decide: ToDecide, names: Sequence[str]) -> list[str]:
     """The roles that can accept these lost fixes and rejections. Raises CliError unless all of them wait for that."""
-    change = change_of(matter)
-    if not (fixes := without_rejections(matter, names)):
+    change = change_of(to_decide)
+    if not (fixes := without_rejections(to_decide, names)):
         return roles_to_accept_rejections(change)
     waiting = awaiting_acceptance(change)
     for name in (name for name in fixes if all(each.fix != name for each in waiting)):
@@ -455,56 +457,55 @@ def _roles_to_accept(matter: Matter, names: Sequence[str]) -> list[str]:
             msg = f"nobody can accept the loss of hotfix {name}"
             raise CliError(msg, advice="the team has to build a new version that includes it")
         if undone is not None:
-            msg = f"change {matter.name} does not wait for this: {describe_undone(undone)}"
+            msg = f"change {to_decide.name} does not wait for this: {describe_undone(undone)}"
             raise CliError(msg)
-        msg = f"change {matter.name} does not undo {name}"
+        msg = f"change {to_decide.name} does not undo {name}"
         raise CliError(msg, advice=f"run {accept_command(change, waiting)}" if waiting else "leave out --accept-loss")
     return list(dict.fromkeys(role for each in waiting if each.fix in fixes for role in each.roles or ()))
 
 
-def _why_barred(matter: Matter, user: str) -> str | None:
-    if matter.persons is None:
-        return matter.barred.get(same_person(user))
-    return why_barred(user, matter.barred, matter.persons)
+def _why_barred(to_decide: ToDecide, user: str) -> str | None:
+    if to_decide.persons is None:
+        return to_decide.barred.get(same_person(user))
+    return why_barred(user, to_decide.barred, to_decide.persons)
 
 
-def change_of(matter: Matter) -> ChangeRequest:
+def change_of(to_decide: ToDecide) -> ChangeRequest:
     """The change that is decided on. Raises CliError for another kind."""
-    if not isinstance(matter.subject, ChangeRequest):
-        msg = f"{matter.kind.name} {matter.name} is not a change"
+    if not isinstance(to_decide.subject, ChangeRequest):
+        msg = f"{to_decide.kind.name} {to_decide.name} is not a change"
         raise CliError(msg)
-    return matter.subject
+    return to_decide.subject
 
 
 def conditions_to_confirm(
-    matter: Matter, role: str = "", index: int | None = None, *, verb: str = "confirm"
+    to_decide: ToDecide, role: str = "", index: int | None = None, *, verb: str = "confirm"
 ) -> list[ApprovalCondition]:
     """The open conditions of a change, or only those of a role, or one of them. Raises CliError if there is none."""
-    unmet = change_of(matter).status.unmet_conditions or ()
+    unmet = change_of(to_decide).status.unmet_conditions or ()
     chosen = [each for each in unmet if role in ("", each.role) and index in (None, each.index)]
     if not chosen:
         others = "; ".join(f"number {each.index} for role {each.role}: {each.text}" for each in unmet)
-        msg = (
-            f"change {matter.name} has no such condition to {verb}: {f'it has {others}' if others else 'none is open'}"
-        )
+        instead = f"it has {others}" if others else "none is open"
+        msg = f"change {to_decide.name} has no such condition to {verb}: {instead}"
         raise CliError(msg)
     return chosen
 
 
-def require_unchanged(matter: Matter, generation: int, digest: str | None) -> None:
-    """Raises CliError unless the matter is what was shown."""
-    if (generation, digest) != (matter.subject.metadata.generation, matter.digest):
-        is_plan = isinstance(matter.subject, ChangeRequest | Promotion)
+def require_unchanged(to_decide: ToDecide, generation: int, digest: str | None) -> None:
+    """Raises CliError unless the subject is what was shown."""
+    if (generation, digest) != (to_decide.subject.metadata.generation, to_decide.digest):
+        is_plan = isinstance(to_decide.subject, ChangeRequest | Promotion)
         msg = f"the {'plan' if is_plan else 'rule'} has changed since you read it: look again"
         raise CliError(msg)
 
 
-def is_repeated(matter: Matter, user: str, generation: int, fields: Mapping[str, Any]) -> bool:
+def is_repeated(to_decide: ToDecide, user: str, generation: int, fields: Mapping[str, Any]) -> bool:
     """Whether this is the person's last entry already, and still counts. One for an earlier plan does not."""
-    index = matter.last_index(user, fields["role"])
-    digest = matter.digest_for(fields.get("decision", APPROVED), fields.get("planDigest"))
-    is_current = (generation, fields.get("planDigest")) == (matter.subject.metadata.generation, digest)
-    if index is None or index in matter.uncounted or not is_current:
+    index = to_decide.last_index(user, fields["role"])
+    digest = to_decide.digest_for(fields.get("decision", APPROVED), fields.get("planDigest"))
+    is_current = (generation, fields.get("planDigest")) == (to_decide.subject.metadata.generation, digest)
+    if index is None or index in to_decide.uncounted or not is_current:
         return False
-    last = {key: value for key, value in matter.entries[index].dump().items() if value}
+    last = {key: value for key, value in to_decide.entries[index].dump().items() if value}
     return {**last, "groups": []} == signed(user, (), generation, **fields)

@@ -59,7 +59,7 @@ _USUAL_REVIEWER: Final = "cab"
 
 
 @dataclass(frozen=True, slots=True)
-class Matter:
+class ToDecide:
     """An object as it is now, and the list in its status to which a decision is added."""
 
     subject: Decidable
@@ -223,14 +223,14 @@ def release_name(subject: Decidable) -> str | None:
     return subject.spec.release or None if isinstance(subject, ChangeRequest) else None
 
 
-def why_closed(matter: Matter, choice: str) -> str | None:
+def why_closed(to_decide: ToDecide, choice: str) -> str | None:
     """Why nobody can make this decision now. A review counts as an approval."""
-    subject = matter.subject
+    subject = to_decide.subject
     if isinstance(subject, Promotion):
         return _why_no_sign_off(subject, choice)
     if not isinstance(subject, ChangeRequest):
         return _why_rule_is_closed(subject, choice)
-    return _why_no_review(subject) if matter.field == REVIEW else _why_change_is_closed(subject, choice)
+    return _why_no_review(subject) if to_decide.field == REVIEW else _why_change_is_closed(subject, choice)
 
 
 def _why_change_is_closed(change: ChangeRequest, choice: str) -> str | None:
@@ -286,25 +286,25 @@ def _why_rule_is_closed(rule: Rule, choice: str) -> str | None:
     return None
 
 
-def foreseen_refusal(matter: Matter, user: str) -> str | None:
+def foreseen_refusal(to_decide: ToDecide, user: str) -> str | None:
     """Why the API server would refuse an approval by somebody who has the role, so that no page offers it."""
-    subject, generation = matter.subject, matter.subject.metadata.generation
-    if matter.policy.creator_known and subject.metadata.creator is None:
+    subject, generation = to_decide.subject, to_decide.subject.metadata.generation
+    if to_decide.policy.creator_known and subject.metadata.creator is None:
         return "its creator is not recorded, so it has to be created again"
-    standing = [entry for entry in matter.entries if isinstance(entry, Decision) and entry.generation == generation]
+    standing = [entry for entry in to_decide.entries if isinstance(entry, Decision) and entry.generation == generation]
     has_begun = any(entry.decision == APPROVED for entry in standing)
     if isinstance(subject, StandardChange) and subject.spec.security_impact is None and not has_begun:
         return "it does not state its impact on security, which its author has to add (spec.securityImpact)"
     missing = subject.status.missing_statements or () if isinstance(subject, ChangeRequest) else ()
-    if matter.policy.needs_submission and any(each.field == "status.submissions" for each in missing):
+    if to_decide.policy.needs_submission and any(each.field == "status.submissions" for each in missing):
         return "a person has to submit it first"
     own = [entry for entry in standing if entry.by == user]
-    if matter.policy.never_by_developers:
-        own = [entry for entry in own if entry.plan_digest == matter.digest]
+    if to_decide.policy.never_by_developers:
+        own = [entry for entry in own if entry.plan_digest == to_decide.digest]
     if len(own) >= MAX_ENTRIES_PER_PERSON:
         return f"you have decided on this version {len(own)} times, which is the limit"
     # The rest of the list is kept for withdrawing what stands, and for a rejection.
-    if len(matter.entries) + len(standing) + 3 > matter.policy.max_entries:
+    if len(to_decide.entries) + len(standing) + 3 > to_decide.policy.max_entries:
         return "its list of decisions is full, so it has to be created again under another name"
     return None
 
@@ -313,12 +313,12 @@ def asked_to_approve_rule(rule: Rule) -> Iterator[DecisionRequest]:
     """The roles whose approval the current version of a rule still needs."""
     if not rule.status.how_to_approve or _why_rule_is_closed(rule, APPROVED):
         return
-    matter = Matter(rule, APPROVALS)
-    standing = list(filter(None, map(matter.own_decision, {entry.by or "" for entry in matter.entries})))
+    to_decide = ToDecide(rule, APPROVALS)
+    standing = list(filter(None, map(to_decide.own_decision, {entry.by or "" for entry in to_decide.entries})))
     for need in rule.status.roles_asked:
         approvals = (entry for entry in standing if (entry.role, entry.choice) == (need.role, APPROVED))
         decided = frozenset(same_person(entry.by or "") for entry in approvals)
-        yield DecisionRequest(need.role, APPROVE, need.count, matter.barred, decided)
+        yield DecisionRequest(need.role, APPROVE, need.count, to_decide.barred, decided)
 
 
 def offered_outcomes(change: ChangeRequest, deployed: Collection[Outcome]) -> list[ReviewOutcome]:

@@ -11,7 +11,7 @@ from lockflight.api.models import Rule
 from lockflight.api.promotion import Promotion
 from lockflight.api.release import Release
 from lockflight.operations.approvals.decisions import Vote
-from lockflight.operations.approvals.subjects import APPROVED, WITHDRAWN, Matter
+from lockflight.operations.approvals.subjects import APPROVED, WITHDRAWN, ToDecide
 from lockflight.operations.common.errors import CliError
 from lockflight.operations.common.objects import list_all, parse
 from lockflight.operations.common.session import Session
@@ -26,23 +26,23 @@ from lockflight.policy.rules.effects_of_decisions import (
 )
 
 
-def warnings_for(app: Session, matter: Matter, vote: Vote, user: str) -> Iterator[str]:
+def warnings_for(app: Session, to_decide: ToDecide, vote: Vote, user: str) -> Iterator[str]:
     """What ``user`` has to know before a checked vote is recorded. An emergency is still decided on after its use."""
-    change, name = matter.subject, matter.name
+    change, name = to_decide.subject, to_decide.name
     if not isinstance(change, ChangeRequest | Promotion):
         if vote.choice == APPROVED:
             yield from _voided_by(app, change)
         elif vote.choice == WITHDRAWN:
-            yield from filter(None, [stopped_by_withdrawal(change, app.root, matter.environments, user)])
+            yield from filter(None, [stopped_by_withdrawal(change, app.root, to_decide.environments, user)])
     if not isinstance(change, ChangeRequest) or change.spec.type is ChangeType.EMERGENCY:
         return
     if change.status.phase in (ChangePhase.REVIEW, ChangePhase.CLOSED):
         if vote.choice != APPROVED and change.status.used_by:
             yield f"change {name} has been carried out, and this does not take back what was done under it"
         return
-    person, persons = vote.on_behalf_of or user, matter.persons or BUILT_IN
+    person, persons = vote.on_behalf_of or user, to_decide.persons or BUILT_IN
     is_approved = change.status.phase is ChangePhase.SCHEDULED and not open_deferrals(change)
-    if vote.choice == WITHDRAWN and is_approved and _is_approved_without(change, matter, person, persons):
+    if vote.choice == WITHDRAWN and is_approved and _is_approved_without(change, to_decide, person, persons):
         stop = app.command(f"change hold {name} --reason WHY")
         yield f"this does not stop {name}, which has enough approvals without yours: to stop it, run {stop}"
 
@@ -65,7 +65,7 @@ def _voided_by(app: Session, rule: Rule) -> Iterator[str]:
         yield f"once this version is in force, {voided}"
 
 
-def _is_approved_without(change: ChangeRequest, matter: Matter, person: str, persons: Persons) -> bool:
+def _is_approved_without(change: ChangeRequest, to_decide: ToDecide, person: str, persons: Persons) -> bool:
     """Whether others have given all approvals that the status counts. False if anything may rest on this person."""
     last = {(each.on_behalf_of or each.by or "", each.role): (n, each) for n, each in change.status.decisions.items()}
     own = [each for each in change.status.approvals if persons.same(each.on_behalf_of or each.by or "", person)]
@@ -74,6 +74,6 @@ def _is_approved_without(change: ChangeRequest, matter: Matter, person: str, per
     roles = [
         role
         for (name, role), (index, entry) in last.items()
-        if entry.choice == APPROVED and index not in matter.uncounted and not persons.same(name, person)
+        if entry.choice == APPROVED and index not in to_decide.uncounted and not persons.same(name, person)
     ]
     return all(roles.count(need.role) >= need.count for need in change.status.roles_required)

@@ -271,8 +271,10 @@ class Sources:
         names = {release, *(each.spec.release_ref.name for each in promotions)}
 
         def was_there(item: Manifest) -> bool:
-            passages = at(item, "status", "environments") or ()
-            return item["metadata"]["name"] in names or any(at(each, "name") in environments for each in passages)
+            deployment_records = at(item, "status", "environments") or ()
+            return item["metadata"]["name"] in names or any(
+                at(each, "name") in environments for each in deployment_records
+            )
 
         return self._in_cluster({Release: self._list(Release, was_there), Promotion: promotions})
 

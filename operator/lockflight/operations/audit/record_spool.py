@@ -1,4 +1,4 @@
-"""Holds many audit records in little memory. A parsed one takes about 25 KB, and one on a shelf half a kilobyte."""
+"""Holds many audit records in little memory. A parsed one takes about 25 KB, and one on a spool half a kilobyte."""
 
 import json
 import sys
@@ -29,7 +29,7 @@ def using_temporary_files() -> Iterator[None]:
         raise CliError(msg) from error
 
 
-class Shelf:
+class RecordSpool:
     """The first records stay as they are. Later ones go to a temporary file."""
 
     def __init__(self) -> None:
@@ -55,7 +55,7 @@ class Shelf:
 
 
 def whole(record: AuditRecord) -> AuditRecord:
-    """The record itself, if it was put on a shelf."""
+    """The record itself, if it was put on a spool."""
     held: object = record
     return held.spec.load() if isinstance(held, _ShelvedRecord) else record
 
@@ -74,11 +74,11 @@ _subject = lru_cache(256)(_Subject)
 class _ShelvedSpec:
     """Has the fields by which records are sorted and found. Any other is read from the file."""
 
-    __slots__ = ("_place", "_shelf", "action", "at", "by", "key", "sequence", "stack", "subject")
+    __slots__ = ("_place", "_record_spool", "action", "at", "by", "key", "sequence", "stack", "subject")
 
-    def __init__(self, record: AuditRecord, shelf: Shelf, place: int) -> None:
+    def __init__(self, record: AuditRecord, record_spool: RecordSpool, place: int) -> None:
         spec, subject = record.spec, record.spec.subject
-        self._shelf, self._place = shelf, place
+        self._record_spool, self._place = record_spool, place
         self.stack, self.sequence, self.at, self.action = sys.intern(spec.stack), spec.sequence, spec.at, spec.action
         self.by, self.key = spec.by and sys.intern(spec.by), sys.intern(spec.key)
         self.subject = _subject(sys.intern(subject.kind), sys.intern(subject.namespace), subject.name, subject.uid)
@@ -88,7 +88,7 @@ class _ShelvedSpec:
         return datetime.fromisoformat(self.at)
 
     def load(self) -> AuditRecord:
-        return self._shelf.load(self._place)
+        return self._record_spool.load(self._place)
 
     def __getattr__(self, name: str) -> Any:
         return getattr(self.load().spec, name)

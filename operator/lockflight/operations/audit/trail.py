@@ -32,7 +32,7 @@ from lockflight.insight.audit.chain_survey import ChainSurvey
 from lockflight.insight.audit.packs import joined_records
 from lockflight.insight.audit.queries import Observed
 from lockflight.insight.audit.record_choice import Choice, ChosenRecords, everything
-from lockflight.operations.audit.record_spool import Shelf, whole
+from lockflight.operations.audit.record_spool import RecordSpool, whole
 from lockflight.operations.common.errors import CliError, ForbiddenError, NotFoundError, UnreachableError
 from lockflight.operations.common.manifests import Manifest
 from lockflight.operations.common.objects import first_problem, list_all, stream_all, stream_manifests
@@ -124,7 +124,7 @@ class Trail:
     """What was read of the audit trail."""
 
     chains: dict[str, list[AuditRecord]]
-    """By stack, in order: the first record, and those that were needed. Many are on a ``Shelf``."""
+    """By stack, in order: the first record, and those that were needed. Many are on a ``RecordSpool``."""
     unreadable: list[Finding]
     """With an archive, also its differences from the cluster."""
     surveys: Mapping[str, ChainSurvey] = field(default_factory=dict)
@@ -160,10 +160,10 @@ def read_trail(  # noqa: PLR0913
     ``withheld`` is for reports on one stack, whose people may have only its own folders of the archive. They get the
     operator's records from the cluster alone. If that leaves some out, the operator's namespace is added to this set.
     """
-    shelf, unreadable = Shelf(), list[Finding]()
+    record_spool, unreadable = RecordSpool(), list[Finding]()
     # A pack has all records, whatever they say.
     checked = unreadable if survey is not None and choice is not everything else None
-    kept = defaultdict[str, ChosenRecords](lambda: ChosenRecords(choice, shelf.put, checked))
+    kept = defaultdict[str, ChosenRecords](lambda: ChosenRecords(choice, record_spool.put, checked))
     surveys: dict[str, ChainSurvey] = {}
     for record in _stream(
         app,
@@ -216,9 +216,9 @@ def _stream(  # noqa: PLR0913
         yield from in_cluster
         return
     # A list of the API server expires after minutes, so it cannot wait for the archive.
-    shelf, chains = Shelf(), defaultdict[str, list[AuditRecord]](list)
+    record_spool, chains = RecordSpool(), defaultdict[str, list[AuditRecord]](list)
     for record in in_cluster:
-        chains[record.spec.stack].append(shelf.put(record))
+        chains[record.spec.stack].append(record_spool.put(record))
     chosen, end = app.chosen_namespace, until + _CLOCK_SKEW if until else None
     for stack in sorted(wanted or ({chosen, root, *only} if chosen else {*chains, *archived_stacks(archive)})):
         chain = chains.pop(stack, [])

@@ -19,7 +19,7 @@ from lockflight.operations.common.errors import AlreadyExistsError, CliError
 from lockflight.operations.common.manifests import Manifest
 from lockflight.operations.common.objects import create, get, invalid, list_all
 from lockflight.operations.common.session import Session
-from lockflight.operations.promotions.dry_run import Foresight
+from lockflight.operations.promotions.dry_run import DryRun
 from lockflight.operations.promotions.promoting import check_existing_promotion, ensure_promotion
 from lockflight.policy.changes.review import NOT_ASSESSED
 from lockflight.policy.changes.rollback_strategies import Reversal
@@ -62,12 +62,12 @@ def check_emergency(app: Session, request: Emergency) -> None:
     # Check this first: a promotion under another change would block the new one.
     if check_existing_promotion(app, release, request.target, request.action, name) is not None:
         return
-    foresight = Foresight(app, release.metadata.name, request.target.metadata.name, request.action, planned=release)
-    _refuse_dead_end(foresight, name, spec)
+    dry_run = DryRun(app, release.metadata.name, request.target.metadata.name, request.action, planned=release)
+    _refuse_dead_end(dry_run, name, spec)
     is_new = not release.metadata.uid
-    for environment in foresight.way(spec, name) if is_new and foresight.has_one_way else ():
-        there = Foresight(app, release.metadata.name, environment, planned=release)
-        refusal = there.prospect().refusal
+    for environment in dry_run.way(spec, name) if is_new and dry_run.has_one_way else ():
+        there = DryRun(app, release.metadata.name, environment, planned=release)
+        refusal = there.foreseen().refusal
         # Only the change lets it replace a higher version there.
         there.refuse(None if refusal and refusal.gate == reasons.VERSION else refusal)
 
@@ -77,7 +77,7 @@ def environments_to_pass(app: Session, request: Emergency) -> tuple[str, ...]:
     if request.action is not Action.DEPLOY:
         return ()
     name, spec = _change_for(app, request)
-    return Foresight(app, request.release.metadata.name, request.target.metadata.name).way(spec, name)
+    return DryRun(app, request.release.metadata.name, request.target.metadata.name).way(spec, name)
 
 
 def promote_for_tests(app: Session, release: str, environments: Sequence[str]) -> list[tuple[Manifest, str]]:
@@ -132,11 +132,11 @@ def _usable_name(app: Session, name: str) -> str:
     return numbered(name, {each.metadata.name for each in changes if each.debts_only})
 
 
-def _refuse_dead_end(foresight: Foresight, name: str, spec: ChangeRequestSpec) -> None:
+def _refuse_dead_end(dry_run: DryRun, name: str, spec: ChangeRequestSpec) -> None:
     """Raise CliError if the promotion would be rejected, so that nobody is woken up to approve it."""
-    prospect = foresight.prospect(name)
-    foresight.refuse(prospect.refusal or foresight.misfit(spec, name))
-    if name in prospect.spent:
+    foreseen = dry_run.foreseen(name)
+    dry_run.refuse(foreseen.refusal or dry_run.misfit(spec, name))
+    if name in foreseen.spent:
         msg = f"change {name} already exists and has ended or is used up"
         raise CliError(msg, advice="choose another name with --name")
 

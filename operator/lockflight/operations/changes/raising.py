@@ -23,7 +23,7 @@ from lockflight.operations.common.errors import CliError, InputError
 from lockflight.operations.common.manifests import Manifest
 from lockflight.operations.common.objects import edit, edit_by_name, invalid, list_all, parse, signed_entry
 from lockflight.operations.common.session import Session
-from lockflight.operations.promotions.dry_run import Foresight
+from lockflight.operations.promotions.dry_run import DryRun
 from lockflight.operations.promotions.promoting import free_name
 from lockflight.operations.promotions.rollbacks import expected_reversals
 from lockflight.policy.approvals.answers import inherited_holds, standing_deferrals
@@ -54,7 +54,7 @@ def default_name(app: Session, release: str, environment: str, standard: str | N
         # Gate StandardPattern asks for a normal change, although another deployment may yet make this one fit.
         over |= {each.metadata.name for each in changes if exceeded_by_plan(each) is not None}
     if free_name(release, environment, Action.DEPLOY, over) in phases:
-        spent = Foresight(app, release, environment).prospect().spent
+        spent = DryRun(app, release, environment).foreseen().spent
         repeated = {name for name, refusal in spent.items() if only_waits(refusal) and patterns.get(name) == standard}
         over |= spent.keys() - repeated
     return free_name(release, environment, Action.DEPLOY, over)
@@ -64,7 +64,7 @@ def check_fit(app: Session, spec: ChangeRequestSpec, name: str | None) -> None:
     """Raise CliError if nothing could ever start under a new change. Warn if it would wait for its pattern."""
     action = Action.REMOVE if spec.removes else Action.DEPLOY
     for environment in spec.environments if spec.release else ():
-        misfit = Foresight(app, spec.release, environment, action, spec.removal).misfit(spec, name)
+        misfit = DryRun(app, spec.release, environment, action, spec.removal).misfit(spec, name)
         if misfit is not None and only_waits(misfit):
             app.note(f"! nothing starts under this change in {environment} for now: {misfit.verdict.message}")
         elif misfit is not None:

@@ -84,13 +84,13 @@ def why_deploy_again(
     checked = (each for each in environment.status.health or () if each.promotion_uid == promotion.metadata.uid)
     if any(each.state is HealthState.GONE for each in checked):
         return "its workloads are gone"
-    passages = release.status.environments if release is not None and not is_watched(promotion) else ()
+    deployment_records = release.status.environments if release is not None and not is_watched(promotion) else ()
     # A watch period without a result does not make up for an earlier one that failed.
-    is_unhealthy = any(each.unhealthy and each.promotion_uid == promotion.metadata.uid for each in passages)
+    is_unhealthy = any(each.unhealthy and each.promotion_uid == promotion.metadata.uid for each in deployment_records)
     failed_soak = any(each.state is AnalysisState.FAILED for each in promotion.status.soak or ())
     if failed_watch(promotion) or is_unhealthy or failed_soak:
         return "its metrics were unhealthy, and are measured again"
-    if any(each.needs_check and each.promotion_uid == promotion.metadata.uid for each in passages):
+    if any(each.needs_check and each.promotion_uid == promotion.metadata.uid for each in deployment_records):
         return "no check ran there, and only a new promotion runs one"
     if release is not None and _has_lost_sign_off(promotion, release):
         return "its sign-off no longer counts, and only a new promotion can be signed off"

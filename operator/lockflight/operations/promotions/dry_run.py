@@ -41,7 +41,7 @@ _UNKNOWN_DIGEST: Final = f"sha256:{'0' * 64}"
 
 
 @dataclass(frozen=True, slots=True)
-class Prospect:
+class DryRunResult:
     """What is certain about a promotion before it exists. Changes are named as the promotion would name them."""
 
     refusal: NamedVerdict | None = None
@@ -57,7 +57,7 @@ class Prospect:
         return self.usable[0] if self.spent and len(self.usable) == 1 else None
 
 
-class Foresight:
+class DryRun:
     """Asks the operator's gates about the promotions of a release to an environment, before they are created.
 
     If the person may not read all that decides it, it finds nothing.
@@ -81,18 +81,18 @@ class Foresight:
             resolved = planned.with_fields(metadata=meta, status=planned.status.with_fields(digest=_UNKNOWN_DIGEST))
             self._objects, self._is_planned = self._objects.including(resolved), True
 
-    def prospect(self, change: str | None = None) -> Prospect:
+    def foreseen(self, change: str | None = None) -> DryRunResult:
         """For a promotion under ``change``, or else under the one that the operator finds."""
-        s = self._snapshot(change)
+        s = self._gate_input(change)
         if s is None:
-            return Prospect()
+            return DryRunResult()
         now, verdicts = self._app.now(), self._unread_bulk_changes(s, change)
         for found in s.objects.changes:
             name = change_name_in_stack(found, s.stack)
             # One that has ended only concerns the promotions that name it, or that have waited for it.
             if change is not None or not (found.status.phase and found.status.phase.ended):
-                verdicts[name] = change_refusal(s if change else self._snapshot(name) or s, now)
-        return Prospect(
+                verdicts[name] = change_refusal(s if change else self._gate_input(name) or s, now)
+        return DryRunResult(
             release_refusal(s, now),
             tuple(name for name, verdict in verdicts.items() if verdict is None),
             {name: verdict for name, verdict in verdicts.items() if verdict is not None},
@@ -100,7 +100,7 @@ class Foresight:
 
     def note_displaced_tests(self) -> None:
         """Tell the person whose test a deployment ends."""
-        s = self._snapshot(None) if self._action is Action.DEPLOY else None
+        s = self._gate_input(None) if self._action is Action.DEPLOY else None
         for other, _ in tests_for_changes(s, self._app.now()) if s is not None else ():
             self._app.note(
                 f"! {other} has a change, and is still being tested in {self._environment}: once {self._name} is "
@@ -114,7 +114,7 @@ class Foresight:
 
     def note_rejections(self) -> None:
         """Tell the person that the promotion will wait for a rejected sign-off."""
-        s = self._snapshot(None)
+        s = self._gate_input(None)
         if s and is_complete(s) and s.release.status.rejections:
             verdict = standing_rejection(s)
             if verdict is not None:
@@ -129,19 +129,19 @@ class Foresight:
 
     def check(self, change: str | None = None) -> str | None:
         """The change that the promotion has to name. Raises CliError if it would never start."""
-        prospect = self.prospect(change)
-        self.refuse(prospect.refusal)
-        if change is not None and not (prospect.usable or prospect.spent):
+        foreseen = self.foreseen(change)
+        self.refuse(foreseen.refusal)
+        if change is not None and not (foreseen.usable or foreseen.spent):
             self._note_if_missing(change)
-        if prospect.usable or not prospect.spent:
-            return change or prospect.change_to_name
-        waiting = [name for name, refusal in prospect.spent.items() if only_waits(refusal)]
+        if foreseen.usable or not foreseen.spent:
+            return change or foreseen.change_to_name
+        waiting = [name for name, refusal in foreseen.spent.items() if only_waits(refusal)]
         if not waiting:
-            problem = "; ".join(each.verdict.message for each in prospect.spent.values())
+            problem = "; ".join(each.verdict.message for each in foreseen.spent.values())
             raise CliError(f"{self._subject}: {problem}", advice=self._how_to_get_a_change(change))
         for name in waiting:
-            self._app.note(f"! it will wait under change {name}: {prospect.spent[name].verdict.with_command}")
-        has_spent_others = len(waiting) == 1 and len(prospect.spent) > 1
+            self._app.note(f"! it will wait under change {name}: {foreseen.spent[name].verdict.with_command}")
+        has_spent_others = len(waiting) == 1 and len(foreseen.spent) > 1
         return waiting[0] if has_spent_others else change
 
     def _note_if_missing(self, change: str) -> None:
@@ -180,7 +180,7 @@ class Foresight:
         stack = self._app.namespace
         meta = Meta(name=name, namespace=stack, uid=_PLANNED, generation=1, annotations={CREATOR_ANNOTATION: SOMEBODY})
         exists = self._objects is not None and self._objects.store.get(ChangeRequest, stack, name) is not None
-        s = self._snapshot(name, None if exists else ChangeRequest(metadata=meta, spec=spec))
+        s = self._gate_input(name, None if exists else ChangeRequest(metadata=meta, spec=spec))
         if s is None or not is_complete(s):
             return ()
         return environments_ahead(s, self._app.now())
@@ -193,10 +193,10 @@ class Foresight:
         if self._objects.store.get(ChangeRequest, meta.namespace, meta.name) is not None:
             # Raising it will fail for its name.
             return None
-        s = self._snapshot(meta.name, ChangeRequest(metadata=meta, spec=spec))
+        s = self._gate_input(meta.name, ChangeRequest(metadata=meta, spec=spec))
         return change_refusal(s, self._app.now()) if s is not None else None
 
-    def _snapshot(self, change: str | None, planned: ChangeRequest | None = None) -> PartialInput | None:
+    def _gate_input(self, change: str | None, planned: ChangeRequest | None = None) -> PartialInput | None:
         stack = self._app.namespace
         objects = self._objects.including(planned) if self._objects and planned else self._objects
         release = objects.store.get(Release, stack, self._name) if objects else None
@@ -213,7 +213,7 @@ class Foresight:
             change=ChangeRef.model_construct(name=name, namespace=namespace or None) if change else None,
             previewed_at=self._app.now(),
         )
-        return objects.outlook(release, self._environment, request).snapshot
+        return objects.forecast_input(release, self._environment, request).gate_input
 
     def _unread_bulk_changes(self, s: PartialInput, change: str | None) -> dict[str, NamedVerdict | None]:
         """What the release's status tells about the bulk changes that the person may not read."""
@@ -241,7 +241,7 @@ class Foresight:
 
     def _how_to_get_a_change(self, named: str | None) -> str:
         app, place = self._app, f"--env {self._environment}"
-        others = self.prospect().usable if named else ()
+        others = self.foreseen().usable if named else ()
         if len(others) == 1 and self._action is Action.DEPLOY:
             return f"run {app.command(f'promote {self._name} {place} --change {others[0]}')}"
         release = self._objects.store.get(Release, app.namespace, self._name) if self._objects else None

@@ -16,7 +16,7 @@ from lockflight.operations.common.manifests import Manifest
 from lockflight.operations.common.objects import create, edit_by_name, get, list_all, parse
 from lockflight.operations.common.session import Session
 from lockflight.operations.promotions.deployed import still_runs, why_deploy_again, why_test_again
-from lockflight.operations.promotions.dry_run import Foresight
+from lockflight.operations.promotions.dry_run import DryRun
 from lockflight.operations.releases.builds import list_for_application
 from lockflight.policy.common.object_names import numbered, promotion_name
 from lockflight.policy.history.way_back import changed_only_values
@@ -67,10 +67,10 @@ def ensure_promotion(  # noqa: PLR0913
             return _confirm(app, existing)
         if existing is not None:
             app.note(f"{release_name} already runs in {environment_name}, but {existing}")
-        foresight = Foresight(app, release_name, environment_name, action, removal)
-        named = foresight.check(change)
-        foresight.note_displaced_tests()
-        foresight.note_rejections()
+        dry_run = DryRun(app, release_name, environment_name, action, removal)
+        named = dry_run.check(change)
+        dry_run.note_displaced_tests()
+        dry_run.note_rejections()
         name = free_name(release_name, environment_name, action, {p.metadata.name for p in peers})
         try:
             created = create(app, Promotion, name, spec | _change_reference(named))
@@ -90,9 +90,9 @@ def _abort_if_stranded(app: Session, existing: Promotion, change: str | None) ->
     lacks_change = any(each.reason == reasons.CHANGE_MISSING for each in existing.status.gates)
     if not lacks_change or existing.status.execution is not None or change == gone:
         return False
-    foresight = Foresight(app, spec.release_ref.name, spec.environment_ref.name, spec.action, spec.removal)
-    prospect = foresight.prospect(change)
-    if prospect.refusal is not None or not prospect.usable or gone in prospect.usable:
+    dry_run = DryRun(app, spec.release_ref.name, spec.environment_ref.name, spec.action, spec.removal)
+    foreseen = dry_run.foreseen(change)
+    if foreseen.refusal is not None or not foreseen.usable or gone in foreseen.usable:
         return False
     abort_promotion(app, existing.metadata.name)
     app.note(f"aborted promotion {existing.metadata.name}, because its change {gone} does not exist")
@@ -104,7 +104,7 @@ def _confirm(app: Session, existing: Promotion) -> tuple[Manifest, str]:
     manifest, status = app.api.get(PROMOTION, app.namespace, existing.metadata.name), existing.status
     gives_way = existing.spec.only_follows or any(each.reason == reasons.TEST_IN_PROGRESS for each in status.gates)
     if gives_way and not existing.spec.confirmed and status.execution is None:
-        Foresight(app, existing.spec.release_ref.name, existing.spec.environment_ref.name).note_displaced_tests()
+        DryRun(app, existing.spec.release_ref.name, existing.spec.environment_ref.name).note_displaced_tests()
         try:
             return edit_by_name(app, PROMOTION, manifest, {"confirmed": True}), "confirmed"
         except ForbiddenError:

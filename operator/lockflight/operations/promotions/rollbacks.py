@@ -17,7 +17,7 @@ from lockflight.operations.common.errors import AlreadyExistsError, CliError, Fo
 from lockflight.operations.common.manifests import Manifest
 from lockflight.operations.common.objects import create, get, invalid, list_all
 from lockflight.operations.common.session import Session
-from lockflight.operations.promotions.dry_run import Foresight
+from lockflight.operations.promotions.dry_run import DryRun
 from lockflight.operations.promotions.promoting import TRIES, change_of, check_existing_promotion, requires_change
 from lockflight.operations.releases.builds import Scope, list_for_application, read_builds, releases_of_application
 from lockflight.policy.changes.account.consequences import Order
@@ -246,7 +246,7 @@ def _how_to_restore(app: Session, name: str) -> str:
 
 def _deleted_release_before(history: HelmHistory, running: TargetStatus, existing: Release | None) -> str | None:
     """The last verified release before the one that runs, if it is gone, and came later than ``existing``."""
-    arrivals = [each.deployed_at for each in history.verified_passages(existing)] if existing else []
+    arrivals = [each.deployed_at for each in history.verified_deployment_records(existing)] if existing else []
     verified = (each for each in reversed(history.known) if each.verified_at and each.action is not Action.REMOVE)
     gone = (each for each in verified if each.release not in history.releases)
     last = next((each for each in gone if each.started_at <= running.deployed_at), None)
@@ -386,13 +386,11 @@ def usable_change(app: Session, request: RollbackRequest) -> str | None:
     existing = check_existing_promotion(app, request.release, request.target, request.action, None, request.removal)
     if existing is not None and (name := change_of(existing)) is not None:
         return name
-    foresight = Foresight(
-        app, request.release.metadata.name, request.target.metadata.name, request.action, request.removal
-    )
-    foresight.refuse(foresight.prospect().refusal)
+    dry_run = DryRun(app, request.release.metadata.name, request.target.metadata.name, request.action, request.removal)
+    dry_run.refuse(dry_run.foreseen().refusal)
     changes = list_all(app, ChangeRequest, app.namespace)
     own = (each for each in changes if each.spec.release == request.release.metadata.name)
-    return open_change(request, (each for each in own if not foresight.prospect(each.metadata.name).spent))
+    return open_change(request, (each for each in own if not dry_run.foreseen(each.metadata.name).spent))
 
 
 def open_change(request: RollbackRequest, changes: Iterable[ChangeRequest]) -> str | None:

@@ -10,7 +10,7 @@ from lockflight.operations.common.errors import CliError
 from lockflight.operations.common.objects import get, list_all
 from lockflight.operations.common.session import Session
 from lockflight.operations.common.stacks import read_stack
-from lockflight.operations.promotions.dry_run import Foresight
+from lockflight.operations.promotions.dry_run import DryRun
 from lockflight.operations.releases.builds import Scope
 from lockflight.policy.common.kubectl import approve_arguments
 from lockflight.policy.gates.forecast.path import forecast_path
@@ -26,7 +26,7 @@ def find_replacement(
     """``spec.replaces`` for a new change, or for ``edited_change``. Raises CliError if no approval would help."""
     fix, replaced = get(app, Release, release), get(app, Release, candidate)
     get(app, Environment, environment)
-    s = read_stack(app, app.root, scope=Scope(fix)).outlook(fix, environment).snapshot
+    s = read_stack(app, app.root, scope=Scope(fix)).forecast_input(fix, environment).gate_input
     refused = f"{release} cannot replace {candidate}"
     ordinary = f"change new --release {release} --env {environment} --assessment RISK --security-impact IMPACT"
     instead = "leave it an ordinary change" if edited_change else f"for an ordinary change, run {app.command(ordinary)}"
@@ -58,10 +58,10 @@ def find_replacement(
 def _check_gates(app: Session, s: PartialInput, wanted: Replacement, *, is_new: bool) -> None:
     """Raise CliError if production would reject the release, or could not choose between two changes."""
     release = s.request.release
-    foresight = Foresight(app, release, s.request.environment)
-    prospect = foresight.prospect()
-    foresight.refuse(prospect.refusal)
-    for change in (each for each in s.objects.changes if is_new and each.metadata.name in prospect.usable):
+    dry_run = DryRun(app, release, s.request.environment)
+    foreseen = dry_run.foreseen()
+    dry_run.refuse(foreseen.refusal)
+    for change in (each for each in s.objects.changes if is_new and each.metadata.name in foreseen.usable):
         name = change.metadata.name
         if change.spec.replaces == wanted:
             raise CliError(f"change {name} asks for that already", advice=f"see {app.command(f'diff {name}')}")
@@ -82,7 +82,7 @@ def next_steps(app: Session, change: ChangeRequest) -> Iterator[str]:
         return
     release = get(app, Release, change.spec.release)
     objects = read_stack(app, app.root, scope=Scope(release))
-    destination = _destination(objects.outlook(release, environment).snapshot, environment)
+    destination = _destination(objects.forecast_input(release, environment).gate_input, environment)
     for need in (destination.routes.replacement_approvals if destination else None) or ():
         command = app.command(approve_arguments(change, f"--role {need.role}"))
         yield f"for its place on train {wanted.train}, have {need.count} of role {need.role} run {command}"

@@ -45,7 +45,7 @@ def _successors(objects: StackObjects, release: Release) -> Iterator[str]:
     for name, other in sorted(releases.items()):
         is_free = other.hold is None and (name in waiting or bool(other.status.bulk_changes))
         if last is not None and is_free and stands_in_for(other, held, releases, environment=last.name):
-            s = with_objects(objects.outlook(other, last.name).snapshot, releases_by_name=releases)
+            s = with_objects(objects.forecast_input(other, last.name).gate_input, releases_by_name=releases)
             inherited = inherited_hold(s, other, objects.now())
             if is_on_its_way(s, other) and (inherited is None or name_of(held) not in inherited.blockers):
                 yield name

@@ -229,7 +229,11 @@ class _Steps:
     """The versions that have been where people decide. A deployment there covers whole steps from one to another."""
 
     def __init__(self, releases: Iterable[Release], deciding: Collection[str]) -> None:
-        decided = (each for each in releases if any(passage.name in deciding for passage in each.status.environments))
+        decided = (
+            each
+            for each in releases
+            if any(deployment_record.name in deciding for deployment_record in each.status.environments)
+        )
         self._ends = sorted(_order(each.spec.version) for each in decided)
 
     def of(self, version: str) -> int:

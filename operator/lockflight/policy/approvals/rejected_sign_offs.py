@@ -42,8 +42,10 @@ def releases_of_same_build(
         if any(base.metadata.name == origin for base in config_bases(each, siblings))
         if version_order(each.spec.version) < version
     ]
-    passages = (passage for each in (*bases, *earlier) for passage in each.status.environments)
-    has_gone_live = any(each.name in production and each.verified_at for each in passages)
+    deployment_records = (
+        deployment_record for each in (*bases, *earlier) for deployment_record in each.status.environments
+    )
+    has_gone_live = any(each.name in production and each.verified_at for each in deployment_records)
     build = (release, *bases) if has_gone_live else (release, *bases, *earlier)
     return list({each.metadata.name: each for each in build}.values())
 

@@ -187,16 +187,16 @@ def required_rule_approvals(effective: EffectiveEnvironment) -> tuple[RoleCount,
     return merge_role_counts([*baseline_rule_approvals(effective.baseline), _approvals(effective.spec.governance)])
 
 
-def rules_needing_approval(snapshot: PartialInput) -> tuple[RuleObject, ...]:
+def rules_needing_approval(gate_input: PartialInput) -> tuple[RuleObject, ...]:
     """The objects that apply to a promotion and need approval: environment, baseline, calendar, and edited freezes.
 
     An edited freeze counts whatever it selects now, because it may have selected this promotion before the edit.
     """
-    effective = snapshot.effective
-    if effective is None or snapshot.environment is None or not required_rule_approvals(effective):
+    effective = gate_input.effective
+    if effective is None or gate_input.environment is None or not required_rule_approvals(effective):
         return ()
-    rules = (effective.baseline, snapshot.environment, snapshot.objects.calendar)
-    return (*(rule for rule in rules if rule is not None), *filter(freeze_was_edited, snapshot.objects.freezes))
+    rules = (effective.baseline, gate_input.environment, gate_input.objects.calendar)
+    return (*(rule for rule in rules if rule is not None), *filter(freeze_was_edited, gate_input.objects.freezes))
 
 
 def freeze_was_edited(freeze: FreezeWindow) -> bool:

@@ -84,32 +84,32 @@ def audit_subject(obj: Living) -> AuditSubject:
     return AuditSubject(kind=obj.kind, namespace=meta.namespace, name=meta.name, uid=meta.uid)
 
 
-def applied_entry(snapshot: PartialInput, rules: Iterable[Living], removes: Sequence[str]) -> AuditEntry:
+def applied_entry(gate_input: PartialInput, rules: Iterable[Living], removes: Sequence[str]) -> AuditEntry:
     """The audit entry before a promotion's first Helm action, with its plan, verdicts, and rules."""
-    promotion, release, change = snapshot.request.actual_promotion, snapshot.release, snapshot.change
+    promotion, release, change = gate_input.request.actual_promotion, gate_input.release, gate_input.change
     status, stack = promotion.status, promotion.metadata.namespace
-    scans = relied_on(snapshot, began) if (began := started_at(promotion)) else None
+    scans = relied_on(gate_input, began) if (began := started_at(promotion)) else None
     is_under_change = change is not None and status.change == change_name_in_stack(change, stack)
     start = Applied(
-        tier=snapshot.environment.spec.tier if snapshot.environment else None,
+        tier=gate_input.environment.spec.tier if gate_input.environment else None,
         scans=scans,
         covers=status.covers,
         plan=RecordedPlan.like(status.plan) if status.plan else None,
         components=Component.like_each(status.components),
         removes=tuple(removes),
-        handed_over_at=_handover_times(snapshot),
+        handed_over_at=_handover_times(gate_input),
         verdicts=_verdicts(promotion),
         unlisted=status.unlisted,
         authorization=status.authorization,
         route=status.route,
-        artifacts=tuple(artifacts_of_start(snapshot)),
+        artifacts=tuple(artifacts_of_start(gate_input)),
         change=_change_facts(_without_other_stacks(change, stack)) if change and is_under_change else None,
         rules=rules_in_force(rules),
         holder=status.execution.holder if status.execution else None,
         fencing=status.execution.fencing if status.execution else None,
     )
     if release is not None:
-        start |= _release_facts(release, snapshot) | custody_facts(release, snapshot)
+        start |= _release_facts(release, gate_input) | custody_facts(release, gate_input)
     # In an environment with several clusters, there is one record for each.
     others = clusters_with_release(status.waves)
     key = f"clusters/{cluster_of(status.plan.namespace)}" if others and status.plan else ""
@@ -131,7 +131,7 @@ def prepared_entry(promotion: Promotion, target: str, helm_release: str, tool: T
     return _of_promotion(AuditAction.PREPARED, promotion, prepared, key)
 
 
-def _release_facts(release: Release, snapshot: PartialInput) -> Applied:
+def _release_facts(release: Release, gate_input: PartialInput) -> Applied:
     spec, source = release.spec, release.spec.source
     origin = RecordedOrigin(
         type=spec.type, train=spec.train, created_at=release.metadata.creation_timestamp
@@ -140,12 +140,12 @@ def _release_facts(release: Release, snapshot: PartialInput) -> Applied:
         application=spec.application,
         version=spec.version,
         origin=origin | RecordedOrigin.like(source.dump({"committed_at"}) if source else {}),
-        reversible=not (spec.irreversible() or snapshot.request.status.irreversible),
+        reversible=not (spec.irreversible() or gate_input.request.status.irreversible),
         may_replace=spec.replace or (),
         evidence=spec.evidence or (),
         attested=release.status.evidence,
-        replaced_failures=tuple(replaced_failures(release, snapshot.objects.upstream_promotions)),
-        reviews=recorded_reviews(snapshot),
+        replaced_failures=tuple(replaced_failures(release, gate_input.objects.upstream_promotions)),
+        reviews=recorded_reviews(gate_input),
         authors=source.authors if source else (),
         run_started_by=source.started_by if source else None,
     )

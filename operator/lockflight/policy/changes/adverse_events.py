@@ -208,8 +208,8 @@ def standard_objection(
 
 def was_deployed_since(release: Release, environment: str, instant: datetime | None) -> bool:
     """Whether it was deployed and verified there since an event. Then people have decided, and knew of the event."""
-    passages = (each for each in release.status.environments if each.name == environment and each.verified_at)
-    return instant is not None and any(each.deployed_at > instant for each in passages)
+    deployment_records = (each for each in release.status.environments if each.name == environment and each.verified_at)
+    return instant is not None and any(each.deployed_at > instant for each in deployment_records)
 
 
 def with_voiding_events(change: ChangeRequest, events: Mapping[str, Sequence[AdverseEvent]]) -> ChangeRequest:

@@ -271,8 +271,8 @@ def environments_to_roll_back(change: ChangeRequest, release: Release | None) ->
     if release is None or release.spec.irreversible():
         return []
     deployments = {use.promotion_uid for use in change.status.used_by if not use.rollback}
-    passages = release.status.environments
-    return [each.name for each in passages if each.promotion_uid in deployments and each.replaced_at is None]
+    deployment_records = release.status.environments
+    return [each.name for each in deployment_records if each.promotion_uid in deployments and each.replaced_at is None]
 
 
 def ratification_state(

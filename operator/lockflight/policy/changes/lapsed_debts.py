@@ -41,7 +41,7 @@ class Departure:
 
 
 def departure_of(s: PartialInput, change: ChangeRequest) -> Departure | None:
-    """Return how the snapshot's release has left; None if any of it may still run, or come back by itself."""
+    """Return how the input's release has left; None if any of it may still run, or come back by itself."""
     used = {use.promotion_uid for use in change.status.used_by}
     if s.release is None or s.environment is None or not _is_at_rest(s.objects.other_promotions, used):
         return None

@@ -12,7 +12,7 @@ from lockflight.api.common import Tier
 from lockflight.api.environment import Environment
 from lockflight.api.next_steps import DELIVERY_TEAM, NextStep, StepAction
 from lockflight.api.promotion import Action, Outcome, Promotion
-from lockflight.api.release import Passage, Release
+from lockflight.api.release import DeploymentRecord, Release
 from lockflight.policy.common.commands import edit_environment_command
 from lockflight.policy.common.steps import step
 from lockflight.policy.common.verdicts import SkippedGate, Verdict
@@ -26,17 +26,20 @@ from lockflight.policy.releases.routes.route import emergencies_ahead
 
 
 def with_checks(
-    passage: Passage | None, before: Passage | None, promotion: Promotion, environment: Environment | None
-) -> Passage | None:
+    deployment_record: DeploymentRecord | None,
+    before: DeploymentRecord | None,
+    promotion: Promotion,
+    environment: Environment | None,
+) -> DeploymentRecord | None:
     """The proof with whether a check ran in ``promotion``. A release that had passed ``before`` stays passed."""
     status = promotion.status
     is_deployment = promotion.spec.action is Action.DEPLOY and status.verified_at is not None
-    if passage is None or passage.promotion_uid != promotion.metadata.uid or not is_deployment:
-        return passage
+    if deployment_record is None or deployment_record.promotion_uid != promotion.metadata.uid or not is_deployment:
+        return deployment_record
     is_required = environment is not None and environment.spec.tier is Tier.SYSTEM_TEST
     had_passed = before is not None and before.signed_off_at is not None and not before.needs_check
     needs_check = is_required and bool(status.without_tests) and not (status.is_checked or had_passed)
-    return passage.with_fields(unchecked=not status.is_checked or None, needs_check=needs_check or None)
+    return deployment_record.with_fields(unchecked=not status.is_checked or None, needs_check=needs_check or None)
 
 
 def emergency_owing_checks(s: PartialInput) -> ChangeRequest | None:
@@ -68,11 +71,16 @@ def with_owed_checks(order: Verdict, s: PartialInput) -> Verdict:
 def step_to_check(release: Release, effective: EffectiveEnvironment) -> NextStep | None:
     """What gets the release a check that runs in the environment; None if it does not need one there."""
     stack, name = release.metadata.namespace, effective.name
-    passage = next((each for each in release.status.environments if each.name == name and each.needs_check), None)
-    if passage is None or effective.environment is None:
+    deployment_record = next(
+        (each for each in release.status.environments if each.name == name and each.needs_check), None
+    )
+    if deployment_record is None or effective.environment is None:
         return None
-    problem, checks = describe_missing_check(passage), effective.spec.exit.verification if effective.spec.exit else ()
-    if any(each.name not in (passage.no_tests or ()) and not each.ignores_failure for each in checks):
+    problem, checks = (
+        describe_missing_check(deployment_record),
+        effective.spec.exit.verification if effective.spec.exit else (),
+    )
+    if any(each.name not in (deployment_record.no_tests or ()) and not each.ignores_failure for each in checks):
         return promote_to(release, name).with_fields(why=f"{problem}; {name} has another check by now")
     edit = edit_environment_command(stack, name)
     what, why = f"get {release.metadata.name} a check that runs in {name}", f"{problem}: {ways_to_a_check(name)}"

@@ -18,7 +18,7 @@ from lockflight.api.changerequest import (
 )
 from lockflight.api.common import ChangeType, Meta, RiskLevel, Tier, format_duration, parse_duration, shortened
 from lockflight.api.promotion import Action, Phase, Promotion
-from lockflight.api.release import EarlierPassage, Passage, Release, ReleaseSpec
+from lockflight.api.release import DeploymentRecord, EarlierDeploymentRecord, Release, ReleaseSpec
 from lockflight.api.release_record import RecordedPromotion
 from lockflight.api.removals import Removal
 from lockflight.api.replacing import ImmutableChange
@@ -180,10 +180,14 @@ def failed_watch_in(
     ``promotions`` are those into the environment, and ``recorded`` their records. They show whether the same content
     has failed under another name.
     """
-    passage = next((each for each in release.status.environments if each.name == environment), None)
-    if passage is not None and passage.unhealthy and passage.promotion_uid not in ignored_promotions:
+    deployment_record = next((each for each in release.status.environments if each.name == environment), None)
+    if (
+        deployment_record is not None
+        and deployment_record.unhealthy
+        and deployment_record.promotion_uid not in ignored_promotions
+    ):
         return True
-    verified_at = passage.verified_at if passage is not None else None
+    verified_at = deployment_record.verified_at if deployment_record is not None else None
     return any(
         verified_at is None or verified_at < (watch.finished_at or watch.until)
         for each in promotions
@@ -199,11 +203,11 @@ def rollback_rehearsals(
     release: Release, promotions: Iterable[Promotion], tiers: Mapping[str, Tier], tier: Tier
 ) -> tuple[str, ...]:
     """Return the environments of lower tiers in which this release was rolled back, automatically or by people."""
-    passages: tuple[EarlierPassage | Passage, ...] = (
+    deployment_records: tuple[EarlierDeploymentRecord | DeploymentRecord, ...] = (
         *(release.status.earlier_passages or ()),
         *release.status.environments,
     )
-    arrived = {row.name: row.deployed_at for row in passages if row.digest == release.status.digest}
+    arrived = {row.name: row.deployed_at for row in deployment_records if row.digest == release.status.digest}
     rehearsed = set()
     for promotion in promotions:
         name = promotion.spec.environment_ref.name
@@ -380,13 +384,13 @@ def activity_risk(tier: Tier) -> Risk:
     return Risk(level, (f"an activity in tier {tier}; declare in spec.risk what it affects",))
 
 
-def activity_snapshots(
-    change: ChangeRequest, activity: Activity, base_snapshot: PartialInput, applications: Iterable[str]
+def activity_inputs(
+    change: ChangeRequest, activity: Activity, base_input: PartialInput, applications: Iterable[str]
 ) -> tuple[PartialInput, ...]:
-    """Return a snapshot for each application that the activity affects: those it names, or else all of the stack."""
+    """Return an input for each application that the activity affects: those it names, or else all of the stack."""
     names = activity.applications or sorted(set(applications)) or ("",)
     return tuple(
-        with_objects(replace(base_snapshot, release=_placeholder_release(change, name)), changes=(change,))
+        with_objects(replace(base_input, release=_placeholder_release(change, name)), changes=(change,))
         for name in names
     )
 

@@ -202,7 +202,7 @@ def is_target_empty(release: Release, environment: Environment) -> bool:
 
 
 def reversal_of(s: PartialInput) -> Reversal:
-    """How a promotion can be taken back in the cluster of the snapshot."""
+    """How a promotion can be taken back in the cluster of the input."""
     declared = tuple(s.release.spec.irreversible()) if s.release else ()
     reversal = Reversal.of(
         target_history(s),

@@ -112,16 +112,16 @@ def _same_images_as_upstream(inputs: GateInput, plan: Plan, rule: ImagePolicy, n
         return _same_images_as_before(inputs, plan, rule)
     if not upstream.names:
         return passed(f"{len(plan.images)} image(s)")
-    passages = passed_environments(inputs, upstream)
-    if not upstream_is_satisfied(passages, upstream):
+    deployment_records = passed_environments(inputs, upstream)
+    if not upstream_is_satisfied(deployment_records, upstream):
         return waiting(
             reasons.UPSTREAM_NOT_PASSED,
             "the release has not passed upstream, so its tested images are not known yet: see gate Order",
-            *(pass_first(inputs.request, name) for name in upstream.names if name not in passages),
+            *(pass_first(inputs.request, name) for name in upstream.names if name not in deployment_records),
         ).consequence_of(reasons.ORDER)
-    entry, tested_in = inputs.effective.spec.entry, ", ".join(passages)
+    entry, tested_in = inputs.effective.spec.entry, ", ".join(deployment_records)
     local = entry.images.local if entry and entry.images else ()
-    tested = (image for passage in passages.values() for image in passage.images)
+    tested = (image for deployment_record in deployment_records.values() for image in deployment_record.images)
     allowed = _image_identities(tested) | _image_identities(local)
     allowed |= _copies(inputs, plan, allowed)
     by_tag = _images_where(plan, lambda image: _is_among(image, allowed) and not _is_among(image, allowed, rule))
@@ -130,7 +130,7 @@ def _same_images_as_upstream(inputs: GateInput, plan: Plan, rule: ImagePolicy, n
             reasons.IMAGE_NOT_TESTED_UPSTREAM,
             f"{tested_in} used the tag of {by_tag}, because its digest was not known then, so another image may "
             "have been tested",
-            *(promote_to(inputs.release, name) for name in passages),
+            *(promote_to(inputs.release, name) for name in deployment_records),
         )
     untested = _images_where(plan, lambda image: not _is_among(image, allowed))
     if untested:
@@ -155,11 +155,13 @@ def _untested_other_images(inputs: GateInput, plan: Plan, now: datetime) -> Verd
     is_first = not (upstream.names or upstream.skipped)
     if not plan.other_images or is_first:
         return None
-    passages, entry = passed_environments(inputs, upstream), inputs.effective.spec.entry
-    known = [image for passage in passages.values() for image in passage.other_images or ()]
+    deployment_records, entry = passed_environments(inputs, upstream), inputs.effective.spec.entry
+    known = [
+        image for deployment_record in deployment_records.values() for image in deployment_record.other_images or ()
+    ]
     if (not known or upstream.is_proven_here) and isinstance(inputs.observed.running_footprints, tuple):
         known += [image for footprint in inputs.observed.running_footprints for image in footprint.other_images]
-    known += [image for passage in passages.values() for image in passage.images]
+    known += [image for deployment_record in deployment_records.values() for image in deployment_record.images]
     known += entry.images.local if entry and entry.images else ()
     identities, registries = _image_identities(known), image_registries(inputs.effective.spec)
     untested = [
@@ -170,7 +172,7 @@ def _untested_other_images(inputs: GateInput, plan: Plan, now: datetime) -> Verd
     ]
     if not untested:
         return None
-    name, tested_in = inputs.effective.name, ", ".join(passages) or "any environment before"
+    name, tested_in = inputs.effective.name, ", ".join(deployment_records) or "any environment before"
     problem = f"a custom resource names {', '.join(untested)}, which is not known to have run in {tested_in}"
     if serves_emergency(inputs):
         return passed(f"an emergency does not wait for this: {problem}")
@@ -201,8 +203,8 @@ def _is_in_helm_history(inputs: GateInput) -> bool:
 
 def _same_images_as_before(inputs: GateInput, plan: Plan, rule: ImagePolicy) -> Verdict:
     """Check that a release that is applied again has the images that were verified here."""
-    passages = target_history(inputs).verified_passages(inputs.release)
-    verified_images = _image_identities(next((each.images for each in passages if each.images), ()))
+    deployment_records = target_history(inputs).verified_deployment_records(inputs.release)
+    verified_images = _image_identities(next((each.images for each in deployment_records if each.images), ()))
     verified_images |= _copies(inputs, plan, verified_images)
     different = _images_where(plan, lambda image: not _is_among(image, verified_images, rule))
     if not different:

@@ -72,7 +72,7 @@ def assume_approved(s: PartialInput, verdict: Verdict, at: datetime, _now: datet
 
 
 def _new_change(s: PartialInput, at: datetime) -> PartialInput | None:
-    """Return the snapshot with a normal change that was created at ``at``; None if the environment accepts none."""
+    """Return the input with a normal change that was created at ``at``; None if the environment accepts none."""
     control = s.effective.spec.change_control if s.effective else None
     release = s.release
     if control is None or control.normal is None or release is None or s.effective is None:
@@ -158,5 +158,5 @@ def completed(change: ChangeRequest, s: PartialInput) -> ChangeRequest:
 
 
 def with_status(s: PartialInput, change: ChangeRequest, **update: object) -> PartialInput:
-    """Return the snapshot with these fields in the status of its change."""
+    """Return the input with these fields in the status of its change."""
     return with_objects(s, changes=(change.with_fields(status=change.status.with_fields(**update)),))

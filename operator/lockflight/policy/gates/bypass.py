@@ -20,7 +20,7 @@ from lockflight.policy.changes.emergency import may_skip_environment
 from lockflight.policy.common.steps import under_way
 from lockflight.policy.common.verdicts import SkippedGate, Verdict, waiting
 from lockflight.policy.gates.gate import Gate
-from lockflight.policy.history.passed_environments import check_environment, find_passage, skipped_sign_offs
+from lockflight.policy.history.passed_environments import check_environment, find_deployment_record, skipped_sign_offs
 from lockflight.policy.promotions.gate_input import (
     EffectiveEnvironment,
     GateInput,
@@ -42,7 +42,7 @@ Judge = Callable[[str, PartialInput, datetime], Verdict]
 class EmergencyBypass:
     """What an emergency skips. Until it is ``approved``, the gates to skip stay closed."""
 
-    snapshot: PartialInput
+    gate_input: PartialInput
     change: ChangeRequest
     terms: EmergencyTerms
     approved: bool
@@ -51,7 +51,7 @@ class EmergencyBypass:
         self, verdicts: Mapping[str, Verdict], gates: Collection[Gate], now: datetime, evaluate_one: Judge
     ) -> dict[str, Verdict]:
         """Return the verdicts, with the gates that this emergency skips."""
-        result, s = dict(verdicts), self.snapshot
+        result, s = dict(verdicts), self.gate_input
         shortcut = _shorter_path(s, self.terms) if result[reasons.ORDER].reason == reasons.UPSTREAM_NOT_PASSED else None
         if shortcut is not None and evaluate_one(reasons.ORDER, shortcut[0], now).open:
             s, owes = shortcut
@@ -71,7 +71,7 @@ class EmergencyBypass:
     def _skipped(self, verdict: Verdict, owes: tuple[SkippedGate, ...]) -> Verdict:
         name, incident = self.change.metadata.name, self.change.spec.incident
         if not self.approved:
-            s = self.snapshot
+            s = self.gate_input
             is_controlled = s.effective is not None and s.effective.spec.change_control is not None
             see = "gate ChangeControl" if is_controlled else f"lockflight -n {s.stack} why {name}"
             message = f"{verdict.message}; emergency {name} skips this gate once it is approved: see {see}"
@@ -184,7 +184,7 @@ class _UpstreamProof:
 
 
 def _shorter_path(s: PartialInput, rule: EmergencyTerms) -> tuple[PartialInput, tuple[SkippedGate, ...]] | None:
-    """Return a snapshot that requires only environments that were passed, and the debts; None if not allowed."""
+    """Return an input that requires only environments that were passed, and the debts; None if not allowed."""
     if not is_complete(s):
         return None
     effective = s.effective
@@ -225,10 +225,12 @@ def _proof_of(inputs: GateInput, name: str, rule: EmergencyTerms, visited: froze
     verdict = check_environment(inputs, name)
     if verdict.open:
         release = inputs.release.metadata.name
-        passages = filter(None, (find_passage(inputs, each) for each in (name, *skipped_sign_offs(inputs, name))))
+        deployment_records = filter(
+            None, (find_deployment_record(inputs, each) for each in (name, *skipped_sign_offs(inputs, name)))
+        )
         debts = (
             SkippedGate(Bypass.SIGN_OFFS, f"{release} is not signed off in {each.name} yet", each.name)
-            for each in passages
+            for each in deployment_records
             if each.signed_off_at is None
         )
         return _UpstreamProof((name,), tuple(debts))

@@ -162,7 +162,7 @@ class Gate:
     """What would end its wait before the time, in words that follow "unless"."""
     opens_by: Opening = Opening.PEOPLE
     assume_done: Callable[[PartialInput, Verdict, datetime, datetime], PartialInput | None] | None = None
-    """For forecasts, never to decide: the snapshot after people have taken the verdict's steps; None if they cannot.
+    """For forecasts, never to decide: the input after people have taken the verdict's steps; None if they cannot.
 
     It gets the time at which they act, and that of the verdict. A gate needs none if no other gate sees its steps.
     """

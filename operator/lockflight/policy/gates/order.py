@@ -9,7 +9,7 @@ from lockflight.api import reasons
 from lockflight.api.change_records import Bypass
 from lockflight.api.common import Tier
 from lockflight.api.promotion import Outcome
-from lockflight.api.release import Passage, ReleaseType
+from lockflight.api.release import DeploymentRecord, ReleaseType
 from lockflight.policy.common.commands import promote_command
 from lockflight.policy.common.gate_steps import (
     new_version,
@@ -25,9 +25,9 @@ from lockflight.policy.history.helm import target_history
 from lockflight.policy.history.passed_environments import (
     check_environment,
     check_whole_path,
-    find_passage,
+    find_deployment_record,
     upstream_path,
-    with_passage,
+    with_deployment_record,
 )
 from lockflight.policy.history.starting_point import refuse_adoption
 from lockflight.policy.history.way_back import way_back
@@ -49,7 +49,7 @@ def evaluate(inputs: GateInput, now: datetime) -> Verdict:
         resolving = step_to_resolve(inputs.request, inputs.release)
         return waiting(reasons.RELEASE_NOT_READY, message, resolving).consequence_of(reasons.BINDING)
     if inputs.rollback:
-        if any(target_history(inputs).verified_passages(inputs.release)):
+        if any(target_history(inputs).verified_deployment_records(inputs.release)):
             return passed(f"{name} was {verified_or_adopted(inputs.release)} in {environment} before")
         return _never_verified(inputs)
     if inputs.release.spec.adopts:
@@ -135,20 +135,22 @@ def _assume_done(s: PartialInput, _verdict: Verdict, at: datetime, _now: datetim
         return None
     behind = environments_behind(s)
     for name, effective in s.objects.upstream.items():
-        row = None if name in behind else find_passage(s, name)
+        row = None if name in behind else find_deployment_record(s, name)
         # A retired environment cannot be passed anymore.
         if not effective.spec.retired and (row is None or row.verified_at is None or not row.signed):
             release = (
-                with_passage(release, _completed_passage(s, name, row, at))
+                with_deployment_record(release, _completed_deployment_record(s, name, row, at))
                 if name in s.objects.environment_uids
                 else release
             )
     return replace(s, release=release)
 
 
-def _completed_passage(s: PartialInput, name: str, passage: Passage | None, at: datetime) -> Passage:
+def _completed_deployment_record(
+    s: PartialInput, name: str, deployment_record: DeploymentRecord | None, at: datetime
+) -> DeploymentRecord:
     digest = s.release.status.digest if s.release else None
-    row = passage or Passage(
+    row = deployment_record or DeploymentRecord(
         name=name,
         environment_uid=s.objects.environment_uids[name],
         digest=digest or "",

@@ -15,7 +15,7 @@ from lockflight.policy.common.gate_steps import new_version
 from lockflight.policy.common.kubectl import append_command, approve_command, how_to_approve
 from lockflight.policy.common.steps import step
 from lockflight.policy.common.verdicts import Verdict, waiting
-from lockflight.policy.history.passed_environments import find_passage, to_pass_again
+from lockflight.policy.history.passed_environments import find_deployment_record, to_pass_again
 from lockflight.policy.plans.model import Plan
 from lockflight.policy.promotions.gate_input import GateInput
 from lockflight.policy.promotions.urgency import serves_emergency
@@ -29,8 +29,10 @@ def with_rejections(upstream: Verdict, inputs: GateInput) -> Verdict:
             return replace(upstream, message=with_ways_on(standing))
         return standing
     for each in _rejections_on_the_way(inputs) if upstream.open else ():
-        passage = find_passage(inputs, each.environment)
-        signed_off_at = passage.signed_off_at if passage and each.environment != inputs.effective.name else None
+        deployment_record = find_deployment_record(inputs, each.environment)
+        signed_off_at = (
+            deployment_record.signed_off_at if deployment_record and each.environment != inputs.effective.name else None
+        )
         if each.voids(signed_off_at):
             return to_pass_again(inputs, each.environment, f"{each} after it had passed there")
     return upstream

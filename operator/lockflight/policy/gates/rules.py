@@ -35,7 +35,7 @@ from lockflight.policy.promotions.analysis.rules import invalid_queries
 from lockflight.policy.promotions.gate_input import (
     EffectiveEnvironment,
     GateInput,
-    once_per_snapshot,
+    once_per_input,
 )
 from lockflight.policy.promotions.urgency import is_emergency
 from lockflight.policy.rules.chart_values import approved_chart_values, approved_persons
@@ -305,11 +305,11 @@ def _text(value: object) -> str | None:
     return value if value is None or isinstance(value, str) else json.dumps(value, ensure_ascii=False)
 
 
-@once_per_snapshot
-def rule_statuses(snapshot: GateInput, repair: Repair | None = None) -> tuple[RuleStatus, ...]:
+@once_per_input
+def rule_statuses(gate_input: GateInput, repair: Repair | None = None) -> tuple[RuleStatus, ...]:
     """The rule objects that apply to a promotion, with their approvals; empty if none need approval."""
-    effective = snapshot.effective
-    return tuple(rule_status(snapshot, effective, rule, repair) for rule in rules_needing_approval(snapshot))
+    effective = gate_input.effective
+    return tuple(rule_status(gate_input, effective, rule, repair) for rule in rules_needing_approval(gate_input))
 
 
 def rule_status(s: GateInput, effective: EffectiveEnvironment, rule: RuleObject, repair: Repair | None) -> RuleStatus:

@@ -17,7 +17,7 @@ from lockflight.api.health import InterruptionCause
 from lockflight.api.next_steps import NextStep, StepAction
 from lockflight.api.promotion import Action, Promotion
 from lockflight.api.reasons import Reason
-from lockflight.api.release import Passage
+from lockflight.api.release import DeploymentRecord
 from lockflight.policy.approvals.decisions import change_approvals_for_target
 from lockflight.policy.approvals.required import barred_from_approving
 from lockflight.policy.calendar.windows import FOREVER
@@ -34,10 +34,10 @@ from lockflight.policy.common.verdicts import Verdict, format_utc, not_applicabl
 from lockflight.policy.gates.gate import ONLY_DEPLOY, Bearing, Gate, Opening, Skip
 from lockflight.policy.history.passed_environments import (
     UpstreamPath,
-    find_passage,
+    find_deployment_record,
     passed_environments,
     upstream_path,
-    with_passage,
+    with_deployment_record,
 )
 from lockflight.policy.history.soak_time import (
     crashing_since,
@@ -121,8 +121,8 @@ def _evaluate_time(inputs: GateInput, upstream: UpstreamPath, now: datetime) -> 
         return not_applicable("the release already runs here")
     if not upstream.names:
         return not_applicable(f"nothing soaks, because its route skips {', '.join(upstream.skipped)}")
-    passages = passed_environments(inputs, upstream)
-    verdicts = {name: _soaked_and_healthy(inputs, name, passages, required, now) for name in upstream.names}
+    deployment_records = passed_environments(inputs, upstream)
+    verdicts = {name: _soaked_and_healthy(inputs, name, deployment_records, required, now) for name in upstream.names}
     closed = [verdict for verdict in verdicts.values() if not verdict.open]
     if not closed or (upstream.any_of_them and len(closed) < len(verdicts)):
         return passed("; ".join(verdict.message for verdict in verdicts.values() if verdict.open))
@@ -156,13 +156,13 @@ def _joined(verdicts: Iterable[Verdict]) -> str:
 
 
 def _soaked_and_healthy(
-    inputs: GateInput, name: str, passages: Mapping[str, Passage], required: timedelta, now: datetime
+    inputs: GateInput, name: str, deployment_records: Mapping[str, DeploymentRecord], required: timedelta, now: datetime
 ) -> Verdict:
-    soaked, passage = _soaked(inputs, name, passages, required, now), passages.get(name)
+    soaked, deployment_record = _soaked(inputs, name, deployment_records, required, now), deployment_records.get(name)
     checks = soak_checks(inputs.effective.spec)
-    if passage is None or not checks:
+    if deployment_record is None or not checks:
         return soaked
-    deployments = _deployments(inputs, passage)
+    deployments = _deployments(inputs, deployment_record)
     analyses = {check: deciding_analyses(check, deployments) for check in checks}
     if failed := [each for each in chain(*analyses.values()) if each.state is AnalysisState.FAILED]:
         message = f"it was unhealthy in {name} ({describe_analysis(failed[0])})"
@@ -170,7 +170,10 @@ def _soaked_and_healthy(
     unfinished = {check: found for check, found in analyses.items() if result_of(found) is None}
     if not unfinished:
         return passed(f"{soaked.message}, with healthy metrics") if soaked.open else soaked
-    since, too_short = passage.running_since, f"has not been healthy for {format_duration(required)} in {name}"
+    since, too_short = (
+        deployment_record.running_since,
+        f"has not been healthy for {format_duration(required)} in {name}",
+    )
     if since is not None and not soaked.open and soaked.retry_at is None:
         return soaked
     if since is None:
@@ -230,23 +233,27 @@ def _why_unmeasured(analysis: Analysis) -> str:
     return analysis.message if analysis.state is AnalysisState.INCONCLUSIVE else why_blind(analysis)
 
 
-def _deployments(inputs: GateInput, passage: Passage) -> list[Promotion]:
-    """The verified deployments of this release to the environment of ``passage``, the latest first."""
+def _deployments(inputs: GateInput, deployment_record: DeploymentRecord) -> list[Promotion]:
+    """The verified deployments of this release to the environment of ``deployment_record``, the latest first."""
     found = [
         promotion
         for promotion in inputs.objects.upstream_promotions
-        if promotion.spec.environment_ref.name == passage.name
+        if promotion.spec.environment_ref.name == deployment_record.name
         and promotion.spec.action is Action.DEPLOY
-        and promotion.status.release_digest == passage.digest
+        and promotion.status.release_digest == deployment_record.digest
         and promotion.status.verified_at is not None
     ]
-    if all(promotion.metadata.uid != passage.promotion_uid for promotion in found):
+    if all(promotion.metadata.uid != deployment_record.promotion_uid for promotion in found):
         # The latest one was deleted, and with it a result that may have been a failure.
         return []
-    return sorted(found, key=lambda p: (p.metadata.uid == passage.promotion_uid, start_order(p)), reverse=True)
+    return sorted(
+        found, key=lambda p: (p.metadata.uid == deployment_record.promotion_uid, start_order(p)), reverse=True
+    )
 
 
-def _soaked(inputs: GateInput, name: str, rows: Mapping[str, Passage], required: timedelta, now: datetime) -> Verdict:
+def _soaked(
+    inputs: GateInput, name: str, rows: Mapping[str, DeploymentRecord], required: timedelta, now: datetime
+) -> Verdict:
     row = rows.get(name)
     if row is None:
         message, request = f"the release has not passed {name} yet: see gate Order", inputs.request
@@ -277,12 +284,12 @@ def _assume_done(s: PartialInput, verdict: Verdict, at: datetime, _now: datetime
     needs_people = verdict.reason in (reasons.NOT_RUNNING_UPSTREAM, CRASHING_UPSTREAM, reasons.CRASHES_UNSEEN)
     if release is None or not (is_unmeasured or needs_people):
         return None
-    for row in filter(None, (find_passage(s, name) for name in s.objects.upstream)):
+    for row in filter(None, (find_deployment_record(s, name) for name in s.objects.upstream)):
         interruption = current_interruption(row)
         if interruption is not None and (needs_people or not interruption.cause.is_certain):
-            release = with_passage(release, resumed(row, at))
+            release = with_deployment_record(release, resumed(row, at))
         elif needs_people and row.running_since is None:
-            release = with_passage(release, row.with_fields(running_since=at))
+            release = with_deployment_record(release, row.with_fields(running_since=at))
     return replace(s.assuming(Assumption.HEALTHY_SOAK) if is_unmeasured else s, release=release)
 
 
@@ -378,28 +385,28 @@ def _crashes_upstream(inputs: GateInput) -> Iterator[tuple[datetime, str]]:
     shared = {
         name: each.environment for name, each in inputs.objects.upstream.items() if each.spec.tier is not Tier.LOCAL
     }
-    passages = list(filter(None, (find_passage(inputs, name) for name in shared)))
-    last_verified = max((each.verified_at for each in passages if each.verified_at), default=_LONG_AGO)
-    for passage in passages:
+    deployment_records = list(filter(None, (find_deployment_record(inputs, name) for name in shared)))
+    last_verified = max((each.verified_at for each in deployment_records if each.verified_at), default=_LONG_AGO)
+    for deployment_record in deployment_records:
         found: Iterable[datetime | None] = ()
-        if passage.running_since is None:
-            found = [_crashing_until_replaced(passage, last_verified)]
-        elif current_interruption(passage) and (environment := shared[passage.name]) is not None:
+        if deployment_record.running_since is None:
+            found = [_crashing_until_replaced(deployment_record, last_verified)]
+        elif current_interruption(deployment_record) and (environment := shared[deployment_record.name]) is not None:
             targets = (each for each in environment.status.targets if each.release == release)
             found = map(crashing_since, filter(None, map(environment.health_of, targets)))
-        yield from ((since, passage.name) for since in found if since is not None)
+        yield from ((since, deployment_record.name) for since in found if since is not None)
 
 
-def _crashing_until_replaced(passage: Passage, last_verified: datetime) -> datetime | None:
+def _crashing_until_replaced(deployment_record: DeploymentRecord, last_verified: datetime) -> datetime | None:
     """Nor does a rollback, or the deployment of its fix. A later test in any upstream environment takes over."""
-    if passage.replaced_at is None or passage.replaced_at < last_verified:
+    if deployment_record.replaced_at is None or deployment_record.replaced_at < last_verified:
         return None
-    if passage.crashing_since is not None or not passage.interruptions:
-        return passage.crashing_since
+    if deployment_record.crashing_since is not None or not deployment_record.interruptions:
+        return deployment_record.crashing_since
     # A proof from before version 0.6.0 only has its interruptions, in which those of all clusters are joined.
-    last = passage.interruptions[-1]
-    if last.until is not None and last.until < passage.replaced_at:
+    last = deployment_record.interruptions[-1]
+    if last.until is not None and last.until < deployment_record.replaced_at:
         return None
     if last.cause is InterruptionCause.GONE:
-        return crashing_until_gone(passage.interruptions, last.since)
+        return crashing_until_gone(deployment_record.interruptions, last.since)
     return last.since if last.cause is InterruptionCause.CRASHING else None

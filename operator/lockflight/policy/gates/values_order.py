@@ -14,7 +14,7 @@ from lockflight.policy.common.gate_steps import (
     in_progress,
 )
 from lockflight.policy.common.verdicts import Verdict, waiting
-from lockflight.policy.history.passed_environments import find_passage
+from lockflight.policy.history.passed_environments import find_deployment_record
 from lockflight.policy.promotions.gate_input import PartialInput
 from lockflight.policy.promotions.progress import start_order
 from lockflight.policy.promotions.urgency import is_emergency
@@ -63,14 +63,14 @@ def environments_behind(s: PartialInput) -> list[str]:
 
 def _has_its_values(s: PartialInput, change: ChangeRequest, name: str) -> bool:
     """Whether the release has passed the environment with what the change brings there, or it brings nothing."""
-    passage = find_passage(s, name)
-    if passage is None or passage.signed_off_at is None or not passage.promotion_uid:
+    deployment_record = find_deployment_record(s, name)
+    if deployment_record is None or deployment_record.signed_off_at is None or not deployment_record.promotion_uid:
         # The rest of the gate judges a release that has never passed there. A forecast's proof names no promotion.
         return True
     uses = [each.at for each in change.status.used_by if each.environment == name and not each.rollback]
     if uses:
         has_finished = any(each.finished for each in change.status.used_by if each.environment == name)
-        return (has_finished or passage.signed_off_at > max(uses)) and not _is_undone(change, name)
+        return (has_finished or deployment_record.signed_off_at > max(uses)) and not _is_undone(change, name)
     # They may have come under another change, or without any where none is required.
     started = [each for each in _deployments(s, name) if each.status.execution is not None]
     if started and max(started, key=start_order).status.phase is not Phase.SUCCEEDED:
@@ -79,7 +79,7 @@ def _has_its_values(s: PartialInput, change: ChangeRequest, name: str) -> bool:
     if (
         s.objects.upstream[name].spec.change_control is None
         and raised_at is not None
-        and passage.deployed_at >= raised_at
+        and deployment_record.deployed_at >= raised_at
     ):
         return True
     # The plan is more recent, and the Environment also knows of values that change no object there.

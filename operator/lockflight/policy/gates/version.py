@@ -112,7 +112,7 @@ def _downgrade(inputs: GateInput, highest: str, now: datetime) -> Verdict:
     release, environment = inputs.release, inputs.effective.name
     history, own = target_history(inputs), version_order(release.spec.version)
     is_on_its_way = inputs.effective.spec.tier is not Tier.PRODUCTION and not is_behind_production(inputs, release)
-    ran_here = any(each.verified_at is not None for each in history.passages(release))
+    ran_here = any(each.verified_at is not None for each in history.deployment_records(release))
     can_return = ran_here and not any(version_order(each) > own for each in history.irreversible_versions())
     problem = f"version {release.spec.version} is lower than {highest}, which runs in {environment}"
     if is_on_its_way and (production := destination_name(inputs)) is not None and lacks_only_a_change(inputs, now):

@@ -6,7 +6,7 @@ from typing import NamedTuple
 from lockflight.api.change_records import Incident
 from lockflight.api.common import ChangeType
 from lockflight.api.promotion import Action, Phase, Promotion, WaveStatus
-from lockflight.api.release import Passage, ReleaseType
+from lockflight.api.release import DeploymentRecord, ReleaseType
 from lockflight.api.release_record import RecordedPromotion
 from lockflight.api.routes import RouteStatus
 from lockflight.api.running import RunningComponent
@@ -90,8 +90,8 @@ class Deployment(NamedTuple):
     promotion: Promotion | None = None
     summary: RecordedPromotion | None = None
     """Only if the promotion was deleted: what the operator's summary of the audit trail says."""
-    passage: Passage | None = None
-    """Only if no promotion explains this passage of the release."""
+    deployment_record: DeploymentRecord | None = None
+    """Only if no promotion explains this deployment record of the release."""
 
     @property
     def arrived_at(self) -> datetime:

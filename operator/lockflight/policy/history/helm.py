@@ -20,7 +20,7 @@ from lockflight.policy.promotions.gate_input import (
     BuildId,
     PartialInput,
     TargetPromotions,
-    once_per_snapshot,
+    once_per_input,
 )
 from lockflight.policy.promotions.observed import if_read
 from lockflight.policy.releases.versions import is_version, version_order
@@ -71,7 +71,9 @@ class HelmHistory(History):
     def _component(self, revision: Revision, *, has_failed: bool) -> RunningComponent:
         release = next(iter(self.releases.by_labels.get((revision.version, revision.release_digest), ())), None)
         is_verified = not has_failed and self.is_verified(revision)
-        passage = next(self.passages(release), None) if release is not None and is_verified else None
+        deployment_record = (
+            next(self.deployment_records(release), None) if release is not None and is_verified else None
+        )
         return RunningComponent(
             helm_release=revision.helm_release,
             revision=revision.revision,
@@ -82,7 +84,7 @@ class HelmHistory(History):
             plan=revision.plan,
             promotion_uid=revision.promotion_uid,
             verified=is_verified,
-            verified_at=passage.verified_at if passage else None,
+            verified_at=deployment_record.verified_at if deployment_record else None,
             adopted=True if release is not None and release.spec.adopts else None,
         )
 
@@ -110,8 +112,10 @@ class HelmHistory(History):
             return False
         if (promotion := self.promotions.by_uid.get(revision.promotion_uid)) is not None:
             return promotion.status.verified_at is not None
-        has_passage = self.releases.verified(self.environment, self.build_of(revision), revision.promotion_uid)
-        return has_passage or any(each.verified_at for each in self._records_of(revision))
+        has_deployment_record = self.releases.verified(
+            self.environment, self.build_of(revision), revision.promotion_uid
+        )
+        return has_deployment_record or any(each.verified_at for each in self._records_of(revision))
 
     @cached_property
     def _only_on_record(self) -> list[Deployment]:
@@ -135,7 +139,11 @@ class HelmHistory(History):
             for each in self.releases.values()
             if each.status.earlier_passages and self.releases.build_of(each) == build
         )
-        verified += (passage.deployed_at for each in again for passage in self.verified_passages(each))
+        verified += (
+            deployment_record.deployed_at
+            for each in again
+            for deployment_record in self.verified_deployment_records(each)
+        )
         return max(verified or [each.deployed_at for each in own if each.deployed_at], default=None)
 
     # What cannot be undone.
@@ -207,10 +215,10 @@ class HelmHistory(History):
         return found
 
 
-@once_per_snapshot
+@once_per_input
 def target_history(s: PartialInput) -> HelmHistory:
     """The history of the target of a promotion, without that promotion."""
-    # Under the rules of an environment ahead, the passages of this one must not count.
+    # Under the rules of an environment ahead, the deployment records of this one must not count.
     place = s.environment if s.environment and s.effective and s.effective.name == s.environment.metadata.name else ""
     recorded = if_read(s.observed.recorded_promotions, ()) if s.environment else ()
     return HelmHistory(

@@ -11,12 +11,12 @@ from typing import NamedTuple
 from lockflight.api.changerequest import ChangeRequest
 from lockflight.api.environment import Environment
 from lockflight.api.promotion import Action, Phase, Promotion
-from lockflight.api.release import Passage, Release
+from lockflight.api.release import DeploymentRecord, Release
 from lockflight.api.release_record import RecordedPromotion
 from lockflight.policy.history.deployment import Deployment
 from lockflight.policy.history.outcome import Outcome
 from lockflight.policy.history.replay import Replay
-from lockflight.policy.history.sources import started, with_passages
+from lockflight.policy.history.sources import started, with_deployment_records
 
 
 class RunningPeriod(NamedTuple):
@@ -57,8 +57,10 @@ class History:
     @cached_property
     def deployments(self) -> Sequence[Deployment]:
         """The same with those of which only a release still tells."""
-        passages = [(release, each) for release in self.releases.values() for each in self.passages(release)]
-        return with_passages(self.known, passages)
+        deployment_records = [
+            (release, each) for release in self.releases.values() for each in self.deployment_records(release)
+        ]
+        return with_deployment_records(self.known, deployment_records)
 
     @cached_property
     def positions(self) -> Mapping[str, int]:
@@ -70,9 +72,13 @@ class History:
     @cached_property
     def outcomes(self) -> tuple[Outcome, ...]:
         """One for each time that a release has come, the earliest first."""
-        passages = {name: each for name, release in self.releases.items() for each in self.passages(release)}
+        deployment_records = {
+            name: each for name, release in self.releases.items() for each in self.deployment_records(release)
+        }
         environment = self.place if self.application and isinstance(self.place, Environment) else None
-        return Replay(self.releases, passages, environment).play(self.deployments, self.environment, self.application)
+        return Replay(self.releases, deployment_records, environment).play(
+            self.deployments, self.environment, self.application
+        )
 
     @cached_property
     def outcomes_by_uid(self) -> Mapping[str, Outcome]:
@@ -120,29 +126,38 @@ class History:
 
     # When releases ran.
 
-    def passages(self, release: Release) -> Iterator[Passage]:
+    def deployment_records(self, release: Release) -> Iterator[DeploymentRecord]:
         """The proofs of a release for this environment, not for a deleted one of the same name."""
         return filter(self._is_here, release.status.environments)
 
-    def verified_passages(self, release: Release) -> Iterator[Passage]:
+    def verified_deployment_records(self, release: Release) -> Iterator[DeploymentRecord]:
         """The proofs that its content was verified here: its own, then that of a deleted release of its version."""
-        earlier = (each.as_passage() for each in release.status.earlier_passages or ())
-        passages = filter(self._is_here, chain(release.status.environments, earlier))
-        return (each for each in passages if each.verified_at and each.digest == release.status.digest)
+        earlier = (each.as_deployment_record() for each in release.status.earlier_passages or ())
+        deployment_records = filter(self._is_here, chain(release.status.environments, earlier))
+        return (each for each in deployment_records if each.verified_at and each.digest == release.status.digest)
 
     def verified_releases(self) -> list[Release]:
         """The releases that were verified here, the one that arrived last first."""
-        passages = ((next(self.verified_passages(each), None), each) for each in self.releases.values())
-        arrivals = [(passage.deployed_at, release) for passage, release in passages if passage is not None]
+        deployment_records = (
+            (next(self.verified_deployment_records(each), None), each) for each in self.releases.values()
+        )
+        arrivals = [
+            (deployment_record.deployed_at, release)
+            for deployment_record, release in deployment_records
+            if deployment_record is not None
+        ]
         return [release for _, release in sorted(arrivals, key=lambda arrival: arrival[0], reverse=True)]
 
-    def _is_here(self, passage: Passage) -> bool:
+    def _is_here(self, deployment_record: DeploymentRecord) -> bool:
         if isinstance(self.place, str):
-            return passage.name == self.place
-        return passage.name == self.place.metadata.name and passage.environment_uid == self.place.metadata.uid
+            return deployment_record.name == self.place
+        return (
+            deployment_record.name == self.place.metadata.name
+            and deployment_record.environment_uid == self.place.metadata.uid
+        )
 
-    def running_periods(self, release: str, digest: str, stored: Passage | None) -> list[RunningPeriod]:
-        """The periods in which a release ran, from the last one that its ``stored`` passage knows.
+    def running_periods(self, release: str, digest: str, stored: DeploymentRecord | None) -> list[RunningPeriod]:
+        """The periods in which a release ran, from the last one that its ``stored`` deployment record knows.
 
         Whatever starts to change the target ends a period. If that is undone, another one begins.
         """
@@ -165,8 +180,9 @@ class History:
                 since = None
         return periods if since is None else [*periods, RunningPeriod(since)]
 
-    def _uncounted(self, stored: Passage | None) -> Sequence[Deployment]:
-        """Without what the passage has counted already. Some of that may be deleted, so the rest would mislead."""
+    def _uncounted(self, stored: DeploymentRecord | None) -> Sequence[Deployment]:
+        """Without what the deployment record has counted already. Some of that may be deleted, so the rest would
+        mislead."""
         deployments = [each for each in self.known if not each.removes_old_copy]
         if stored is None or (counted_until := stored.running_since or stored.replaced_at) is None:
             return deployments

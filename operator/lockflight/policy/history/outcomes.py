@@ -51,7 +51,7 @@ class Outcomes:
         self._histories: dict[_Target, History] = {}
 
     def with_release(self, release: Release) -> Self:
-        """The same with all that this release knows, if it was given without its passages."""
+        """The same with all that this release knows, if it was given without its deployment records."""
         key, name = (release.metadata.namespace, release.spec.application), release.metadata.name
         ended = (each for each in release.status.environments if each.replaced_at or each.rolled_back_at)
         if self._releases[key].get(name) is release or all(each.promotion_uid in self._by_uid for each in ended):

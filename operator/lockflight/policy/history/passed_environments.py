@@ -12,7 +12,7 @@ from lockflight.api.environment import Environment, EnvironmentSpec, Require
 from lockflight.api.evidence import EvidenceWord
 from lockflight.api.next_steps import NextStep
 from lockflight.api.promotion import Action, Phase, Promotion, SignOff
-from lockflight.api.release import Passage, Release
+from lockflight.api.release import DeploymentRecord, Release
 from lockflight.policy.approvals.decisions import sign_offs
 from lockflight.policy.approvals.persons import BUILT_IN, Persons
 from lockflight.policy.approvals.required import is_among, is_certainly
@@ -111,12 +111,12 @@ def _revoked_types(release: Release, spec: EnvironmentSpec, persons: Persons) ->
             yield kind, f"{withdrawn[-1]} withdrew evidence {kind}"
 
 
-def _is_rejected(passage: Passage) -> bool:
-    return passage.rejected_in is not None and passage.signed_off_at is None
+def _is_rejected(deployment_record: DeploymentRecord) -> bool:
+    return deployment_record.rejected_in is not None and deployment_record.signed_off_at is None
 
 
-def _has_to_pass_again(passage: Passage) -> bool:
-    return bool(passage.withdrawn or passage.unhealthy) or _is_rejected(passage)
+def _has_to_pass_again(deployment_record: DeploymentRecord) -> bool:
+    return bool(deployment_record.withdrawn or deployment_record.unhealthy) or _is_rejected(deployment_record)
 
 
 def may_have_withdrawn_results(release: Release) -> bool:
@@ -130,7 +130,7 @@ def withdrawn_results(
     release: Release,
     start: Collection[str],
     effective_environments: Mapping[str, EffectiveEnvironment],
-    rows: Mapping[str, Passage],
+    rows: Mapping[str, DeploymentRecord],
     exempt: Collection[str] = (),
     *,
     persons: Persons,
@@ -165,13 +165,13 @@ def _evidence_entries(release: Release, kind: str) -> Sequence[EvidenceWord]:
     return [entry for entry in results if entry.type == kind and entry.release_digest == digest]
 
 
-def with_passage(release: Release, row: Passage) -> Release:
+def with_deployment_record(release: Release, row: DeploymentRecord) -> Release:
     """Return the release with ``row`` as its proof for that environment."""
     rows = (*(r for r in release.status.environments if r.name != row.name), row)
     return release.with_fields(status=release.status.with_fields(environments=rows))
 
 
-def find_passage(s: PartialInput, environment: str) -> Passage | None:
+def find_deployment_record(s: PartialInput, environment: str) -> DeploymentRecord | None:
     """The proof that this digest was deployed to ``environment``; a deleted environment of that name does not count."""
     if s.release is None or s.release.status.digest is None:
         return None
@@ -212,7 +212,7 @@ def upstream_path(inputs: GateInput, now: datetime) -> UpstreamPath:
 
     def may_skip(environment: EffectiveEnvironment) -> bool:
         if is_production:
-            return is_proven_here and find_passage(inputs, environment.name) is None
+            return is_proven_here and find_deployment_record(inputs, environment.name) is None
         return route.shorter_path is not None and environment.spec.tier not in route.shorter_path.tiers
 
     names: list[str] = []
@@ -231,13 +231,13 @@ def upstream_path(inputs: GateInput, now: datetime) -> UpstreamPath:
     return UpstreamPath(tuple(names), any_of_them and not skipped, tuple(skipped), is_proven_here)
 
 
-def passed_environments(inputs: GateInput, path: UpstreamPath) -> Mapping[str, Passage]:
+def passed_environments(inputs: GateInput, path: UpstreamPath) -> Mapping[str, DeploymentRecord]:
     """The proofs of the upstream environments that the release has passed, by name."""
-    rows = {name: find_passage(inputs, name) for name in path.names if check_environment(inputs, name).open}
+    rows = {name: find_deployment_record(inputs, name) for name in path.names if check_environment(inputs, name).open}
     return {name: row for name, row in rows.items() if row is not None}
 
 
-def upstream_is_satisfied(proofs: Mapping[str, Passage], path: UpstreamPath) -> bool:
+def upstream_is_satisfied(proofs: Mapping[str, DeploymentRecord], path: UpstreamPath) -> bool:
     """Whether enough upstream environments were passed: all of them, or any if the environment allows that."""
     return bool(proofs) if path.any_of_them else set(path.names) <= set(proofs)
 
@@ -271,19 +271,23 @@ def _deleted_namesake(s: GateInput, environment: str) -> str:
 
 def skipped_sign_offs(s: GateInput, upstream: str) -> tuple[str, ...]:
     """The environments on the way here without whose sign-offs an emergency took the release to ``upstream``."""
-    passage = find_passage(s, upstream)
-    return tuple(name for name in passage.skipped_sign_offs or () if name in s.objects.upstream) if passage else ()
+    deployment_record = find_deployment_record(s, upstream)
+    return (
+        tuple(name for name in deployment_record.skipped_sign_offs or () if name in s.objects.upstream)
+        if deployment_record
+        else ()
+    )
 
 
 def check_environment(inputs: GateInput, upstream: str) -> Verdict:
     """Whether the release passed one upstream environment, and has the sign-offs that it skipped to get there."""
-    verdicts = [check_passage(inputs, name) for name in (*skipped_sign_offs(inputs, upstream), upstream)]
+    verdicts = [check_deployment_record(inputs, name) for name in (*skipped_sign_offs(inputs, upstream), upstream)]
     closed = (each for each in verdicts if not each.open)
     # An emergency may go around what is merely missing, so that must not hide a "no".
     return min(closed, key=lambda each: each.reason == reasons.UPSTREAM_NOT_PASSED, default=passed())
 
 
-def check_passage(inputs: GateInput, upstream: str) -> Verdict:
+def check_deployment_record(inputs: GateInput, upstream: str) -> Verdict:
     """Whether the release was verified and signed off in one upstream environment, and nothing was withdrawn."""
     release = inputs.release.metadata.name
     environment = inputs.objects.upstream.get(upstream)
@@ -293,7 +297,7 @@ def check_passage(inputs: GateInput, upstream: str) -> Verdict:
     if environment.spec.tier is Tier.LOCAL:
         message = f"passing {upstream} does not count: its tier is Local"
         return waiting(reasons.UPSTREAM_IS_LOCAL, message, _correct_path(inputs, upstream))
-    row = find_passage(inputs, upstream)
+    row = find_deployment_record(inputs, upstream)
     if environment.spec.retired and (row is None or row.verified_at is None):
         message = f"{release} did not pass {upstream}, which is retired and accepts no releases"
         return waiting(reasons.UPSTREAM_RETIRED, message, _correct_path(inputs, upstream))
@@ -336,7 +340,11 @@ def _correct_path(inputs: GateInput, upstream: str, other_way: str = "") -> Next
 
 def check_nothing_withdrawn(inputs: GateInput, upstream: str) -> Verdict:
     """Whether the results in ``upstream``, and in all environments before it, still stand."""
-    rows = {name: passage for name in inputs.objects.upstream if (passage := find_passage(inputs, name)) is not None}
+    rows = {
+        name: deployment_record
+        for name in inputs.objects.upstream
+        if (deployment_record := find_deployment_record(inputs, name)) is not None
+    }
     withdrawn = next(
         withdrawn_results(
             inputs.release, [upstream], inputs.objects.upstream, rows, persons=inputs.observed.rights.persons
@@ -364,7 +372,7 @@ def _replacing_evidence(inputs: GateInput, spec: EnvironmentSpec) -> Iterator[Ne
             yield attest(release, kind, is_signed=kind in signed)
 
 
-def _rejection(inputs: GateInput, row: Passage) -> Verdict | None:
+def _rejection(inputs: GateInput, row: DeploymentRecord) -> Verdict | None:
     """A rejected test is not passed until a later one is signed off, also if its promotion is deleted or repeated."""
     message = f"the sign-off of {inputs.release.metadata.name} in {row.name} was rejected"
     ends = [each.end for each in inputs.release.status.rejections or () if each.environment == row.name]
@@ -395,7 +403,7 @@ def to_pass_again(inputs: GateInput, upstream: str, problem: str) -> Verdict:
 
 
 def _sign_off_withdrawn_since(
-    inputs: GateInput, upstream: str, effective: EffectiveEnvironment, row: Passage
+    inputs: GateInput, upstream: str, effective: EffectiveEnvironment, row: DeploymentRecord
 ) -> str | None:
     """Check the promotion itself, because the release's status may not show the withdrawal yet."""
     needs = tuple(effective.spec.exit.sign_offs) if effective.spec.exit else ()
@@ -411,15 +419,15 @@ def _sign_off_withdrawn_since(
     return None
 
 
-def updated_passages(  # noqa: PLR0913
-    rows: Sequence[Passage],
+def updated_deployment_records(  # noqa: PLR0913
+    rows: Sequence[DeploymentRecord],
     release: Release,
     promotions: Sequence[Promotion],
     environments: Mapping[str, Environment],
     now: datetime,
     needs: Mapping[str, Sequence[RoleCount]] | None = None,
     persons: Persons = BUILT_IN,
-) -> tuple[Passage, ...]:
+) -> tuple[DeploymentRecord, ...]:
     """The release's proofs, updated from ``promotions``, which ``ApplicationHistory`` selects for it.
 
     Proofs from a deleted environment or release of the same name are dropped. ``needs`` are the sign-offs that each
@@ -459,7 +467,7 @@ def updated_passages(  # noqa: PLR0913
 
 
 def _rolled_back_at(
-    release: Release, row: Passage, stored: Passage | None, history: History, now: datetime
+    release: Release, row: DeploymentRecord, stored: DeploymentRecord | None, history: History, now: datetime
 ) -> datetime | None:
     """When it was first seen that a rollback has replaced its last deployment.
 
@@ -474,17 +482,19 @@ def _rolled_back_at(
     return now if successor is not None and successor.action is Action.ROLLBACK else None
 
 
-def _with_later_return(passage: Passage, stored: Passage | None) -> Passage:
-    """The passage with the times of a rollback to its release, which stay when that promotion is deleted."""
-    if stored is None or stored.verified_at is None or passage.verified_at is None:
-        return passage
-    has_returned = stored.verified_at > passage.verified_at and stored.promotion_uid == passage.promotion_uid
+def _with_later_return(deployment_record: DeploymentRecord, stored: DeploymentRecord | None) -> DeploymentRecord:
+    """The deployment record with the times of a rollback to its release, which stay when that promotion is deleted."""
+    if stored is None or stored.verified_at is None or deployment_record.verified_at is None:
+        return deployment_record
+    has_returned = (
+        stored.verified_at > deployment_record.verified_at and stored.promotion_uid == deployment_record.promotion_uid
+    )
     if not has_returned:
-        return passage
-    return passage.with_fields(deployed_at=stored.deployed_at, verified_at=stored.verified_at)
+        return deployment_record
+    return deployment_record.with_fields(deployed_at=stored.deployed_at, verified_at=stored.verified_at)
 
 
-def _is_same_environment(row: Passage, environment: Environment | None) -> bool:
+def _is_same_environment(row: DeploymentRecord, environment: Environment | None) -> bool:
     return environment is None or row.environment_uid == environment.metadata.uid
 
 
@@ -498,20 +508,26 @@ def _is_of_release(promotion: Promotion, release: Release, digest: str) -> bool:
     return promotion.spec.release_ref.name == release.metadata.name and promotion.status.release_digest == digest
 
 
-def _with_unhealthy_cluster(passage: Passage | None, promotion: Promotion, uid: str, digest: str) -> Passage | None:
+def _with_unhealthy_cluster(
+    deployment_record: DeploymentRecord | None, promotion: Promotion, uid: str, digest: str
+) -> DeploymentRecord | None:
     """The proof with a watch period that failed between two clusters, unless the release was deployed again since."""
     watch = failed_watch(promotion)
     deployed_at = max(filter(None, (wave.deployed_at for wave in promotion.status.waves)), default=None)
-    if watch is None or deployed_at is None or (passage is not None and passage.deployed_at > deployed_at):
-        return passage
+    if (
+        watch is None
+        or deployed_at is None
+        or (deployment_record is not None and deployment_record.deployed_at > deployed_at)
+    ):
+        return deployment_record
     name, promotion_uid = promotion.spec.environment_ref.name, promotion.metadata.uid
-    passage = passage or Passage(
+    deployment_record = deployment_record or DeploymentRecord(
         name=name, environment_uid=uid, digest=digest, deployed_at=deployed_at, promotion_uid=promotion_uid
     )
-    return passage.with_fields(unhealthy=watch.message[:1024])
+    return deployment_record.with_fields(unhealthy=watch.message[:1024])
 
 
-def _with_deployment(row: Passage | None, promotion: Promotion, uid: str) -> Passage | None:
+def _with_deployment(row: DeploymentRecord | None, promotion: Promotion, uid: str) -> DeploymentRecord | None:
     """Return the proof that a release has passed an environment, updated with what ``promotion`` has done there.
 
     A deployment creates the proof, a verification adds what was tested, and only a promotion that succeeds adds the
@@ -523,7 +539,7 @@ def _with_deployment(row: Passage | None, promotion: Promotion, uid: str) -> Pas
     # An older promotion must not overwrite what a later one has proved.
     if row is not None and row.promotion_uid != promotion.metadata.uid and row.deployed_at > status.deployed_at:
         return row
-    base = row or Passage(
+    base = row or DeploymentRecord(
         name=promotion.spec.environment_ref.name,
         environment_uid=uid,
         digest=status.release_digest,
@@ -561,8 +577,12 @@ def _with_deployment(row: Passage | None, promotion: Promotion, uid: str) -> Pas
 
 
 def _with_withdrawal(
-    row: Passage | None, promotion: Promotion, release: Release, needs: Sequence[RoleCount] | None, persons: Persons
-) -> Passage | None:
+    row: DeploymentRecord | None,
+    promotion: Promotion,
+    release: Release,
+    needs: Sequence[RoleCount] | None,
+    persons: Persons,
+) -> DeploymentRecord | None:
     """The proof with any withdrawal of the sign-offs given in ``promotion``."""
     status = promotion.status
     gave = status.phase is Phase.SUCCEEDED and promotion.spec.action is Action.DEPLOY
@@ -572,13 +592,17 @@ def _with_withdrawal(
     return row.with_fields(withdrawn=message[:1024] if message else None)
 
 
-def _with_watch(passage: Passage, promotion: Promotion) -> Passage:
+def _with_watch(deployment_record: DeploymentRecord, promotion: Promotion) -> DeploymentRecord:
     """The proof with the result of its promotion's watch period. One that has no result leaves an earlier failure."""
     status = promotion.status
     is_deployment = promotion.spec.action is Action.DEPLOY and status.verified_at is not None
-    if promotion.metadata.uid != passage.promotion_uid or not is_deployment:
-        return passage
+    if promotion.metadata.uid != deployment_record.promotion_uid or not is_deployment:
+        return deployment_record
     if (watch := failed_watch(promotion)) is not None:
-        return passage.with_fields(unhealthy=watch.message[:1024])
+        return deployment_record.with_fields(unhealthy=watch.message[:1024])
     is_healthy = status.watch is None or status.watch.state is AnalysisState.PASSED
-    return passage.with_fields(unhealthy=None) if is_healthy and passage.unhealthy is not None else passage
+    return (
+        deployment_record.with_fields(unhealthy=None)
+        if is_healthy and deployment_record.unhealthy is not None
+        else deployment_record
+    )

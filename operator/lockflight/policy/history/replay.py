@@ -10,7 +10,7 @@ from lockflight.api.address import cluster_of
 from lockflight.api.common import Tier
 from lockflight.api.environment import Environment, TargetStatus
 from lockflight.api.promotion import Action, Phase
-from lockflight.api.release import Passage, Release, ReleaseType
+from lockflight.api.release import DeploymentRecord, Release, ReleaseType
 from lockflight.policy.history.deployment import Deployment
 from lockflight.policy.history.outcome import Outcome, State
 from lockflight.policy.promotions.progress import DONE_WAVE_STATES, PARTLY_REMOVED
@@ -83,10 +83,13 @@ class Replay:
     """Keeps what runs in each cluster while it goes through the deployments."""
 
     def __init__(
-        self, releases: Mapping[str, Release], passages: Mapping[str, Passage], environment: Environment | None
+        self,
+        releases: Mapping[str, Release],
+        deployment_records: Mapping[str, DeploymentRecord],
+        environment: Environment | None,
     ) -> None:
-        """``passages`` are those for this environment, by release."""
-        self._releases, self._passages, self._environment = releases, passages, environment
+        """``deployment_records`` are those for this environment, by release."""
+        self._releases, self._deployment_records, self._environment = releases, deployment_records, environment
         self._stays: list[_Stay] = []
         self._stay_by_uid: dict[str, _Stay] = {}
         self._running: list[tuple[_Stay, str]] = []
@@ -95,11 +98,11 @@ class Replay:
 
     def play(self, deployments: Sequence[Deployment], name: str, application: str) -> tuple[Outcome, ...]:
         """The outcome of each release that has come to the environment with this ``name``, the earliest first."""
-        for each in (each for each in deployments if each.passage is None):
+        for each in (each for each in deployments if each.deployment_record is None):
             self._started_at[each.started_at].append(each)
         for step in sorted((step for each in deployments for step in _steps(each)), key=lambda step: step.started_at):
-            if step.deployment.passage is not None:
-                self._apply_deleted(step.deployment, step.deployment.passage)
+            if step.deployment.deployment_record is not None:
+                self._apply_deleted(step.deployment, step.deployment.deployment_record)
             else:
                 self._apply(step)
         self._compare_with_statuses(deployments, application)
@@ -158,16 +161,18 @@ class Replay:
 
     # What deleted promotions have done, according to the statuses of releases and of the environment.
 
-    def _apply_deleted(self, deployment: Deployment, passage: Passage) -> None:
-        if passage.running_since or passage.replaced_at:
+    def _apply_deleted(self, deployment: Deployment, deployment_record: DeploymentRecord) -> None:
+        if deployment_record.running_since or deployment_record.replaced_at:
             stay = _Stay(deployment.release, deployment.version, deployment)
-            self._replace_unseen(self._running, stay, passage.deployed_at, is_last=passage.replaced_at is None)
+            self._replace_unseen(
+                self._running, stay, deployment_record.deployed_at, is_last=deployment_record.replaced_at is None
+            )
             self._stays.append(stay)
-            self._arrive(stay, _EVERYWHERE, passage.deployed_at)
-        elif passage.rolled_back_at is not None:
+            self._arrive(stay, _EVERYWHERE, deployment_record.deployed_at)
+        elif deployment_record.rolled_back_at is not None:
             # It was never verified, so nothing tells whether it has replaced anything.
             stay = self._new_stay(deployment.release, deployment.version)
-            stay.clusters[_EVERYWHERE] = _Since(State.ROLLED_BACK, passage.rolled_back_at)
+            stay.clusters[_EVERYWHERE] = _Since(State.ROLLED_BACK, deployment_record.rolled_back_at)
 
     def _compare_with_statuses(self, deployments: Sequence[Deployment], application: str) -> None:
         """Correct the result of the replay by what the environment's status shows to run in the end.
@@ -227,14 +232,16 @@ class Replay:
                 self._arrive(stay, cluster, row.deployed_at)
 
     def _left_unseen(self, stay: _Stay, cluster: str) -> datetime | None:
-        """When its passage says that it was replaced, if none of the promotions began then."""
-        passage, own = self._passages.get(stay.release), stay.deployment
-        if passage is None or (at := passage.replaced_at) is None:
+        """When its deployment record says that it was replaced, if none of the promotions began then."""
+        deployment_record, own = self._deployment_records.get(stay.release), stay.deployment
+        if deployment_record is None or (at := deployment_record.replaced_at) is None:
             return None
         if at < stay.clusters[cluster].at or (own is not None and at == own.untracked_since):
             return None
         # What has brought it cannot have replaced it, even if both happened in one second.
-        others = [each for each in self._started_at.get(at, ()) if each is not own or passage.deployed_at < at]
+        others = [
+            each for each in self._started_at.get(at, ()) if each is not own or deployment_record.deployed_at < at
+        ]
         return None if others else at
 
     def _replace_unseen(self, copies: _Copies, successor: _Stay, at: datetime, *, is_last: bool) -> None:
@@ -252,20 +259,29 @@ class Replay:
                 self._end_unseen(stay, cluster, State.REPLACED, left_at, version)
 
     def _end_unseen(self, stay: _Stay, cluster: str, state: State, at: datetime, successor: str | None = None) -> None:
-        """A passage knows whether its last deployment was ended by a rollback."""
-        passage = self._passages.get(stay.release)
-        if passage is not None and passage.rolled_back_at and passage.deployed_at <= at and successor != stay.version:
-            state, at, successor = State.ROLLED_BACK, passage.replaced_at or passage.rolled_back_at, None
+        """A deployment record knows whether its last deployment was ended by a rollback."""
+        deployment_record = self._deployment_records.get(stay.release)
+        if (
+            deployment_record is not None
+            and deployment_record.rolled_back_at
+            and deployment_record.deployed_at <= at
+            and successor != stay.version
+        ):
+            state, at, successor = (
+                State.ROLLED_BACK,
+                deployment_record.replaced_at or deployment_record.rolled_back_at,
+                None,
+            )
         self._end([(stay, cluster)], _Since(state, at, successor=successor))
 
     def _is_under_test(self, name: str) -> bool:
         """Whether it may be deployed over a higher version: only a new hotfix below production is."""
         if self._environment is not None and self._environment.spec.tier is Tier.PRODUCTION:
             return False
-        release, passage = self._releases.get(name), self._passages.get(name)
+        release, deployment_record = self._releases.get(name), self._deployment_records.get(name)
         is_hotfix = release is not None and release.spec.type is ReleaseType.HOTFIX
         is_new = all(each.release != name for each in self._stays)
-        return is_new and (is_hotfix or (passage is not None and passage.displaced is not None))
+        return is_new and (is_hotfix or (deployment_record is not None and deployment_record.displaced is not None))
 
     # What runs.
 
@@ -326,7 +342,7 @@ def _is_higher(version: str, other: str) -> bool:
 
 
 def _is_deleted(stay: _Stay) -> bool:
-    return stay.deployment is not None and stay.deployment.passage is not None
+    return stay.deployment is not None and stay.deployment.deployment_record is not None
 
 
 def _is_unverified(stay: _Stay) -> bool:

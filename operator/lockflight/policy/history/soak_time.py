@@ -11,7 +11,7 @@ from typing import Final
 from lockflight.api.common import duration_field, parse_duration
 from lockflight.api.environment import Environment
 from lockflight.api.health import HealthState, Interruption, InterruptionCause, TargetHealth
-from lockflight.api.release import Passage
+from lockflight.api.release import DeploymentRecord
 from lockflight.policy.history.history import RunningPeriod
 from lockflight.policy.targets.health.interruptions import merge_interruptions
 
@@ -19,31 +19,33 @@ _MAX_PAUSE: Final = timedelta(hours=1)
 """The longest time between two crashes of one series."""
 
 
-def soaked_time(passage: Passage, now: datetime) -> timedelta:
+def soaked_time(deployment_record: DeploymentRecord, now: datetime) -> timedelta:
     """The soak of its longest run."""
-    longest = parse_duration(passage.longest_soak)
-    if passage.running_since is None:
+    longest = parse_duration(deployment_record.longest_soak)
+    if deployment_record.running_since is None:
         return longest
-    return max(longest, _counted(passage.interruptions or (), passage.running_since, now))
+    return max(longest, _counted(deployment_record.interruptions or (), deployment_record.running_since, now))
 
 
-def soak_ends_at(passage: Passage, running_since: datetime, required: timedelta) -> datetime:
+def soak_ends_at(deployment_record: DeploymentRecord, running_since: datetime, required: timedelta) -> datetime:
     """When its current run has soaked, if no more time is lost than in the interruptions that have ended."""
     end = running_since + required
-    for each in passage.interruptions or ():
+    for each in deployment_record.interruptions or ():
         if each.until is not None and each.since < end:
             end += max(timedelta(), each.until - max(each.since, running_since))
     return end
 
 
-def current_interruption(passage: Passage) -> Interruption | None:
+def current_interruption(deployment_record: DeploymentRecord) -> Interruption | None:
     """Why its soak does not advance now."""
-    return next((each for each in passage.interruptions or () if each.until is None), None)
+    return next((each for each in deployment_record.interruptions or () if each.until is None), None)
 
 
-def resumed(passage: Passage, at: datetime) -> Passage:
+def resumed(deployment_record: DeploymentRecord, at: datetime) -> DeploymentRecord:
     """The proof if the release is healthy from ``at`` on, and was so where that is not known yet."""
-    return passage.with_fields(interruptions=merge_interruptions(_ended(passage.interruptions or (), at)) or None)
+    return deployment_record.with_fields(
+        interruptions=merge_interruptions(_ended(deployment_record.interruptions or (), at)) or None
+    )
 
 
 def interruptions_of(health: TargetHealth) -> Iterator[Interruption]:
@@ -72,11 +74,15 @@ def crashing_until_gone(interruptions: Iterable[Interruption], gone_at: datetime
     return max((each.since for each in series if each.until and gone_at - each.until < _MAX_PAUSE), default=None)
 
 
-def with_soak(passage: Passage, periods: Sequence[RunningPeriod], environment: Environment | None) -> Passage:
+def with_soak(
+    deployment_record: DeploymentRecord, periods: Sequence[RunningPeriod], environment: Environment | None
+) -> DeploymentRecord:
     """The proof with the periods in which the release ran, and with its health in all clusters."""
-    health = [each for each in (environment and environment.status.health) or () if each.digest == passage.digest]
-    # While its health is reported, that knows better than the passage whether an interruption still lasts.
-    stored = (each for each in passage.interruptions or () if each.until is not None or not health)
+    health = [
+        each for each in (environment and environment.status.health) or () if each.digest == deployment_record.digest
+    ]
+    # While its health is reported, that knows better than the deployment record whether an interruption still lasts.
+    stored = (each for each in deployment_record.interruptions or () if each.until is not None or not health)
     interruptions = merge_interruptions((*stored, *(each for row in health for each in interruptions_of(row))))
     soaks = (_counted(interruptions, each.since, each.until) for each in periods if each.until is not None)
     running_since = periods[-1].since if periods and periods[-1].until is None else None
@@ -90,15 +96,15 @@ def with_soak(passage: Passage, periods: Sequence[RunningPeriod], environment: E
     if running_since is not None and environment is not None:
         kept += (each for row in _of_what_runs(health, environment) for each in interruptions_of(row))
     # Those of earlier deployments are in the longest soak.
-    kept = [each for each in kept if each.until is None or each.until > passage.deployed_at]
+    kept = [each for each in kept if each.until is None or each.until > deployment_record.deployed_at]
 
     # Its health is forgotten cluster by cluster when it is replaced.
-    crashes = (*map(crashing_since, health), passage.crashing_since if running_since is None else None)
-    return passage.with_fields(
+    crashes = (*map(crashing_since, health), deployment_record.crashing_since if running_since is None else None)
+    return deployment_record.with_fields(
         running_since=running_since,
         crashing_since=max(filter(None, crashes), default=None),
-        replaced_at=periods[-1].until if periods else passage.replaced_at,
-        longest_soak=duration_field(max([parse_duration(passage.longest_soak), *soaks])),
+        replaced_at=periods[-1].until if periods else deployment_record.replaced_at,
+        longest_soak=duration_field(max([parse_duration(deployment_record.longest_soak), *soaks])),
         interruptions=merge_interruptions(kept) or None,
     )
 

@@ -1,7 +1,8 @@
 """Reads deployments from the objects, and puts them into one order.
 
 Each source has gaps. A promotion tells most, but can be deleted. The operator's summary of the audit trail keeps the
-last few, but people may not read it. A release's passage tells when it last arrived, for as long as the release exists.
+last few, but people may not read it. A release's deployment record tells when it last arrived, for as long as the
+release exists.
 """
 
 from bisect import bisect_left, bisect_right
@@ -12,7 +13,7 @@ from typing import Final
 
 from lockflight.api.changerequest import ChangeRequest
 from lockflight.api.promotion import Action, Phase, Promotion
-from lockflight.api.release import Passage, Release
+from lockflight.api.release import DeploymentRecord, Release
 from lockflight.api.release_record import RecordedPromotion
 from lockflight.policy.history.deployment import Deployment, Origin
 from lockflight.policy.history.order import in_start_order
@@ -37,31 +38,37 @@ def started(
     return sorted(found.values(), key=_STARTED_AT)
 
 
-def with_passages(known: Sequence[Deployment], passages: Iterable[tuple[Release, Passage]]) -> Sequence[Deployment]:
-    """Add the deployments of which no promotion is left, but a passage."""
+def with_deployment_records(
+    known: Sequence[Deployment], deployment_records: Iterable[tuple[Release, DeploymentRecord]]
+) -> Sequence[Deployment]:
+    """Add the deployments of which no promotion is left, but a deployment record."""
     promoted = defaultdict[str, list[Deployment]](list)
     for each in known:
         if each.summary is None and each.action is not Action.REMOVE:
             promoted[each.release].append(each)
     unexplained = [
-        _of_passage(release, passage)
-        for release, passage in passages
-        if not any(_explains(each, passage) for each in promoted.get(release.metadata.name, ()))
+        _of_deployment_record(release, deployment_record)
+        for release, deployment_record in deployment_records
+        if not any(_explains(each, deployment_record) for each in promoted.get(release.metadata.name, ()))
     ]
     if not unexplained:
         return known
-    places = [((_place_among(known, each), 0), each) for each in sorted(unexplained, key=_order_of_passages)]
+    places = [((_place_among(known, each), 0), each) for each in sorted(unexplained, key=_order_of_deployment_records)]
     places += (((index, 1), each) for index, each in enumerate(known))
     return [each for _, each in sorted(places, key=lambda entry: entry[0])]
 
 
-def _explains(deployment: Deployment, passage: Passage) -> bool:
-    """Whether the passage dates from that deployment of its release."""
-    return deployment.started_at <= passage.deployed_at <= (deployment.finished_at or passage.deployed_at)
+def _explains(deployment: Deployment, deployment_record: DeploymentRecord) -> bool:
+    """Whether the deployment record dates from that deployment of its release."""
+    return (
+        deployment.started_at
+        <= deployment_record.deployed_at
+        <= (deployment.finished_at or deployment_record.deployed_at)
+    )
 
 
-def _order_of_passages(deployment: Deployment) -> tuple[object, ...]:
-    replaced_at = deployment.passage.replaced_at if deployment.passage else None
+def _order_of_deployment_records(deployment: Deployment) -> tuple[object, ...]:
+    replaced_at = deployment.deployment_record.replaced_at if deployment.deployment_record else None
     return deployment.started_at, replaced_at is None, replaced_at or deployment.started_at, deployment.release
 
 
@@ -69,7 +76,7 @@ def _place_among(known: Sequence[Deployment], deleted: Deployment) -> int:
     """A deleted deployment counts as the last of its second, unless it was replaced in that second (ADR 0389)."""
     second = deleted.started_at
     first, end = bisect_left(known, second, key=_STARTED_AT), bisect_right(known, second, key=_STARTED_AT)
-    was_replaced = deleted.passage is not None and deleted.passage.replaced_at == second
+    was_replaced = deleted.deployment_record is not None and deleted.deployment_record.replaced_at == second
     return end - 1 if end > first and (was_replaced or not known[end - 1].ran_within(second)) else end
 
 
@@ -195,16 +202,16 @@ def _of_summary(summary: RecordedPromotion) -> Deployment:
     )
 
 
-def _of_passage(release: Release, passage: Passage) -> Deployment:
+def _of_deployment_record(release: Release, deployment_record: DeploymentRecord) -> Deployment:
     return Deployment(
-        environment=passage.name,
+        environment=deployment_record.name,
         application=release.spec.application,
         release=release.metadata.name,
         version=release.spec.version,
-        digest=passage.digest,
+        digest=deployment_record.digest,
         reversible=not release.spec.irreversible(),
-        started_at=passage.deployed_at,
-        deployed_at=passage.deployed_at,
-        verified_at=passage.verified_at,
-        passage=passage,
+        started_at=deployment_record.deployed_at,
+        deployed_at=deployment_record.deployed_at,
+        verified_at=deployment_record.verified_at,
+        deployment_record=deployment_record,
     )

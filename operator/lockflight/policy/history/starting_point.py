@@ -37,7 +37,11 @@ def _was_managed(history: HelmHistory, request: Request) -> bool:
     known = {
         *(each.promotion_uid for each in history.revisions if each.promotion_uid),
         *(each.uid for each in history.known if each.has_left_changes),
-        *(passage.promotion_uid for each in history.releases.values() for passage in history.passages(each)),
+        *(
+            deployment_record.promotion_uid
+            for each in history.releases.values()
+            for deployment_record in history.deployment_records(each)
+        ),
     }
     return bool(known - unfinished)
 

@@ -181,7 +181,9 @@ def _replaced_release(history: HelmHistory, deployment: Promotion) -> str | None
     last = next(others, None)
     if last is None:
         return None
-    has_ended_then = any(passage.replaced_at == began for passage in history.passages(last))
+    has_ended_then = any(
+        deployment_record.replaced_at == began for deployment_record in history.deployment_records(last)
+    )
     return last.metadata.name if has_ended_then or release_before(history, deployment) == last.metadata.name else None
 
 

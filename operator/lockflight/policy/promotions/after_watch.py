@@ -7,11 +7,11 @@ from lockflight.api.analysis import WatchStatus
 from lockflight.api.changerequest import ChangePhase, ChangeRequest, Strategy
 from lockflight.api.environment import Environment, OnFailure
 from lockflight.api.promotion import Action, Promotion
-from lockflight.api.release import Passage, Release
+from lockflight.api.release import DeploymentRecord, Release
 from lockflight.policy.changes.covered_rollback import back_out_until, uses_with_setbacks
 from lockflight.policy.common.verdicts import format_utc
 from lockflight.policy.history.helm import target_history
-from lockflight.policy.history.passed_environments import updated_passages
+from lockflight.policy.history.passed_environments import updated_deployment_records
 from lockflight.policy.history.way_back import way_back
 from lockflight.policy.promotions.analysis.watch import time_for_answers
 from lockflight.policy.promotions.gate_input import PartialInput, with_objects
@@ -81,8 +81,8 @@ def _was_unhealthy(s: PartialInput, release: Release) -> bool:
     return _has_failure(release.status.environments, s.request.environment)
 
 
-def _has_failure(passages: Iterable[Passage], environment: str) -> bool:
-    return any(each.name == environment and each.unhealthy for each in passages)
+def _has_failure(deployment_records: Iterable[DeploymentRecord], environment: str) -> bool:
+    return any(each.name == environment and each.unhealthy for each in deployment_records)
 
 
 def is_recorded(
@@ -98,7 +98,7 @@ def is_recorded(
     if release is None or environment is None:
         return True
     name, stored = environment.metadata.name, release.status.environments
-    updated = updated_passages(stored, release, [promotion], {name: environment}, now)
+    updated = updated_deployment_records(stored, release, [promotion], {name: environment}, now)
     return _has_failure(stored, name) or not _has_failure(updated, name)
 
 

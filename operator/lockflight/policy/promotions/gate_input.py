@@ -161,17 +161,20 @@ class ApplicationReleases(dict[str, Release]):
         return frozenset(name for r in self.values() for name in r.spec.adopted_helm_releases())
 
     def verified(self, environment: str, build: BuildId, promotion_uid: str = "") -> bool:
-        """Whether a passage says that this build, or this promotion, was verified in the environment."""
+        """Whether a deployment record says that this build, or this promotion, was verified in the environment."""
         return (environment, build) in self._proofs or (environment, promotion_uid or None) in self._proofs
 
     @cached_property
     def _proofs(self) -> frozenset[tuple[str, BuildId | str]]:
         return frozenset(
-            (passage.name, proven)
+            (deployment_record.name, proven)
             for release in self.values()
-            for passage in release.status.environments
-            if passage.verified_at is not None
-            for proven in (self.build_id(passage.digest, release.spec.version), passage.promotion_uid)
+            for deployment_record in release.status.environments
+            if deployment_record.verified_at is not None
+            for proven in (
+                self.build_id(deployment_record.digest, release.spec.version),
+                deployment_record.promotion_uid,
+            )
         )
 
 
@@ -369,7 +372,7 @@ class GateInput[
     other_clusters: tuple[Self, ...] = ()
     """Before the first deployment to an environment with several clusters: the input for each further one."""
     answers: dict[object, Any] = field(default_factory=dict, init=False, compare=False, repr=False)
-    """What ``once_per_snapshot`` keeps. No copy gets it."""
+    """What ``once_per_input`` keeps. No copy gets it."""
 
     @property
     def stack(self) -> str:
@@ -467,7 +470,7 @@ with_observed = _Updater("observed", Observed)
 with_owed = _Updater("owed", OwedByEmergency)
 
 
-def once_per_snapshot[Question: Callable[..., Any]](question: Question) -> Question:
+def once_per_input[Question: Callable[..., Any]](question: Question) -> Question:
     """For a pure function of an input that many gates call, and whose result is immutable.
 
     The input keeps the last answer, which is used again only if all other arguments are equal, too.

@@ -181,7 +181,9 @@ def urgent_test(s: PartialInput, now: datetime) -> tuple[str, datetime | None] |
 def _end_of_soak(s: PartialInput, release: Release, environment: str) -> datetime | None:
     soaks = [each.effective.spec.soak for each in s.objects.destinations if environment in each.effective.promotes_from]
     required = max(map(parse_duration, filter(None, soaks)), default=None)
-    passage = next((each for each in release.status.environments if each.name == environment and each.signed), None)
-    if not required or passage is None or passage.running_since is None:
+    deployment_record = next(
+        (each for each in release.status.environments if each.name == environment and each.signed), None
+    )
+    if not required or deployment_record is None or deployment_record.running_since is None:
         return None
-    return soak_ends_at(passage, passage.running_since, required)
+    return soak_ends_at(deployment_record, deployment_record.running_since, required)

@@ -28,7 +28,7 @@ class Rank(IntEnum):
 
 
 def rank_of(s: PartialInput, subject: Request | Promotion | str, now: datetime) -> Rank:
-    """The rank of a promotion into the snapshot's target, or of a release that runs there.
+    """The rank of a promotion into the input's target, or of a release that runs there.
 
     Where a change is required, nothing starts without one, and no emergency without its approval. Elsewhere, an
     emergency only has its rank once it is approved. A deployment that has begun ranks at least as one with a change.

@@ -157,7 +157,7 @@ def promotion_ahead(s: GateInput, *, urgent: bool, overtakes: bool, now: datetim
     """
     own_place, is_rollback = _queue_order(s, s.request), s.request.action is Action.ROLLBACK
     own_turn, has_begun = (rank_of(s, s.request, now), own_place), s.request.has_begun
-    # What is verified in another cluster is not in this snapshot. It only gives way if nothing else is in the way.
+    # What is verified in another cluster is not in this input. It only gives way if nothing else is in the way.
     passes_busy_cluster = urgent and len(s.environment.clusters) > 1
     earlier = [
         p

@@ -12,7 +12,7 @@ from lockflight.policy.releases.services import describe_absence
 
 if TYPE_CHECKING:
     from lockflight.api.environment import TargetStatus
-    from lockflight.api.release import Passage
+    from lockflight.api.release import DeploymentRecord
 
 _WITHOUT_REFERENCE: Final = {
     "First": " (a first deployment has nothing to compare with)",
@@ -31,14 +31,15 @@ def no_tests_in(verifications: Sequence[str] | None) -> str:
     return f"no tests in {', '.join(verifications)}" if verifications else ""
 
 
-def when_verified(proof: Passage | TargetStatus) -> datetime | str | None:
+def when_verified(proof: DeploymentRecord | TargetStatus) -> datetime | str | None:
     """The time of its verification, or what is said in its place if no check ran."""
     return no_tests_in(proof.no_tests) or ("no test passed" if proof.unchecked else proof.verified_at)
 
 
-def describe_missing_check(passage: Passage) -> str:
+def describe_missing_check(deployment_record: DeploymentRecord) -> str:
     """Why a release has not passed an environment of tier SystemTest, although nothing has failed there."""
-    return f"it does not pass {passage.name}, because no check ran there ({no_tests_in(passage.no_tests)})"
+    why = no_tests_in(deployment_record.no_tests)
+    return f"it does not pass {deployment_record.name}, because no check ran there ({why})"
 
 
 def ways_to_a_check(environment: str) -> str:

@@ -261,13 +261,13 @@ def without_nothing_to_remove[T](found: Mapping[str, T], is_gone: Callable[[T], 
     return {cluster: each for cluster, each in needed.items() if not is_gone(each)} or needed or found
 
 
-def planned_waves(snapshots: Mapping[str, PartialInput]) -> tuple[WaveStatus, ...] | PlanProblem | None:
-    """The clusters to deploy to, given a snapshot of each; None if a plan is still missing.
+def planned_waves(gate_inputs: Mapping[str, PartialInput]) -> tuple[WaveStatus, ...] | PlanProblem | None:
+    """The clusters to deploy to, given an input of each; None if a plan is still missing.
 
     A cluster in which an earlier promotion has already done all of this is not touched again, unless that is the case
     in all of them. It does not even have to answer.
     """
-    known = {cluster: as_recorded(s) for cluster, s in snapshots.items()}
+    known = {cluster: as_recorded(s) for cluster, s in gate_inputs.items()}
     plans = without_nothing_to_remove(
         {cluster: s.observed.plan for cluster, s in known.items()}, lambda plan: isinstance(plan, Plan) and plan.is_gone
     )
@@ -289,7 +289,7 @@ def planned_waves(snapshots: Mapping[str, PartialInput]) -> tuple[WaveStatus, ..
     if len(done) == len(digests):
         done = set()
     for cluster in digests.keys() - done:
-        problem = snapshots[cluster].observed.plan
+        problem = gate_inputs[cluster].observed.plan
         if isinstance(problem, PlanProblem):
             return _problem_in(cluster, problem)
     return tuple(
@@ -340,7 +340,7 @@ def recorded_deployment(
 
 
 def as_recorded(s: PartialInput) -> PartialInput:
-    """The snapshot of a cluster; if that does not answer, with what promotions have recorded of this release there.
+    """The input of a cluster; if that does not answer, with what promotions have recorded of this release there.
 
     Nothing is deployed with it: it only shows that nothing has to be.
     """

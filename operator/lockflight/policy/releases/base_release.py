@@ -6,7 +6,7 @@ from itertools import takewhile
 
 from lockflight.api.changerequest import ChangeRequest
 from lockflight.api.failures import MAX_KNOWN_FAILURES
-from lockflight.api.release import Passage, Release
+from lockflight.api.release import DeploymentRecord, Release
 from lockflight.policy.history.migrations import base_older_than
 from lockflight.policy.history.running_revisions import running_revisions
 from lockflight.policy.plans.model import Revision
@@ -135,10 +135,10 @@ def is_behind_production(s: PartialInput, release: Release) -> bool:
     return any(version_order(each.spec.version) > own for each in running_in_production(s))
 
 
-def all_passages(release: Release) -> Iterator[Passage]:
+def all_deployment_records(release: Release) -> Iterator[DeploymentRecord]:
     """Its own, and then those of a deleted release with its version and content, which only permit rollbacks."""
     yield from release.status.environments
-    yield from (each.as_passage() for each in release.status.earlier_passages or ())
+    yield from (each.as_deployment_record() for each in release.status.earlier_passages or ())
 
 
 def is_live(release: Release, production: Collection[str]) -> bool:
@@ -149,14 +149,18 @@ def is_live(release: Release, production: Collection[str]) -> bool:
 
 def has_reached_production(s: PartialInput, release: Release) -> bool:
     """Return whether the release was ever verified in production."""
-    passages = (each for each in release.status.environments if each.name in s.objects.production_environments)
-    return any(each.verified_at is not None for each in passages)
+    deployment_records = (
+        each for each in release.status.environments if each.name in s.objects.production_environments
+    )
+    return any(each.verified_at is not None for each in deployment_records)
 
 
 def was_taken_back(s: PartialInput, release: Release, since: datetime | None) -> bool:
     """Return whether it reached production, not before ``since``, and neither it nor a higher version is there now."""
-    passages = (each for each in release.status.environments if each.name in s.objects.production_environments)
-    arrivals = [each.verified_at for each in passages if each.verified_at is not None]
+    deployment_records = (
+        each for each in release.status.environments if each.name in s.objects.production_environments
+    )
+    arrivals = [each.verified_at for each in deployment_records if each.verified_at is not None]
     if not arrivals or (since is not None and max(arrivals) < since):
         return False
     # A digest does not cover the name of the application, so another one may have the same.
@@ -174,8 +178,8 @@ def is_overtaken(release: Release, environment: str, revisions: Iterable[Revisio
     history = tuple(revisions)
     labels = {each: (each.version or "").replace("_", "+") for each in history}
     known = {each: version_order(label) for each, label in labels.items() if is_version(label)}
-    has_passage = any(each.name == environment for each in release.status.environments)
-    was_there = has_passage or own in known.values()
+    has_deployment_record = any(each.name == environment for each in release.status.environments)
+    was_there = has_deployment_record or own in known.values()
     return not was_there and any(known.get(each, own) > own for each in running_revisions(history))
 
 

@@ -12,7 +12,7 @@ from lockflight.api.changerequest import ChangeRequest
 from lockflight.api.common import MOST_IMAGES, StatedReason
 from lockflight.api.environment import Environment
 from lockflight.api.failures import MAX_EARLIER_FAILURES, EvidenceFailure
-from lockflight.api.release import EarlierPassage, Release
+from lockflight.api.release import EarlierDeploymentRecord, Release
 from lockflight.api.release_record import RecordedPromotion
 from lockflight.policy.audit.chain import AuditEntry
 from lockflight.policy.audit.events import Applied, Event, EvidenceFailed, ReleaseRejected, TicketUpdated
@@ -124,12 +124,12 @@ def with_earlier_failures(release: Release, failures: Iterable[EvidenceFailure])
     return release.with_fields(status=release.status.with_fields(earlier_failures=tuple(kept) or None))
 
 
-def earlier_passage(
+def earlier_deployment_record(
     promotion: RecordedPromotion, environment: Environment, start: AuditRecordSpec | None
-) -> EarlierPassage:
+) -> EarlierDeploymentRecord:
     """The proof of a verified promotion. ``start`` is the record with its plan, if that is still in the cluster."""
     images = sorted(_images(start)) if start is not None else []
-    return EarlierPassage(
+    return EarlierDeploymentRecord(
         name=promotion.environment,
         environment_uid=environment.metadata.uid,
         digest=promotion.release_digest,
@@ -140,10 +140,13 @@ def earlier_passage(
     )
 
 
-def passages_of_pruned(pruned: Release) -> tuple[EarlierPassage, ...]:
+def deployment_records_of_pruned(pruned: Release) -> tuple[EarlierDeploymentRecord, ...]:
     """The proofs that a pruned release had of being verified, for the Release that brings it back."""
     verified = (each for each in pruned.status.environments if each.verified_at and each.digest == pruned.status.digest)
-    own = {each.name: EarlierPassage.model_validate(each.dump(set(EarlierPassage.model_fields))) for each in verified}
+    own = {
+        each.name: EarlierDeploymentRecord.model_validate(each.dump(set(EarlierDeploymentRecord.model_fields)))
+        for each in verified
+    }
     return tuple(({each.name: each for each in pruned.status.earlier_passages or ()} | own).values())
 
 

@@ -169,9 +169,9 @@ def _last_events(environment: str, promotions: Collection[Promotion], releases: 
     yield from (_release_of(each) for each in started if stayed is None or execution_start(each) >= stayed)
     if stayed is None:
         # If its promotion was deleted, only the release tells that it ran before a rollback.
-        passages = ((row, name) for name, each in releases.items() for row in each.status.environments)
+        deployment_records = ((row, name) for name, each in releases.items() for row in each.status.environments)
         yield from _latest(
-            (row.replaced_at, name) for row, name in passages if row.name == environment and row.replaced_at
+            (row.replaced_at, name) for row, name in deployment_records if row.name == environment and row.replaced_at
         )
 
 

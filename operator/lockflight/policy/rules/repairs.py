@@ -18,7 +18,7 @@ from lockflight.policy.changes.covered_rollback import back_out
 from lockflight.policy.promotions.analysis.rules import metric_rules
 from lockflight.policy.promotions.gate_input import EffectiveEnvironment, GateInput, PartialInput
 from lockflight.policy.promotions.urgency import is_emergency, terms_of_promotion
-from lockflight.policy.releases.base_release import all_passages
+from lockflight.policy.releases.base_release import all_deployment_records
 from lockflight.policy.releases.routes.asked import goes_back
 from lockflight.policy.releases.routes.route import emergencies_ahead, route_of
 from lockflight.policy.releases.versions import runs_higher_version
@@ -52,7 +52,7 @@ def is_planned(s: PartialInput, now: datetime) -> bool:
 
 def requested_repair(change: ChangeRequest, release: Release, environment: Environment) -> Repair | None:
     """Return which kind of repair a change asks for, according to what the environment shows as running."""
-    was_there = any(each.name == environment.metadata.name for each in all_passages(release))
+    was_there = any(each.name == environment.metadata.name for each in all_deployment_records(release))
     if was_there and runs_higher_version(environment, release):
         return Repair.ROLLBACK
     return Repair.EMERGENCY if is_emergency(change) else None

@@ -39,7 +39,7 @@ from lockflight.policy.releases.fixes.undone_text import (
     describe_undone,
     what_it_would_do,
 )
-from lockflight.policy.releases.routes.automatic import Follower
+from lockflight.policy.releases.routes.automatic import ReleaseInStack
 from lockflight.policy.steps.deadlines import train_missed_by
 from lockflight.policy.steps.destinations import unused_in
 from lockflight.policy.steps.objects import Objects
@@ -73,26 +73,33 @@ def steps_to_authorize(
         yield step(StepAction.WAIT, None, what, change, why=status.waits_for, at=start)
 
 
-def unused_twins(follower: Follower, unused: Sequence[ChangeRequest]) -> list[NextStep]:
+def unused_twins(in_stack: ReleaseInStack, unused: Sequence[ChangeRequest]) -> list[NextStep]:
     """The end of the ``unused`` changes whose work another change has done since, such as an emergency."""
-    why = f"{follower.release.metadata.name} has gone live under another change, so this one has nothing left to do"
+    why = f"{in_stack.release.metadata.name} has gone live under another change, so this one has nothing left to do"
     twins = (each for each in unused if each.spec.releases is None)
     return [
         cancel_step(each, why)
         for each in twins
-        if all(_was_forestalled(each, name, follower) for name in unused_in(each))
+        if all(_was_forestalled(each, name, in_stack) for name in unused_in(each))
     ]
 
 
-def _was_forestalled(change: ChangeRequest, environment: str, follower: Follower) -> bool:
+def _was_forestalled(change: ChangeRequest, environment: str, in_stack: ReleaseInStack) -> bool:
     """A change that is younger than the deployment, or has another plan, is for new values."""
-    passage = next((each for each in follower.release.status.environments if each.name == environment), None)
+    deployment_record = next((each for each in in_stack.release.status.environments if each.name == environment), None)
     created = change.metadata.creation_timestamp
-    if passage is None or passage.running_since is None or created is None or passage.running_since <= created:
+    if (
+        deployment_record is None
+        or deployment_record.running_since is None
+        or created is None
+        or deployment_record.running_since <= created
+    ):
         return False
-    if any(use.promotion_uid == passage.promotion_uid for use in change.status.used_by):
+    if any(use.promotion_uid == deployment_record.promotion_uid for use in change.status.used_by):
         return False
-    deployed = (each.status.plan for each in follower.promotions if each.metadata.uid == passage.promotion_uid)
+    deployed = (
+        each.status.plan for each in in_stack.promotions if each.metadata.uid == deployment_record.promotion_uid
+    )
     planned = [each.digest for each in change.status.plans if each.environment == environment]
     return all(plan.digest == digest for plan in deployed if plan is not None for digest in planned)
 

@@ -17,7 +17,7 @@ from lockflight.policy.gates.gate import Bearing, Gate, Opening
 from lockflight.policy.gates.in_advance.refusals import release_refusal
 from lockflight.policy.releases.build_steps import attest
 from lockflight.policy.releases.fixes.acceptance import undone_fixes
-from lockflight.policy.releases.routes.automatic import Follower
+from lockflight.policy.releases.routes.automatic import ReleaseInStack
 from lockflight.policy.releases.versions import version_order
 from lockflight.policy.releases.way_ahead import environments_ahead
 from lockflight.policy.steps.changes import with_news
@@ -29,7 +29,7 @@ from lockflight.policy.steps.destinations import (
 from lockflight.policy.steps.due_dates import DueDates
 from lockflight.policy.steps.objects import Objects, look_up
 
-_Passing = Callable[[Follower, str, str], Sequence[NextStep]]
+_Passing = Callable[[ReleaseInStack, str, str], Sequence[NextStep]]
 
 
 def _as_owed(found: NextStep, why: str) -> NextStep:
@@ -61,7 +61,7 @@ class DebtSteps:
         if debt.upstream is not None and runs_signed_off(release, debt.upstream):
             steps = [catching_up(release, debt.upstream)]
         elif debt.upstream is not None and debt.gate == Bypass.SIGN_OFFS:
-            steps = self._pass(self._objects.follower(release), debt.upstream, debt.environment)
+            steps = self._pass(self._objects.in_stack(release), debt.upstream, debt.environment)
         elif debt.upstream is not None:
             steps = self._passing_skipped(release, debt.upstream, debt.environment)
         elif debt.evidence:
@@ -108,7 +108,7 @@ class DebtSteps:
         """Tests are owed for what runs, so those of the successor settle the debt."""
         return [
             found
-            for change in self._objects.follower(successor).changes
+            for change in self._objects.in_stack(successor).changes
             for same in in_working_order(same_debts(debt, [change]))
             if same.settled_by is None
             for found in self.making_up(same, change)
@@ -118,7 +118,7 @@ class DebtSteps:
         """The steps in the first environment that the release needs in order to pass the one that it has skipped."""
         inputs = self._objects.planned(release, skipped)
         first = next(iter(environments_ahead(inputs, self._now)), skipped) if inputs else skipped
-        return self._pass(self._objects.follower(release), first, destination)
+        return self._pass(self._objects.in_stack(release), first, destination)
 
     def _until_open(self, gate: Gate, release: Release, destination: str, change: ChangeRequest) -> Sequence[NextStep]:
         """The wait for a time that is owed, or else the steps that get the release running upstream."""

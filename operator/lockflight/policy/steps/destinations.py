@@ -8,8 +8,8 @@ from lockflight.api.next_steps import NextStep
 from lockflight.api.promotion import Phase
 from lockflight.api.release import Release
 from lockflight.policy.common.steps import under_way
-from lockflight.policy.history.passed_environments import updated_passages
-from lockflight.policy.releases.routes.automatic import Follower, leading_to
+from lockflight.policy.history.passed_environments import updated_deployment_records
+from lockflight.policy.releases.routes.automatic import ReleaseInStack, leading_to
 
 
 def unused_in(change: ChangeRequest) -> list[str]:
@@ -21,15 +21,15 @@ def unused_in(change: ChangeRequest) -> list[str]:
     return [name for name in change.spec.environments if name not in done]
 
 
-def unused_changes(follower: Follower, environment: str) -> list[ChangeRequest]:
+def unused_changes(in_stack: ReleaseInStack, environment: str) -> list[ChangeRequest]:
     """The open changes of the release that have yet to be carried out in the environment."""
-    return [each for each in follower.changes if environment in unused_in(each)]
+    return [each for each in in_stack.changes if environment in unused_in(each)]
 
 
-def destinations_of(follower: Follower) -> list[str]:
+def destinations_of(in_stack: ReleaseInStack) -> list[str]:
     """Where it is headed: to the environments of its changes, or else to the first production that lacks it."""
-    environments, release = follower.environments, follower.release
-    if named := [name for each in follower.changes for name in unused_in(each) if name in environments]:
+    environments, release = in_stack.environments, in_stack.release
+    if named := [name for each in in_stack.changes for name in unused_in(each) if name in environments]:
         return sorted(set(named), key=lambda name: (len(leading_to(environments[name], environments)), name))
     in_use = [
         each for each in environments.values() if not each.spec.retired and release.spec.adopts in (None, each.name)
@@ -40,29 +40,29 @@ def destinations_of(follower: Follower) -> list[str]:
     return [each.name for each in sorted(ahead, key=lambda each: (len(leading_to(each, environments)), each.name))[:1]]
 
 
-def is_candidate(follower: Follower) -> bool:
+def is_candidate(in_stack: ReleaseInStack) -> bool:
     """Whether it has got beyond Integration, which takes every build."""
-    reached = {each.name for each in follower.release.status.environments}
+    reached = {each.name for each in in_stack.release.status.environments}
     return any(
-        each.spec.tier.rank > Tier.INTEGRATION.rank for name, each in follower.environments.items() if name in reached
+        each.spec.tier.rank > Tier.INTEGRATION.rank for name, each in in_stack.environments.items() if name in reached
     )
 
 
-def is_unrecorded(follower: Follower, environment: str, now: datetime) -> bool:
+def is_unrecorded(in_stack: ReleaseInStack, environment: str, now: datetime) -> bool:
     """Whether a promotion has just succeeded there, which the release or its change does not show yet.
 
     Each status is written by itself. In the moment between, it would seem that the release had to be promoted again.
     """
-    release, effective = follower.release, follower.environments.get(environment)
-    there = [each for each in follower.promotions if each.spec.environment_ref.name == environment]
+    release, effective = in_stack.release, in_stack.environments.get(environment)
+    there = [each for each in in_stack.promotions if each.spec.environment_ref.name == environment]
     succeeded = {each.metadata.uid for each in there if each.status.phase is Phase.SUCCEEDED}
     if effective is None or effective.environment is None or not succeeded:
         return False
-    uses = (use for change in unused_changes(follower, environment) for use in change.status.used_by)
+    uses = (use for change in unused_changes(in_stack, environment) for use in change.status.used_by)
     if any(use.promotion_uid in succeeded and not use.finished for use in uses):
         return True
     stored = [each for each in release.status.environments if each.name == environment]
-    current = updated_passages(stored, release, there, {environment: effective.environment}, now)
+    current = updated_deployment_records(stored, release, there, {environment: effective.environment}, now)
     return not {each.signed_off_at for each in current} <= {None, *(each.signed_off_at for each in stored)}
 
 

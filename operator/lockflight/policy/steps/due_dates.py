@@ -100,14 +100,14 @@ class DueDates:
         any, and a later one if its change cannot be ready in time.
         """
         if (key := release.metadata.uid or release.metadata.name) not in self._deadlines:
-            follower = self._objects.follower(release)
-            stack, environments = release.metadata.namespace, follower.environments
+            in_stack = self._objects.in_stack(release)
+            stack, environments = release.metadata.namespace, in_stack.environments
             productions = [name for name, each in environments.items() if each.spec.tier is Tier.PRODUCTION]
-            name = next(iter(destinations_of(follower) or productions), None)
+            name = next(iter(destinations_of(in_stack) or productions), None)
             calendar = self._objects.calendar(stack, environments[name]) if name else None
             deadlines = Deadlines()
             if name is not None:
-                unused = unused_changes(follower, name)
+                unused = unused_changes(in_stack, name)
                 asked = (each.spec.replaces for each in unused)
                 wanted = next(filter(None, asked), None) if unused else self._place_for(release)
                 candidate = look_up(self._objects, "Release", stack, wanted.release) if wanted else None

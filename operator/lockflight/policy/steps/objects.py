@@ -12,7 +12,7 @@ from lockflight.api.release import Release
 from lockflight.api.releasecalendar import ReleaseCalendar
 from lockflight.policy.approvals.persons import Persons
 from lockflight.policy.promotions.gate_input import EffectiveEnvironment, GateInput, PartialInput
-from lockflight.policy.releases.routes.automatic import Follower
+from lockflight.policy.releases.routes.automatic import ReleaseInStack
 
 
 class Objects(Protocol):
@@ -41,7 +41,7 @@ class Objects(Protocol):
     def siblings(self, release: Release) -> Iterable[Release]:
         """All releases of its application."""
 
-    def follower(self, release: Release) -> Follower:
+    def in_stack(self, release: Release) -> ReleaseInStack:
         """The release with its promotions and changes."""
 
     def planned(self, release: Release, environment: str, action: Action = Action.DEPLOY) -> GateInput | None:

@@ -14,7 +14,7 @@ from lockflight.policy.common.commands import create_release_command
 from lockflight.policy.releases.build_steps import fixed_version
 from lockflight.policy.releases.failed_evidence import failed_evidence
 from lockflight.policy.releases.routes.advice import change_command, place_to_take
-from lockflight.policy.releases.routes.automatic import Follower
+from lockflight.policy.releases.routes.automatic import ReleaseInStack
 from lockflight.policy.releases.routes.status import is_past_cut_off
 from lockflight.policy.releases.versions import build_order, parse_version, version_order
 from lockflight.policy.rules.approval_steps import purpose_of_edit
@@ -74,25 +74,25 @@ class Setbacks:
             elif fix is not None:
                 yield from (each,) if each.action in _OUTLAST_A_FIX and not each.instead_of else ()
             elif each.instead_of:
-                yield _keeping_its_route(each, self._objects.follower(release), self.dates.train_of(release), self._now)
+                yield _keeping_its_route(each, self._objects.in_stack(release), self.dates.train_of(release), self._now)
             else:
                 yield each.with_fields(later=True) if each.action in _IN_VAIN and _builds_a_version(setback) else each
 
     def _fix_of(self, release: Release, setback: NextStep) -> Release | None:
-        follower = self._objects.follower(release)
+        in_stack = self._objects.in_stack(release)
         fixes = (
             each
             for each in self._objects.siblings(release)
-            if _may_fix(each, follower, is_final=_builds_a_version(setback)) and each.metadata.name not in self._fixes
+            if _may_fix(each, in_stack, is_final=_builds_a_version(setback)) and each.metadata.name not in self._fixes
         )
         return max(fixes, key=lambda each: (bool(each.status.late_for), version_order(each.spec.version)), default=None)
 
     def _steps_of_fix(self, fix: Release, setback: NextStep) -> list[NextStep]:
         """Those that are due on its way. If its change is for a later train, it first asks for the place."""
-        follower = self._objects.follower(fix)
-        if not (destinations := destinations_of(follower)):
+        in_stack = self._objects.in_stack(fix)
+        if not (destinations := destinations_of(in_stack)):
             return []
-        unused, place = unused_changes(follower, destinations[0]), self.place_for(fix)
+        unused, place = unused_changes(in_stack, destinations[0]), self.place_for(fix)
         editable = (each for each in unused if each.spec.releases is None and not each.status.used_by)
         if place is not None and (change := next(editable, None)) is not None:
             asking = replacing_step(change, place, f"without that, it is too late for train {place.train}")
@@ -109,13 +109,13 @@ class Setbacks:
             self._places[name] = None
             others = (each for each in self._objects.siblings(release) if build_order(each) < build_order(release))
             is_late = any(is_past_cut_off(each, now) for each in others)
-            destinations = destinations_of(self._objects.follower(release)) if is_late else ()
+            destinations = destinations_of(self._objects.in_stack(release)) if is_late else ()
             inputs = self._objects.planned(release, destinations[0]) if destinations else None
             if inputs is not None and (place := place_to_take(inputs, now)) is not None:
                 candidate = inputs.objects.releases_by_name[place.release]
                 steps = self._steps_of(candidate)
                 setbacks = [_builds_a_version(each) for each in steps if each.instead_of == place.release]
-                failed = self._objects.follower(candidate)
+                failed = self._objects.in_stack(candidate)
                 is_fix = (setbacks or candidate.hold) and _may_fix(release, failed, is_final=any(setbacks))
                 self._places[name] = place if is_fix or release.status.late_for else None
         return self._places[name]
@@ -132,7 +132,7 @@ def _builds_a_version(setback: NextStep) -> bool:
     return setback.action in (StepAction.END, StepAction.REPAIR)
 
 
-def _may_fix(other: Release, failed: Follower, *, is_final: bool) -> bool:
+def _may_fix(other: Release, failed: ReleaseInStack, *, is_final: bool) -> bool:
     """Whether ``other`` counts as the fix of a release that has had a setback.
 
     Nothing says what a build fixes, so this goes by two signs: it is a patch of the failed release, and it was built
@@ -156,7 +156,7 @@ def _may_fix(other: Release, failed: Follower, *, is_final: bool) -> bool:
     return is_patch or (is_newer and release.spec.based_on is None and not failed_evidence(release))
 
 
-def _keeping_its_route(setback: NextStep, failed: Follower, train: Boarded | None, now: datetime) -> NextStep:
+def _keeping_its_route(setback: NextStep, failed: ReleaseInStack, train: Boarded | None, now: datetime) -> NextStep:
     """The step with what the next version needs so that it goes live no later than the failed one would have."""
     release = failed.release
     meta, base = release.metadata, release.spec.based_on
@@ -187,18 +187,18 @@ def _going_on(setback: NextStep, fix: Release, steps: list[NextStep]) -> list[Ne
     return [first.with_fields(**ending, gate=setback.gate, reason=setback.reason), *others]
 
 
-def after_rollback(follower: Follower) -> Iterator[NextStep]:
+def after_rollback(in_stack: ReleaseInStack) -> Iterator[NextStep]:
     """The step for a release that was rolled back, until a change asks for it or production has a higher version."""
-    release = follower.release
-    for passage in () if any(map(unused_in, follower.changes)) else release.status.environments:
-        effective = follower.environments.get(passage.name)
-        if not passage.rolled_back_at or not effective or effective.spec.tier is not Tier.PRODUCTION:
+    release = in_stack.release
+    for deployment_record in () if any(map(unused_in, in_stack.changes)) else release.status.environments:
+        effective = in_stack.environments.get(deployment_record.name)
+        if not deployment_record.rolled_back_at or not effective or effective.spec.tier is not Tier.PRODUCTION:
             continue
         targets = effective.environment.targets_of(release.spec.application) if effective.environment else ()
         if targets and all(version_order(each.version) < version_order(release.spec.version) for each in targets):
-            raising = f"raise a new change: {change_command(release, passage.name)}"
+            raising = f"raise a new change: {change_command(release, deployment_record.name)}"
             again = raising if effective.spec.change_control else "promote it again"
-            why = f"it was rolled back in {passage.name}; only if the release was not at fault, {again}"
+            why = f"it was rolled back in {deployment_record.name}; only if the release was not at fault, {again}"
             yield fixed_version(release, f"because {release.metadata.name} was rolled back").with_fields(why=why)
             return
 

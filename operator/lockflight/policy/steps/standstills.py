@@ -13,7 +13,7 @@ from lockflight.policy.common.commands import plan_command
 from lockflight.policy.common.steps import step
 from lockflight.policy.promotions.automatic import was_deployed_to
 from lockflight.policy.releases.groups import has_ended
-from lockflight.policy.releases.routes.automatic import Follower, leading_to
+from lockflight.policy.releases.routes.automatic import ReleaseInStack, leading_to
 from lockflight.policy.releases.routes.expected import may_take_a_route
 from lockflight.policy.releases.versions import runs_higher_version
 from lockflight.policy.releases.way_ahead import environments_ahead
@@ -24,13 +24,13 @@ from lockflight.policy.steps.walk import steps_to_pass
 
 def standstills(release: Release, destination: str, objects: Objects, now: datetime) -> list[NextStep]:
     """The first step at each environment up to ``destination`` where it stops, with that name. An end comes first."""
-    follower = objects.follower(release)
-    if destination not in follower.environments:
-        why = f"environment {destination} does not exist: the stack has {', '.join(sorted(follower.environments))}"
+    in_stack = objects.in_stack(release)
+    if destination not in in_stack.environments:
+        why = f"environment {destination} does not exist: the stack has {', '.join(sorted(in_stack.environments))}"
         more = {"why": why, "environment": destination, "reason": reasons.ENVIRONMENT_MISSING}
         return [step(StepAction.END, DELIVERY_TEAM, "name another environment", release, **more)]
     found: Iterable[NextStep] = (
-        _on_the_way(follower, destination, objects, now) if release.status.digest is not None else ()
+        _on_the_way(in_stack, destination, objects, now) if release.status.digest is not None else ()
     )
     if may_take_a_route(release):
         found = map(_without_advice_on_versions, found)
@@ -39,12 +39,12 @@ def standstills(release: Release, destination: str, objects: Objects, now: datet
 
 def all_standstills(release: Release, objects: Objects, now: datetime) -> list[NextStep]:
     """The first one on the way to each environment to which it has to go or, without a route, would go by itself."""
-    follower = objects.follower(release)
-    owed = (debt.upstream for change in follower.changes for debt in open_debts(change))
-    wanted = {*destinations_of(follower), *owed}
+    in_stack = objects.in_stack(release)
+    owed = (debt.upstream for change in in_stack.changes for debt in open_debts(change))
+    wanted = {*destinations_of(in_stack), *owed}
     if not may_take_a_route(release):
-        wanted |= {name for name, each in follower.environments.items() if each.spec.auto_promote}
-    by_tier = sorted(follower.environments.values(), key=lambda each: (each.spec.tier.rank, each.name))
+        wanted |= {name for name, each in in_stack.environments.items() if each.spec.auto_promote}
+    by_tier = sorted(in_stack.environments.values(), key=lambda each: (each.spec.tier.rank, each.name))
     names = (each.name for each in by_tier if each.name in wanted and not each.spec.retired)
     firsts = (each for name in names for each in standstills(release, name, objects, now)[:1])
     return list({each.environment: each for each in firsts if release.spec.adopts in (None, each.environment)}.values())
@@ -59,26 +59,26 @@ def _without_advice_on_versions(found: NextStep) -> NextStep:
 
 
 def _on_the_way(
-    follower: Follower, destination: str, objects: Objects, now: datetime, visited: frozenset[str] = frozenset()
+    in_stack: ReleaseInStack, destination: str, objects: Objects, now: datetime, visited: frozenset[str] = frozenset()
 ) -> Iterator[NextStep]:
     """Where any one of several environments will do, the release only stops if it stops on the way to each of them."""
-    release, environments = follower.release, follower.environments
+    release, environments = in_stack.release, in_stack.environments
     inputs = None if destination in visited else objects.planned(release, destination)
-    if inputs is None or _has_passed(follower, destination):
+    if inputs is None or _has_passed(in_stack, destination):
         return
     withdrawn = (each.name for each in release.status.environments if each.withdrawn or each.unhealthy)
     ahead = () if release.spec.adopts else (*withdrawn, *environments_ahead(inputs, now))
     unavoidable = leading_to(environments[destination], environments)
     for name in dict.fromkeys((*(each for each in ahead if each in unavoidable), destination)):
         effective = environments[name]
-        if _has_passed(follower, name):
+        if _has_passed(in_stack, name):
             continue
         if ahead and effective.spec.require is Require.ANY and effective.promotes_from[1:]:
             seen = visited | {destination, name}
-            ways = [list(_on_the_way(follower, each, objects, now, seen)) for each in effective.promotes_from]
+            ways = [list(_on_the_way(in_stack, each, objects, now, seen)) for each in effective.promotes_from]
             yield from ways[0] if all(ways) else ()
-        if all(has_ended(each) for each in follower.promotions if each.spec.environment_ref.name == name):
-            passing = _overtaken_result(follower, name) or steps_to_pass(release, name, destination, objects, now)
+        if all(has_ended(each) for each in in_stack.promotions if each.spec.environment_ref.name == name):
+            passing = _overtaken_result(in_stack, name) or steps_to_pass(release, name, destination, objects, now)
             steps = _first_if_nothing_moves(passing)
             # Once its rules are repaired, an environment may take releases by itself.
             yield from (
@@ -88,11 +88,11 @@ def _on_the_way(
             )
 
 
-def _overtaken_result(follower: Follower, name: str) -> list[NextStep]:
+def _overtaken_result(in_stack: ReleaseInStack, name: str) -> list[NextStep]:
     """A release that is live needs no other version, and repeating its test would end that of a higher one."""
-    release, environment = follower.release, follower.environments[name].environment
+    release, environment = in_stack.release, in_stack.environments[name].environment
     cause = next((each.withdrawn or each.unhealthy for each in release.status.environments if each.name == name), None)
-    if not cause or environment is None or destinations_of(follower) or not runs_higher_version(environment, release):
+    if not cause or environment is None or destinations_of(in_stack) or not runs_higher_version(environment, release):
         return []
     why = f"its result in {name} no longer counts ({cause}), and a higher version runs there now"
     command = plan_command(release.metadata.namespace, release.metadata.name, name)
@@ -100,13 +100,13 @@ def _overtaken_result(follower: Follower, name: str) -> list[NextStep]:
     return [step(StepAction.REPAIR, DELIVERY_TEAM, "settle that, and see what a new test needs", release, **more)]
 
 
-def _has_passed(follower: Follower, name: str) -> bool:
+def _has_passed(in_stack: ReleaseInStack, name: str) -> bool:
     """Also if the status of the release is only about to say so."""
-    release, environment = follower.release, follower.environments[name].environment
+    release, environment = in_stack.release, in_stack.environments[name].environment
     if environment is not None and was_deployed_to(release, name, {name: environment.metadata.uid}):
         is_signed = any(each.name == name and each.signed for each in release.status.environments)
         return is_signed or release.spec.adopts is not None
-    there = (each for each in follower.promotions if each.spec.environment_ref.name == name)
+    there = (each for each in in_stack.promotions if each.spec.environment_ref.name == name)
     return any(each.spec.action is Action.DEPLOY and each.status.phase is Phase.SUCCEEDED for each in there)
 
 

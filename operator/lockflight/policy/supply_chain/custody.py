@@ -63,20 +63,22 @@ NOT_READ: Final = (reasons.SIGNATURES_NOT_READ, reasons.SIGNATURES_UNREADABLE)
 """The problems of a chart or image that do not mean that it is unsigned."""
 
 
-def custody_facts(release: Release, snapshot: PartialInput) -> Applied:
+def custody_facts(release: Release, gate_input: PartialInput) -> Applied:
     """The commit, the rule about reviews, and the waivers to ignore. Later deployments join it, also without a rule."""
-    releases, built_from, review_rule = snapshot.objects.releases_by_name, None, None
+    releases, built_from, review_rule = gate_input.objects.releases_by_name, None, None
     origin = origin_of(release, releases)
     if commit := commit_of(release, releases):
         claimed, reading = origin.spec.source if origin else None, release.status.source
         repository = reading.repository if reading else repository_name((claimed and claimed.repository) or "")
         is_hotfix = origin is not None and origin.spec.type is ReleaseType.HOTFIX
         built_from = Commit(id=commit, repository=repository or "", hotfix=is_hotfix)
-    entry = snapshot.effective.spec.entry if snapshot.effective else None
+    entry = gate_input.effective.spec.entry if gate_input.effective else None
     if entry is not None and entry.reviews is not None:
         rule = entry.reviews.with_fields(starting_commits=None)
         review_rule = ReviewRule.like(rule) | ReviewRule(branches=tuple(review_branches(entry)))
-    counted = evidence_waivers(release, snapshot.effective.spec, snapshot.observed.rights) if snapshot.effective else []
+    counted = (
+        evidence_waivers(release, gate_input.effective.spec, gate_input.observed.rights) if gate_input.effective else []
+    )
     uncounted = [
         index
         for index, each in enumerate(release.status.evidence)

@@ -19,7 +19,7 @@ from lockflight.api.common import Tier
 from lockflight.api.environment_rules import Trust
 from lockflight.api.next_steps import NextStep
 from lockflight.api.promotion import Outcome
-from lockflight.api.release import Passage, Release, ReleaseType
+from lockflight.api.release import DeploymentRecord, Release, ReleaseType
 from lockflight.policy.common.commands import edit_environment_command, promote_command
 from lockflight.policy.common.gate_steps import (
     in_progress,
@@ -83,7 +83,7 @@ def judge_artifacts(inputs: GateInput, artifacts: Iterable[Artifact], now: datet
 
 
 def checked_artifacts(s: PartialInput, now: datetime) -> tuple[CheckedArtifact, ...]:
-    """Return what a start in the snapshot's cluster relies on, also if it skips the gate."""
+    """Return what a start in the input's cluster relies on, also if it skips the gate."""
     if not is_complete(s) or not isinstance(s.observed.plan, Plan):
         return ()
     if not artifact_rules(s.effective):
@@ -352,8 +352,8 @@ def _up_to(inputs: GateInput, built: Release) -> list[Release]:
 
 def _is_checked(inputs: GateInput, earlier: Release, artifact: Artifact) -> bool:
     """It ran here with this artifact, or the Git server has confirmed it. Without one, a sign-off elsewhere will do."""
-    passages = [each for each in earlier.status.environments if _ran_with(earlier, each, artifact)]
-    if any(each.environment_uid == inputs.environment.metadata.uid for each in passages):
+    deployment_records = [each for each in earlier.status.environments if _ran_with(earlier, each, artifact)]
+    if any(each.environment_uid == inputs.environment.metadata.uid for each in deployment_records):
         return True
     entry, source = inputs.effective.spec.entry, earlier.spec.source
     if entry is None or source is None or earlier.hold is not None:
@@ -364,7 +364,9 @@ def _is_checked(inputs: GateInput, earlier: Release, artifact: Artifact) -> bool
     continues_fix = own is not None and own.branch == source.branch and is_fix_branch(own.branch, entry)
     is_from_allowed_branch = not entry.branches or matches_branch(source.branch, entry.branches) or continues_fix
     with_sign_offs = {e.metadata.uid for e in inputs.objects.environments if e.spec.tier.rank >= Tier.SYSTEM_TEST.rank}
-    return is_from_allowed_branch and any(each.signed and each.environment_uid in with_sign_offs for each in passages)
+    return is_from_allowed_branch and any(
+        each.signed and each.environment_uid in with_sign_offs for each in deployment_records
+    )
 
 
 def _is_earlier_merge(inputs: GateInput, commit: str) -> bool:
@@ -376,14 +378,18 @@ def _is_earlier_merge(inputs: GateInput, commit: str) -> bool:
     return history is not None and history.reaches(commit) and not any(commit in each.commits[1:] for each in merges)
 
 
-def _ran_with(release: Release, passage: Passage, artifact: Artifact) -> bool:
-    """A release that is created again with the same content keeps its passages, but may name any commit."""
+def _ran_with(release: Release, deployment_record: DeploymentRecord, artifact: Artifact) -> bool:
+    """A release that is created again with the same content keeps its deployment records, but may name any commit."""
     created_at = release.metadata.creation_timestamp
-    if created_at is None or min(passage.deployed_at, passage.signed_off_at or passage.deployed_at) < created_at:
+    if (
+        created_at is None
+        or min(deployment_record.deployed_at, deployment_record.signed_off_at or deployment_record.deployed_at)
+        < created_at
+    ):
         return False
     charts = (each.chart_digest for each in release.status.components)
-    images = (image_artifact(each).digest for each in passage.images)
-    return passage.verified_at is not None and artifact.digest in (*charts, *images)
+    images = (image_artifact(each).digest for each in deployment_record.images)
+    return deployment_record.verified_at is not None and artifact.digest in (*charts, *images)
 
 
 def _commits_accepted_here(inputs: GateInput, release: Release) -> tuple[str, ...]:

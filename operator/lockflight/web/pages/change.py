@@ -25,7 +25,7 @@ from lockflight.operations.approvals.subjects import (
     REJECTED,
     REVIEW,
     SETBACKS,
-    Matter,
+    ToDecide,
     offered_outcomes,
     review_warning,
     why_closed,
@@ -71,12 +71,12 @@ async def show(visit: Visit, refused: str = "", status: int = 200, unsent: Unsen
     material = await read(visit, change)
     environment = objects.get(Environment, stack, change.spec.environments[0])
     is_in_review = change.status.phase is ChangePhase.REVIEW
-    matter = await decisions.matter_of(visit, change, APPROVALS)
-    own_index = matter.last_index(visit.person.name)
+    to_decide = await decisions.to_decide_on(visit, change, APPROVALS)
+    own_index = to_decide.last_index(visit.person.name)
     outcomes = objects.outcomes(stacks).of_change(change) if change.status.used_by else ()
-    withdrawal = await decisions.withdrawal(visit, matter) if _can_start(change) else None
-    asked = await decisions.panel(visit, stack, asked_to_approve(change, material.release), matter)
-    objecting = await decisions.panel(visit, stack, () if asked.roles else _may_object(change, matter), matter)
+    withdrawal = await decisions.withdrawal(visit, to_decide) if _can_start(change) else None
+    asked = await decisions.panel(visit, stack, asked_to_approve(change, material.release), to_decide)
+    objecting = await decisions.panel(visit, stack, () if asked.roles else _may_object(change, to_decide), to_decide)
     drift = drift_of_record(change, environment) if environment else None
     accepts_drift = await _may_accept_drift(visit, material)
     acceptable_drift = [each for row in material.environments for each in row.drift] if accepts_drift else []
@@ -112,18 +112,18 @@ async def show(visit: Visit, refused: str = "", status: int = 200, unsent: Unsen
         panel=objecting if objecting.roles else asked,
         is_asked=bool(asked.roles),
         has_deferred=any(each.by == visit.person.name for each in open_deferrals(change)),
-        confirming=await decisions.panel(visit, stack, asked_to_confirm(change, material.release), matter),
-        accepting=await decisions.panel(visit, stack, asked_to_accept(change, material.release), matter),
+        confirming=await decisions.panel(visit, stack, asked_to_confirm(change, material.release), to_decide),
+        accepting=await decisions.panel(visit, stack, asked_to_accept(change, material.release), to_decide),
         losses=awaiting_acceptance(change),
-        rejections=rejections_to_accept(matter),
-        overruling=await decisions.panel(visit, stack, _may_accept_rejections(change, matter), matter),
+        rejections=rejections_to_accept(to_decide),
+        overruling=await decisions.panel(visit, stack, _may_accept_rejections(change, to_decide), to_decide),
         own=decisions.own_decision(visit, change),
         withdrawal=withdrawal,
-        withdrawal_warnings=await decisions.withdrawal_warnings(visit, matter, withdrawal),
+        withdrawal_warnings=await decisions.withdrawal_warnings(visit, to_decide, withdrawal),
         has_ratified=own_index is not None and decision_words(change)[own_index] == RATIFIED,
         ratifies=owes_ratification(change),
         review_warning=review_warning(change, visit.person.name),
-        review=await _review_panel(visit, objects, replace(matter, field=REVIEW)) if is_in_review else None,
+        review=await _review_panel(visit, objects, replace(to_decide, field=REVIEW)) if is_in_review else None,
         setback=SETBACKS.get(actual_outcome(change)),
         offered_outcomes=offered_outcomes(change, outcomes),
         outcomes=OUTCOMES,
@@ -146,19 +146,19 @@ async def show(visit: Visit, refused: str = "", status: int = 200, unsent: Unsen
     )
 
 
-def _may_object(change: ChangeRequest, matter: Matter) -> list[DecisionRequest]:
+def _may_object(change: ChangeRequest, to_decide: ToDecide) -> list[DecisionRequest]:
     """Until it is carried out, every approver can say no, also if nobody is waiting for their decision."""
     is_open = _can_start(change) and not (
-        is_carried_out(change) or owes_ratification(change) or why_closed(matter, REJECTED)
+        is_carried_out(change) or owes_ratification(change) or why_closed(to_decide, REJECTED)
     )
     needs = change.status.roles_required if is_open and not _is_being_rejected(change) else ()
-    return [DecisionRequest(need.role, APPROVE, 1, matter.barred, frozenset()) for need in needs]
+    return [DecisionRequest(need.role, APPROVE, 1, to_decide.barred, frozenset()) for need in needs]
 
 
-def _may_accept_rejections(change: ChangeRequest, matter: Matter) -> list[DecisionRequest]:
+def _may_accept_rejections(change: ChangeRequest, to_decide: ToDecide) -> list[DecisionRequest]:
     """Whoever has approved may do that, too."""
-    roles = roles_to_accept_rejections(change) if rejections_to_accept(matter) else ()
-    return [DecisionRequest(role, APPROVE, 1, matter.barred, frozenset()) for role in roles]
+    roles = roles_to_accept_rejections(change) if rejections_to_accept(to_decide) else ()
+    return [DecisionRequest(role, APPROVE, 1, to_decide.barred, frozenset()) for role in roles]
 
 
 def _is_being_rejected(change: ChangeRequest) -> bool:
@@ -176,10 +176,10 @@ async def find_change(visit: Visit) -> ChangeRequest:
     return change
 
 
-async def _review_panel(visit: Visit, objects: ReadableObjects, matter: Matter) -> decisions.Panel:
-    stack = matter.subject.metadata.namespace
-    roles = dict.fromkeys([*matter.asked_roles, *objects.roles(stack), *matter.other_roles])
-    requests = [DecisionRequest(role, matter.policy.verb, 1, matter.barred, frozenset()) for role in roles]
+async def _review_panel(visit: Visit, objects: ReadableObjects, to_decide: ToDecide) -> decisions.Panel:
+    stack = to_decide.subject.metadata.namespace
+    roles = dict.fromkeys([*to_decide.asked_roles, *objects.roles(stack), *to_decide.other_roles])
+    requests = [DecisionRequest(role, to_decide.policy.verb, 1, to_decide.barred, frozenset()) for role in roles]
     return await decisions.panel(visit, stack, requests)
 
 

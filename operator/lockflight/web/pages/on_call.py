@@ -321,7 +321,7 @@ def _incident_fields(visit: Visit, objects: StackObjects, release: Release, targ
     yield Field("reason", "What is wrong?", "textarea")
     place = Target.of(target, release)
     freezes = freezes_for_target(
-        actions.snapshot_of(objects, release, target.metadata.name).objects.freezes, place, visit.now
+        actions.input_of(objects, release, target.metadata.name).objects.freezes, place, visit.now
     )
     if overridable := [active.freeze for active in freezes.active if active.freeze.spec.override]:
         choices = [(freeze.metadata.name, freeze.spec.reason) for freeze in overridable]

@@ -19,7 +19,7 @@ from lockflight.operations.changes import raising as changes
 from lockflight.operations.common.errors import CliError
 from lockflight.operations.common.objects import create, edit, get
 from lockflight.operations.common.stacks import read_stack
-from lockflight.operations.promotions.dry_run import Foresight, Prospect
+from lockflight.operations.promotions.dry_run import DryRun, DryRunResult
 from lockflight.operations.promotions.promoting import ensure_promotion
 from lockflight.operations.releases.builds import Scope
 from lockflight.operations.releases.replacements import find_replacement, group_of_candidate
@@ -69,16 +69,16 @@ class _Promoting:
         self._objects = read_stack(app, app.root, scope=Scope(release))
         self._stack, self._environment = target.metadata.namespace, target.metadata.name
         self._is_production = target.spec.tier is Tier.PRODUCTION
-        snapshot = actions.snapshot_of(self._objects, release, self._environment)
-        self._control = snapshot.effective.spec.change_control if snapshot.effective else None
-        self._foresight = Foresight(app, release.metadata.name, self._environment)
-        self._prospect = self._foresight.prospect() if self._control else Prospect()
+        gate_input = actions.input_of(self._objects, release, self._environment)
+        self._control = gate_input.effective.spec.change_control if gate_input.effective else None
+        self._dry_run = DryRun(app, release.metadata.name, self._environment)
+        self._foreseen = self._dry_run.foreseen() if self._control else DryRunResult()
         self._open = self._objects.open_promotion(release.metadata.name, self._environment)
         # A promotion keeps the change that it has found.
-        self._spent = self._prospect.spent if self._open is None else {}
-        found = snapshot.objects.changes if self._control else ()
+        self._spent = self._foreseen.spent if self._open is None else {}
+        found = gate_input.objects.changes if self._control else ()
         self._changes = [each for each in found if self._is_usable(each)]
-        self._raises = bool(self._control) and not (self._changes or self._prospect.usable) and "create" in verbs
+        self._raises = bool(self._control) and not (self._changes or self._foreseen.usable) and "create" in verbs
         self._change, self._lacks = self._changes[0] if len(self._changes) == 1 else None, set[str]()
         if self._change is not None and self._change.metadata.namespace == self._stack and "create" in verbs:
             lacking = missing_statements(self._change, self._objects.options.persons, production=self._is_production)
@@ -112,7 +112,7 @@ class _Promoting:
         patterns = (each for namespace in namespaces for each in self._objects.store.list(StandardChange, namespace))
         misfits = {}
         for name in sorted({pattern.metadata.name for pattern in patterns}):
-            misfit = self._foresight.misfit(changes.completed(changes.draft(self._release, self._target, name), {}))
+            misfit = self._dry_run.misfit(changes.completed(changes.draft(self._release, self._target, name), {}))
             misfits[name] = misfit.verdict.message if misfit else None
         return misfits
 
@@ -148,8 +148,8 @@ class _Promoting:
         return Action(form, lambda app, values: self._address(self._write(app, values)), change_fields.PATHS)
 
     def _nothing_to_send(self, title: str, promotion: str) -> Form:
-        for name, refusal in self._prospect.spent.items():
-            if only_waits(refusal) and not self._prospect.usable:
+        for name, refusal in self._foreseen.spent.items():
+            if only_waits(refusal) and not self._foreseen.usable:
                 back = Line(f"change {name}", self._link_to(name))
                 problem = f"promotion {promotion} waits under change {name}, which has to be edited"
                 return Form(title=title, back=back, refusal=f"{problem}: {refusal.verdict.message}")
@@ -204,7 +204,7 @@ class _Promoting:
             link = self._visit.link("changes", change.metadata.namespace, change.metadata.name)
             yield Line(f"Change {change.metadata.name} {verb}.", link, change.spec.title)
         elif self._has_unread_change:
-            yield Line(f"Bulk change {self._prospect.usable[0]} is used.", detail="You may not read it.")
+            yield Line(f"Bulk change {self._foreseen.usable[0]} is used.", detail="You may not read it.")
         if self._replaces is not None:
             yield Line(
                 f"Once that is approved, {self._replaces.release} loses its place on train {self._replaces.train}.",
@@ -219,7 +219,7 @@ class _Promoting:
 
     @property
     def _has_unread_change(self) -> bool:
-        return bool(self._prospect.usable) and not self._changes
+        return bool(self._foreseen.usable) and not self._changes
 
     def _missing(self, app: PageSession, promotion: str) -> list[Line]:
         """Without its change, most gates would only say that there is none."""

@@ -114,8 +114,8 @@ async def _may_take_back(visit: Visit, promotion: Promotion) -> bool:
     """Whether the person has rejected the sign-off, and can still withdraw that. Raises PortError."""
     if all(each.decision != "Rejected" for each in promotion.status.sign_offs):
         return False
-    matter = await decisions.matter_of(visit, promotion, SIGN_OFFS)
-    return why_closed(matter, WITHDRAWN) is None and bool(roles_to_take_back(matter, visit.person.name))
+    to_decide = await decisions.to_decide_on(visit, promotion, SIGN_OFFS)
+    return why_closed(to_decide, WITHDRAWN) is None and bool(roles_to_take_back(to_decide, visit.person.name))
 
 
 def _with_one_red(offered: Sequence[Offer]) -> list[Offer]:

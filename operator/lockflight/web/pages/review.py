@@ -39,7 +39,7 @@ async def review(visit: Visit) -> web.Response:
         generation,
         text_of(form, "uid"),
         assessment.fields(),
-        lambda decider, matter: decider.check_review(matter, assessment),
+        lambda decider, to_decide: decider.check_review(to_decide, assessment),
     )
     try:
         await decisions.append_once(visit, CHANGE_REQUEST, stack, name, entry)

@@ -41,8 +41,8 @@ async def show(visit: Visit, refused: str = "", status: int = 200, unsent: Unsen
     rule = await visit.person.get(_MODELS[kind.plural], stack, name)
     if rule is None:
         raise web.HTTPNotFound(text=f"There is no {kind.name} {name} in {stack}.")
-    matter = await decisions.matter_of(visit, rule, APPROVALS)
-    panel = await decisions.panel(visit, stack, asked_to_approve_rule(rule), matter)
+    to_decide = await decisions.to_decide_on(visit, rule, APPROVALS)
+    panel = await decisions.panel(visit, stack, asked_to_approve_rule(rule), to_decide)
     if panel.roles and not await visit.person.may(Right("patch", f"{kind.plural}/status", stack, name)):
         panel = replace(panel, roles=(), reason=f"you lack the permission patch on {kind.plural}/status in {stack}")
     upstream = None
@@ -54,7 +54,7 @@ async def show(visit: Visit, refused: str = "", status: int = 200, unsent: Unsen
         freezes = (await visit.objects(stacks)).all(FreezeWindow, (*stacks, visit.site.root))
         moves = pending_moves(rule, freezes, visit.now)
     changed = view.changed_settings(rule)
-    withdrawal = await decisions.withdrawal(visit, matter)
+    withdrawal = await decisions.withdrawal(visit, to_decide)
     voided, unchecked = await _voided(visit, rule)
     short_name, rejection = f"{kind.short}/{name}", rejection_of(rule)
     return visit.page(
@@ -62,7 +62,7 @@ async def show(visit: Visit, refused: str = "", status: int = 200, unsent: Unsen
         status=status,
         # An approval of a change in any stack may be one that a baseline voids.
         live=(await visit.stacks() if stack == visit.site.root else (stack,)) if status == 200 else None,
-        version=Version.of(rule.metadata, matter.digest),
+        version=Version.of(rule.metadata, to_decide.digest),
         title=view.rule_title(rule, visit.site.root),
         rule=rule,
         settings=changed or view.approved_settings(rule),
@@ -73,12 +73,12 @@ async def show(visit: Visit, refused: str = "", status: int = 200, unsent: Unsen
         upstream=upstream,
         moves=moves,
         rejection=rejection,
-        is_closed=rejection is None and why_closed(matter, APPROVED) is not None,
+        is_closed=rejection is None and why_closed(to_decide, APPROVED) is not None,
         needs=rule.status.roles_asked if rule.status.how_to_approve and not rejection else (),
         panel=panel,
-        own=matter.own_decision(visit.person.name),
+        own=to_decide.own_decision(visit.person.name),
         withdrawal=withdrawal,
-        withdrawal_warnings=await decisions.withdrawal_warnings(visit, matter, withdrawal),
+        withdrawal_warnings=await decisions.withdrawal_warnings(visit, to_decide, withdrawal),
         voided=voided,
         unchecked=unchecked,
         refused=refused,

@@ -56,7 +56,7 @@ async def show(visit: Visit, refused: str = "", status: int = 200, unsent: Unsen
     objects = await visit.objects((stack,))
     effective = objects.rules_for(promotion)
     requests = list(asked_to_sign_off(promotion, effective, release, objects.persons)) if effective else []
-    matter = replace(await decisions.matter_of(visit, promotion, SIGN_OFFS), release=release)
+    to_decide = replace(await decisions.to_decide_on(visit, promotion, SIGN_OFFS), release=release)
     uncounted = {each.index: each.message for each in promotion.status.uncounted_sign_offs or ()}
     own = {
         n: e for n, e in enumerate(promotion.status.sign_offs) if objects.persons.same(e.by or "", visit.person.name)
@@ -64,7 +64,7 @@ async def show(visit: Visit, refused: str = "", status: int = 200, unsent: Unsen
     # If the visitor's last answer does not count, the page says why, and does not show it as given.
     not_counted = uncounted.get(max(own, default=-1))
     own_entries = [] if not_counted else list(own.values())
-    panel = await decisions.panel(visit, stack, requests, matter)
+    panel = await decisions.panel(visit, stack, requests, to_decide)
     steps, here = objects.steps_of(promotion, visit.now), promotion.spec.environment_ref.name
     result = find(promotion.status.conditions, reasons.SUCCEEDED)
     title = f"{release.spec.application} {release.spec.version}"
@@ -74,7 +74,7 @@ async def show(visit: Visit, refused: str = "", status: int = 200, unsent: Unsen
         status=status,
         live=(stack,) if status == 200 else None,
         title=title,
-        version=Version.of(promotion.metadata, matter.digest, name=title),
+        version=Version.of(promotion.metadata, to_decide.digest, name=title),
         promotion=promotion,
         not_counted=not_counted,
         release=release,
@@ -95,9 +95,9 @@ async def show(visit: Visit, refused: str = "", status: int = 200, unsent: Unsen
         panel=panel,
         # The visitor only sees the deadline of a role in which they can answer.
         by=min((each.by for each in steps if each.by and each.who in panel.roles), default=None),
-        withdrawal=await decisions.withdrawal(visit, matter) if waits else None,
+        withdrawal=await decisions.withdrawal(visit, to_decide) if waits else None,
         rejections=[each for each in standing_rejections(release) if each.environment == here],
-        take_back=roles_to_take_back(matter, visit.person.name) if why_closed(matter, WITHDRAWN) is None else (),
+        take_back=roles_to_take_back(to_decide, visit.person.name) if why_closed(to_decide, WITHDRAWN) is None else (),
         was_replaced=result is not None and result.reason == reasons.REPLACED_BY_HAND,
         answer=own_entries[-1] if own_entries else None,
         refused=refused,

@@ -71,7 +71,7 @@ def undone_deployments(
 
 
 def with_covered_releases(deps: Deps, s: PartialInput) -> PartialInput:
-    """The snapshot of a promotion that awaits sign-offs, with what they cover even if its status does not say so.
+    """The input of a promotion that awaits sign-offs, with what they cover even if its status does not say so.
 
     Sign-offs may have become required since it began. What ran here before is not known anymore, so only production
     counts.
@@ -93,8 +93,12 @@ def kept_contributions(
     others = deps.store.by_index(Release, Index.VERSIONS_OF_APPLICATION, stack, application)
     production = {each.name for each in environments if each.spec.tier is Tier.PRODUCTION}
     releases = {each.metadata.name: each for each in (*others, release)}
-    passages = (passage for each in releases.values() for passage in each.status.environments)
-    is_in_production = not production or any(passage.name in production for passage in passages)
+    deployment_records = (
+        deployment_record for each in releases.values() for deployment_record in each.status.environments
+    )
+    is_in_production = not production or any(
+        deployment_record.name in production for deployment_record in deployment_records
+    )
     ranks = {each.name: each.spec.tier.rank for each in environments}
 
     def highest_tier(running: Release) -> int:

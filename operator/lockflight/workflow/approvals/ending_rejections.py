@@ -47,7 +47,7 @@ async def _accepted_by(deps: Deps, change: ChangeRequest, rejection: SignOffReje
     naming, roles = approvals_naming(rejection, change), roles_to_accept_rejections(change)
     person, now = None, deps.clock.now()
     for environment in change.spec.environments if naming and roles else ():
-        s = await gatherer.snapshot_without_helm(deps, Request.under(change, change.spec.release or "", environment))
+        s = await gatherer.input_without_helm(deps, Request.under(change, change.spec.release or "", environment))
         if s.effective is None:
             return None
         ballot = change_approvals_for_target(s, change, (), change.status.plan_digest, now=now)

@@ -45,7 +45,7 @@ def later_rollbacks(store: Store, release: Release) -> list[Promotion]:
     own = store.by_index(Promotion, Index.PROMOTIONS_OF_RELEASE, stack, release.metadata.name)
     starts = [each.status.execution.started_at for each in own if each.status.execution]
     # Its own promotions may have been deleted.
-    starts += (passage.deployed_at for passage in release.status.environments)
+    starts += (deployment_record.deployed_at for deployment_record in release.status.environments)
     if not starts:
         return []
     rollbacks = store.by_index(Promotion, Index.ROLLBACKS_OF_APPLICATION, stack, release.spec.application)

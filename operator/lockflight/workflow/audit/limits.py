@@ -14,7 +14,7 @@ from lockflight.api.environment import Environment
 from lockflight.api.releasecalendar import ReleaseCalendar
 from lockflight.api.standardchange import StandardChange
 from lockflight.policy.audit.limits.growth import forecast_limit, with_sample
-from lockflight.policy.audit.limits.report import Outlook, RuleEnd, Sample, parse_outlook
+from lockflight.policy.audit.limits.report import LimitsReport, RuleEnd, Sample, parse_limits_report
 from lockflight.policy.audit.limits.usage import RECORDS, Capacity, Measures, usages
 from lockflight.policy.rules.expiry import rule_ends
 from lockflight.ports.audit import ChainStore
@@ -39,8 +39,12 @@ class Lookout:
     backup_bytes: Callable[[], int]
 
     async def round(self) -> None:
-        """Set the gauges, and save the outlook if it has changed. Raises PortError."""
-        saved, measures, now = parse_outlook(await self.meter.load()), await self._measure(), self.deps.clock.now()
+        """Set the gauges, and save the report if it has changed. Raises PortError."""
+        saved, measures, now = (
+            parse_limits_report(await self.meter.load()),
+            await self._measure(),
+            self.deps.clock.now(),
+        )
         samples = with_sample(saved.samples, Sample(at=now, amounts=measures.amounts()))
         created = (each.metadata.creation_timestamp or now for each in self.deps.store.list(Environment))
         removals = self.capacity.first_removals(min(created, default=now))
@@ -54,9 +58,9 @@ class Lookout:
             "rule_remaining_seconds",
             [(_until(each.day, now), {"stack": each.namespace, "kind": each.kind, "rule": each.name}) for each in ends],
         )
-        outlook = Outlook(samples=samples, limits=limits, rules=tuple(ends[:_SAVED_RULES]))
-        if outlook != saved:
-            await self.meter.save(outlook.model_dump_json())
+        limits_report = LimitsReport(samples=samples, limits=limits, rules=tuple(ends[:_SAVED_RULES]))
+        if limits_report != saved:
+            await self.meter.save(limits_report.model_dump_json())
 
     async def _measure(self) -> Measures:
         records = sum(span.head.sequence - span.first + 1 for span in (await self.trail.spans()).values())

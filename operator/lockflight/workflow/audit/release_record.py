@@ -11,11 +11,17 @@ from lockflight.api.changerequest import ChangeRequest
 from lockflight.api.common import Tier
 from lockflight.api.environment import Environment
 from lockflight.api.promotion import Action, Promotion
-from lockflight.api.release import RESTORED_FROM_ANNOTATION, EarlierPassage, Release, ReleaseType, ResolvedImage
+from lockflight.api.release import (
+    RESTORED_FROM_ANNOTATION,
+    EarlierDeploymentRecord,
+    Release,
+    ReleaseType,
+    ResolvedImage,
+)
 from lockflight.api.release_record import AdverseEvent, RecordedPromotion, UsedVersion
 from lockflight.policy.approvals.pauses import forerunners, passed_on_by
 from lockflight.policy.changes.adverse_events import adverse_entries, standing_events
-from lockflight.policy.releases.lasting_record import earlier_passage, passages_of_pruned
+from lockflight.policy.releases.lasting_record import deployment_records_of_pruned, earlier_deployment_record
 from lockflight.policy.releases.services import names_in_stack, service_of
 from lockflight.ports.audit import read_pruned
 from lockflight.ports.errors import PortError, TamperedError
@@ -106,9 +112,9 @@ async def recorded_in_target(deps: Deps, environment: Environment, release: Rele
     return *earlier, *await recorded_promotions(deps, environment, release.spec.application)
 
 
-async def earlier_passages(deps: Deps, release: Release) -> tuple[EarlierPassage, ...]:
+async def earlier_passages(deps: Deps, release: Release) -> tuple[EarlierDeploymentRecord, ...]:
     """Where a deleted Release of the same version and content was verified."""
-    stack, passages = release.metadata.namespace, []
+    stack, deployment_records = release.metadata.namespace, []
     for environment in tuple(deps.store.list(Environment, stack)):
         verified = [
             each
@@ -118,10 +124,12 @@ async def earlier_passages(deps: Deps, release: Release) -> tuple[EarlierPassage
         # A rollback applies Helm's revision, so only a deployment names the images.
         if (last := max(verified, key=lambda each: (not each.is_rollback, each.started_at), default=None)) is not None:
             start = await deps.hub.get("AuditRecord", deps.options.root_namespace, record_name(stack, last.sequence))
-            passages.append(earlier_passage(last, environment, start.spec if isinstance(start, AuditRecord) else None))
+            deployment_records.append(
+                earlier_deployment_record(last, environment, start.spec if isinstance(start, AuditRecord) else None)
+            )
     if (pruned := await _recorded_pruned(deps, release)) is not None:
-        passages += passages_of_pruned(pruned)
-    return tuple({each.name: each for each in passages}.values())
+        deployment_records += deployment_records_of_pruned(pruned)
+    return tuple({each.name: each for each in deployment_records}.values())
 
 
 async def used_versions(deps: Deps, release: Release) -> tuple[UsedVersion, ...]:
@@ -136,11 +144,14 @@ async def used_versions(deps: Deps, release: Release) -> tuple[UsedVersion, ...]
         from_uat = {e.metadata.name for e in deps.store.list(Environment, stack) if e.spec.tier.rank >= Tier.UAT.rank}
     shown = (
         UsedVersion(
-            application=spec.application, version=spec.version, digest=passage.digest, release=each.metadata.name
+            application=spec.application,
+            version=spec.version,
+            digest=deployment_record.digest,
+            release=each.metadata.name,
         )
         for each in same_version
-        for passage in each.status.environments
-        if passage.name in from_uat and each.spec.adopts is None
+        for deployment_record in each.status.environments
+        if deployment_record.name in from_uat and each.spec.adopts is None
     )
     return *recorded, *shown
 

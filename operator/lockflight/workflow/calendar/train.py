@@ -7,7 +7,7 @@ from lockflight.policy.approvals.train_window import TrainWindow, common_window,
 from lockflight.policy.changes.background.collecting import releases_of
 from lockflight.policy.changes.bulk import part_for_stack
 from lockflight.policy.common.request import Request
-from lockflight.workflow.gates.stored_input import build_snapshot, effective_environment
+from lockflight.workflow.gates.stored_input import build_gate_input, effective_environment
 from lockflight.workflow.rules.lookup import calendar_of
 from lockflight.workflow.runtime.deps import Deps
 
@@ -33,5 +33,5 @@ def train_of(deps: Deps, change: ChangeRequest) -> TrainWindow | None:
             if calendar_of(deps, stack, effective) is None:
                 return None
             request = Request(stack=stack, release=release_name, environment=environment.metadata.name)
-            windows.append(train_window_of_target(build_snapshot(deps, request), part, deps.clock.now()))
+            windows.append(train_window_of_target(build_gate_input(deps, request), part, deps.clock.now()))
     return common_window(windows)

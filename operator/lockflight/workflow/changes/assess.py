@@ -783,11 +783,11 @@ async def activity_targets(
     deps: Deps, change: ChangeRequest, activity: Activity, asking: Request
 ) -> tuple[PartialInput, ...]:
     """The input of the gates for each application that the activity affects in the environment of ``asking``."""
-    promotion_snapshot = await gatherer.snapshot_without_helm(deps, asking)
-    if promotion_snapshot.effective is None:
+    promotion_input = await gatherer.input_without_helm(deps, asking)
+    if promotion_input.effective is None:
         return ()
     stack = change.metadata.namespace
-    targets = policy.activity_snapshots(change, activity, promotion_snapshot, deps.store.applications(stack))
+    targets = policy.activity_inputs(change, activity, promotion_input, deps.store.applications(stack))
     environment = asking.environment
     return tuple(
         with_objects(s, changes_with_debts=changes_with_debts(deps.store, stack, environment, application_of(s)))
@@ -795,6 +795,6 @@ async def activity_targets(
     )
 
 
-def application_of(snapshot: PartialInput) -> str | None:
-    """The application of a snapshot; None if the activity affects no particular one."""
-    return (snapshot.release.spec.application if snapshot.release else "") or None
+def application_of(gate_input: PartialInput) -> str | None:
+    """The application of an input; None if the activity affects no particular one."""
+    return (gate_input.release.spec.application if gate_input.release else "") or None

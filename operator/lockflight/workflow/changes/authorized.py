@@ -17,8 +17,8 @@ async def gather_targets(deps: Deps, change: ChangeRequest) -> tuple[PartialInpu
     if spec.activity is not None:
         targets = [await activities.activity_targets(deps, change, spec.activity, each) for each in requests]
         # All environments must exist before the activity may begin.
-        return tuple(snapshot for snapshots in targets for snapshot in snapshots) if all(targets) else ()
+        return tuple(gate_input for gate_inputs in targets for gate_input in gate_inputs) if all(targets) else ()
     if spec.release_ref is None:
         return None
-    snapshots = [await gatherer.snapshot_without_helm(deps, each) for each in requests]
-    return tuple(snapshot for snapshot in snapshots if snapshot.effective is not None)
+    gate_inputs = [await gatherer.input_without_helm(deps, each) for each in requests]
+    return tuple(gate_input for gate_input in gate_inputs if gate_input.effective is not None)

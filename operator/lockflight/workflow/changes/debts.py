@@ -28,7 +28,7 @@ from lockflight.policy.common.request import Request
 from lockflight.policy.common.verdicts import Verdict, format_utc, passed
 from lockflight.policy.gates import GATES, evaluate_one, provenance
 from lockflight.policy.gates.evidence import with_reviews
-from lockflight.policy.history.passed_environments import check_passage
+from lockflight.policy.history.passed_environments import check_deployment_record
 from lockflight.policy.promotions.gate_input import (
     EffectiveEnvironment,
     PartialInput,
@@ -128,7 +128,7 @@ async def _read_progress(deps: Deps, change: ChangeRequest, now: datetime) -> _P
         if debt.environment is not None and (release := debt.release or change.spec.release):
             places[release, debt.environment].append(debt)
     for (release, environment), debts in places.items():
-        s = await gatherer.snapshot_without_helm(deps, Request.under(change, release, environment))
+        s = await gatherer.input_without_helm(deps, Request.under(change, release, environment))
         if digest := lost_release_digest(change, release, s.release):
             tests = (each for each in debts if each.gate in lapsed_debts.TESTS)
             progress.steps |= {each.key: how_to_replace_lost_release(each, change, digest) for each in tests}
@@ -204,7 +204,7 @@ def _evaluate_debt(row: Debt, s: PartialInput, now: datetime, *, only_reviews: b
     if row.gate in (Bypass.ORDER, Bypass.SIGN_OFFS) and row.upstream is not None:
         # Without its emergency, the release has to have the check that ran, too.
         as_planned = with_objects(s, changes=())
-        verdict = check_passage(as_planned if row.gate == Bypass.ORDER else s, row.upstream)
+        verdict = check_deployment_record(as_planned if row.gate == Bypass.ORDER else s, row.upstream)
         return Verdict(verdict.outcome, verdict.reason, verdict.message or f"passed {row.upstream}")
     if row.gate == Bypass.PROVENANCE:
         return provenance.evaluate_debt(s, now)
@@ -218,7 +218,7 @@ def _evaluate_debt(row: Debt, s: PartialInput, now: datetime, *, only_reviews: b
 
 
 def _as_owed[Input: PartialInput](debt: Debt, s: Input) -> Input:
-    """The snapshot with the commits and images that the debt is about, if any, whatever runs by now."""
+    """The input with the commits and images that the debt is about, if any, whatever runs by now."""
     images = debt.images or ()
     # A full list may lack some, so their scans cannot settle the debt.
     s = with_owed(s, images=images if len(images) < MAX_OWED_IMAGES else None)

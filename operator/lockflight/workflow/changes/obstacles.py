@@ -73,7 +73,7 @@ async def _after_approval(
         # The change reports that as a problem of its plan.
         return (), ()
     try:
-        s = (await gatherer.gather_cached(deps, _request(deps, change, release, environment))).snapshot
+        s = (await gatherer.gather_cached(deps, _request(deps, change, release, environment))).gate_input
     except PortError as error:
         message = f"the gates cannot be evaluated: {error}"[:1024]
         closed = ClosedGate(environment=name, gate=reasons.BINDING, reason=reasons.CANNOT_EVALUATE, message=message)

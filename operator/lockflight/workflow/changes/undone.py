@@ -76,7 +76,7 @@ async def _undone_in(deps: Deps, change: ChangeRequest, target: BulkTarget) -> S
     environment = deps.store.get(Environment, target.stack, target.environment)
     if environment is None or not any(each.can_be_undone for each in environment.status.fixes or ()):
         return ()
-    s = await _snapshot(deps, change, target)
+    s = await _gate_input(deps, change, target)
     if s.release is None or s.change is None:
         return ()
     runs = [version_order(each.version) for each in environment.targets_of(s.release.spec.application)]
@@ -90,12 +90,12 @@ async def _undone_in(deps: Deps, change: ChangeRequest, target: BulkTarget) -> S
     return undone_fixes(s, deps.clock.now())
 
 
-async def _snapshot(deps: Deps, change: ChangeRequest, target: BulkTarget) -> PartialInput:
+async def _gate_input(deps: Deps, change: ChangeRequest, target: BulkTarget) -> PartialInput:
     reference = ChangeRef(name=change.metadata.name, namespace=change.metadata.namespace)
     request = replace(Request.under(change, target.release, target.environment), stack=target.stack, change=reference)
     # The store does not have the new plan of the change yet.
     part = part_for_stack(change, target.stack)
-    return with_objects(await gatherer.snapshot_without_helm(deps, request), changes=(part,) if part else ())
+    return with_objects(await gatherer.input_without_helm(deps, request), changes=(part,) if part else ())
 
 
 async def _lost_in(deps: Deps, change: ChangeRequest, target: BulkTarget) -> Sequence[JudgedValues]:
@@ -116,7 +116,7 @@ async def _lost_in(deps: Deps, change: ChangeRequest, target: BulkTarget) -> Seq
             found[other.metadata.name] = [each for each in await _lost_values(deps, release, other) if each.name]
     if not any(found.values()):
         return ()
-    s, now = await _snapshot(deps, change, target), deps.clock.now()
+    s, now = await _gate_input(deps, change, target), deps.clock.now()
     return [each for upstream, lost in found.items() for each in judged_values(s, lost, now, upstream)]
 
 

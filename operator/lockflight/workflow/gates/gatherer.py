@@ -59,13 +59,13 @@ from lockflight.workflow.approvals.recorded_rejections import rejected_tests, wi
 from lockflight.workflow.audit.release_record import adverse_events, names_of, recorded_in_target, used_versions
 from lockflight.workflow.gates.confirm import confirm_objects, relies_on_delegations
 from lockflight.workflow.gates.stored_input import (
-    build_snapshot,
+    build_gate_input,
     effective_environment,
     helm_releases_of_others,
     in_cluster,
     releases_in_production,
 )
-from lockflight.workflow.history.passed_environments import current_passages, current_targets
+from lockflight.workflow.history.passed_environments import current_deployment_records, current_targets
 from lockflight.workflow.plans.adoption import find_adoption_problem
 from lockflight.workflow.plans.definitions import running_with_definitions
 from lockflight.workflow.plans.gone_kinds import check_way_back
@@ -132,11 +132,11 @@ async def _read_data_class_labels(
     return {ref: labels[DATA_CLASS_LABEL] for ref, labels in rows.items() if DATA_CLASS_LABEL in labels}
 
 
-async def verify_signatures(deps: Deps, snapshot: PartialInput) -> Mapping[str, Signature]:
+async def verify_signatures(deps: Deps, gate_input: PartialInput) -> Mapping[str, Signature]:
     """Who signed each attestation of the release; empty if the environment does not require signatures."""
-    release, effective = snapshot.release, snapshot.effective
+    release, effective = gate_input.release, gate_input.effective
     trust = effective.spec.entry.trust if effective is not None and effective.spec.entry else None
-    if release is None or effective is None or trust is None or snapshot.request.action is Action.ROLLBACK:
+    if release is None or effective is None or trust is None or gate_input.request.action is Action.ROLLBACK:
         return {}
     attestations = tuple(dict.fromkeys(attestations_to_verify(release, effective.spec)))
     signatures = await asyncio.gather(*(deps.signatures.verified(each, trust) for each in attestations))
@@ -145,17 +145,17 @@ async def verify_signatures(deps: Deps, snapshot: PartialInput) -> Mapping[str, 
 
 @dataclass(frozen=True, slots=True)
 class Gathered:
-    """A snapshot, and the plan with everything that is needed to execute it."""
+    """An input, and the plan with everything that is needed to execute it."""
 
-    snapshot: PartialInput
+    gate_input: PartialInput
     planned: Planned | None = None
     rules: tuple[Living, ...] = ()
-    """All rule objects that were read for the snapshot: environments, freezes, calendar, and so on."""
+    """All rule objects that were read for the input: environments, freezes, calendar, and so on."""
 
 
 async def gather_cached(deps: Deps, request: Request) -> Gathered:
     """The input of the gates, with our own objects from the store. Use it to show status and to wait."""
-    return await _add_target_state(deps, build_snapshot(deps, request), read_again=False)
+    return await _add_target_state(deps, build_gate_input(deps, request), read_again=False)
 
 
 async def gather_fresh(deps: Deps, promotion: Promotion, cluster: str | None = None) -> Gathered:
@@ -177,12 +177,12 @@ async def gather_in_step(deps: Deps, promotion: Promotion, cluster: str | None =
     return replace(gathered, rules=tuple({rule.metadata.uid: rule for rule in rules if rule is not None}.values()))
 
 
-async def snapshot_without_helm(deps: Deps, request: Request) -> PartialInput:
+async def input_without_helm(deps: Deps, request: Request) -> PartialInput:
     """What is needed to count approvals and sign-offs, from the store, without asking Helm or the registry."""
-    return await _add_rights(deps, build_snapshot(deps, request), fresh=False)
+    return await _add_rights(deps, build_gate_input(deps, request), fresh=False)
 
 
-async def fresh_snapshot_without_helm(deps: Deps, promotion: Promotion) -> PartialInput:
+async def fresh_input_without_helm(deps: Deps, promotion: Promotion) -> PartialInput:
     """The same, as the API server has it now. Raises PortError; GoneError if the promotion was deleted."""
     with deps.shared_reads.step():
         return await _add_rights(deps, await _confirmed_input(deps, promotion), fresh=True)
@@ -194,10 +194,10 @@ async def _confirmed_input(deps: Deps, promotion: Promotion) -> PartialInput:
     release = deps.store.get(Release, request.stack, request.release)
     environments = tuple(deps.store.list(Environment, request.stack))
     if release is not None:
-        release = _with_current_passages(deps, release, environments)
+        release = _with_current_deployment_records(deps, release, environments)
         if release.spec.type is ReleaseType.HOTFIX:
             environments = tuple(_with_current_targets(deps, each) for each in environments)
-    s = build_snapshot(deps, request, release, environments)
+    s = build_gate_input(deps, request, release, environments)
     return s if relies_on_delegations(deps, request) else with_objects(s, delegations=())
 
 
@@ -208,30 +208,30 @@ def _with_current_targets(deps: Deps, environment: Environment) -> Environment:
     return environment.with_fields(status=environment.status.with_fields(targets=current_targets(deps, environment)))
 
 
-def _with_current_passages(deps: Deps, release: Release, environments: Iterable[Environment]) -> Release:
+def _with_current_deployment_records(deps: Deps, release: Release, environments: Iterable[Environment]) -> Release:
     """The release, also with what ended its soak time or revoked a sign-off since it was last reconciled."""
     if not release.status.environments:
         return release
     by_name = {each.metadata.name: each for each in environments}
     effective = {name: effective_environment(deps, each) for name, each in by_name.items()}
-    passages = current_passages(deps, release, by_name, effective)
-    if passages == release.status.environments:
+    deployment_records = current_deployment_records(deps, release, by_name, effective)
+    if deployment_records == release.status.environments:
         return release
-    return release.with_fields(status=release.status.with_fields(environments=passages))
+    return release.with_fields(status=release.status.with_fields(environments=deployment_records))
 
 
-async def _add_rights(deps: Deps, snapshot: PartialInput, *, fresh: bool) -> PartialInput:
-    """The snapshot with the permissions of everybody whose decision counts, signatures, and what is on record."""
+async def _add_rights(deps: Deps, gate_input: PartialInput, *, fresh: bool) -> PartialInput:
+    """The input with the permissions of everybody whose decision counts, signatures, and what is on record."""
     rights, signatures = await asyncio.gather(
-        ask_rights(deps, (*questions(snapshot), *scan_questions(snapshot)), fresh=fresh),
-        verify_signatures(deps, snapshot),
+        ask_rights(deps, (*questions(gate_input), *scan_questions(gate_input)), fresh=fresh),
+        verify_signatures(deps, gate_input),
     )
-    rights = replace(rights, persons=snapshot.observed.rights.persons)
-    return with_observed(await _with_record(deps, snapshot), rights=rights, signatures=signatures)
+    rights = replace(rights, persons=gate_input.observed.rights.persons)
+    return with_observed(await _with_record(deps, gate_input), rights=rights, signatures=signatures)
 
 
 async def _with_record(deps: Deps, s: PartialInput) -> PartialInput:
-    """The snapshot with the lasting record of the release and of its target."""
+    """The input with the lasting record of the release and of its target."""
     if s.release is None or s.environment is None or s.effective is None:
         return s
     people_decide = s.change is not None or (s.effective.spec.exit is not None and s.effective.spec.exit.sign_offs)
@@ -260,28 +260,28 @@ async def _recorded_rejections(deps: Deps, s: PartialInput, release: Release) ->
 
 
 async def _add_target_state(deps: Deps, s: PartialInput, *, read_again: bool, cluster: str | None = None) -> Gathered:
-    """The snapshot with the target namespace, Helm's storage, and the plan.
+    """The input with the target namespace, Helm's storage, and the plan.
 
     If the environment has several clusters, all of them are read before the first deployment, and the current one
     (or ``cluster``) afterwards.
     """
-    snapshot = _with_context(deps, await _add_rights(deps, s, fresh=read_again))
-    environment, status = snapshot.environment, snapshot.request.status
+    gate_input = _with_context(deps, await _add_rights(deps, s, fresh=read_again))
+    environment, status = gate_input.environment, gate_input.request.status
     if environment is None or not (environment.clusters or status.waves):
-        return await _read_target(deps, snapshot, read_again=read_again)
+        return await _read_target(deps, gate_input, read_again=read_again)
     if status.execution is None:
-        return await _read_clusters(deps, snapshot, environment, read_again=read_again)
-    current = current_cluster(snapshot.request) if cluster is None else cluster
+        return await _read_clusters(deps, gate_input, environment, read_again=read_again)
+    current = current_cluster(gate_input.request) if cluster is None else cluster
     unlisted = unlisted_cluster(environment, current)
     if unlisted is not None:
-        return Gathered(with_observed(snapshot, plan=unlisted))
-    read = await _read_target(deps, in_cluster(snapshot, current), read_again=read_again)
-    if not status.waves or not isinstance(read.snapshot.observed.plan, Plan):
-        return replace(read, snapshot=with_observed(read.snapshot, waves=status.waves))
-    own_digest = read.snapshot.observed.plan.digest
-    changed = changed_plan(snapshot.request.actual_promotion, current, own_digest)
+        return Gathered(with_observed(gate_input, plan=unlisted))
+    read = await _read_target(deps, in_cluster(gate_input, current), read_again=read_again)
+    if not status.waves or not isinstance(read.gate_input.observed.plan, Plan):
+        return replace(read, gate_input=with_observed(read.gate_input, waves=status.waves))
+    own_digest = read.gate_input.observed.plan.digest
+    changed = changed_plan(gate_input.request.actual_promotion, current, own_digest)
     if changed is not None:
-        return Gathered(with_observed(read.snapshot, plan=changed, waves=status.waves))
+        return Gathered(with_observed(read.gate_input, plan=changed, waves=status.waves))
     return _with_common_plan(
         read, tuple(w.with_fields(plan_digest=own_digest) if w.cluster == current else w for w in status.waves)
     )
@@ -295,20 +295,24 @@ def _with_context(deps: Deps, s: PartialInput) -> PartialInput:
     return with_observed(s, context=context_digest(s.effective.spec, s.stack, deps.options.metrics_servers, failures))
 
 
-async def _read_clusters(deps: Deps, snapshot: PartialInput, environment: Environment, *, read_again: bool) -> Gathered:
+async def _read_clusters(
+    deps: Deps, gate_input: PartialInput, environment: Environment, *, read_again: bool
+) -> Gathered:
     """The first cluster to deploy to, with those that follow in ``other_clusters``."""
     names = environment.clusters
-    reads = await asyncio.gather(*(_read_target(deps, in_cluster(snapshot, c), read_again=read_again) for c in names))
+    reads = await asyncio.gather(*(_read_target(deps, in_cluster(gate_input, c), read_again=read_again) for c in names))
     of_cluster = dict(zip(names, reads, strict=True))
-    waves = planned_waves({cluster: read.snapshot for cluster, read in of_cluster.items()})
+    waves = planned_waves({cluster: read.gate_input for cluster, read in of_cluster.items()})
     if not isinstance(waves, tuple):
-        first, *others = (with_observed(read.snapshot, plan=waves) for read in reads)
+        first, *others = (with_observed(read.gate_input, plan=waves) for read in reads)
         return Gathered(replace(first, other_clusters=tuple(others)))
     running = common_digest(
-        {c: running_digest(as_recorded(r.snapshot).observed.revisions) for c, r in of_cluster.items()}
+        {c: running_digest(as_recorded(r.gate_input).observed.revisions) for c, r in of_cluster.items()}
     )
     left = [_with_common_plan(of_cluster[w.cluster], waves, running) for w in waves if w.state == "Pending"]
-    return replace(left[0], snapshot=replace(left[0].snapshot, other_clusters=tuple(r.snapshot for r in left[1:])))
+    return replace(
+        left[0], gate_input=replace(left[0].gate_input, other_clusters=tuple(r.gate_input for r in left[1:]))
+    )
 
 
 def _with_common_plan(read: Gathered, waves: tuple[WaveStatus, ...], running: str = "") -> Gathered:
@@ -318,19 +322,24 @@ def _with_common_plan(read: Gathered, waves: tuple[WaveStatus, ...], running: st
     plan = replace(read.planned.plan, digest=common_plan_digest(waves))
     return replace(
         read,
-        snapshot=with_observed(read.snapshot, plan=plan, waves=waves, running=running),
+        gate_input=with_observed(read.gate_input, plan=plan, waves=waves, running=running),
         planned=replace(read.planned, plan=plan),
     )
 
 
-async def _read_target(deps: Deps, snapshot: PartialInput, *, read_again: bool) -> Gathered:
-    """The snapshot with the state of one target."""
-    stack, release, environment, effective = snapshot.stack, snapshot.release, snapshot.environment, snapshot.effective
+async def _read_target(deps: Deps, gate_input: PartialInput, *, read_again: bool) -> Gathered:
+    """The input with the state of one target."""
+    stack, release, environment, effective = (
+        gate_input.stack,
+        gate_input.release,
+        gate_input.environment,
+        gate_input.effective,
+    )
     if environment is None or effective is None or release is None:
-        return Gathered(snapshot)
+        return Gathered(gate_input)
     problem = problem_with_cluster(deps, environment)
     if problem is not None:
-        return Gathered(with_observed(snapshot, plan=problem))
+        return Gathered(with_observed(gate_input, plan=problem))
     target = environment.target_namespace(release.spec.application)
     namespace = None if read_again else deps.store.namespace(target)
     if namespace is None:
@@ -339,18 +348,18 @@ async def _read_target(deps: Deps, snapshot: PartialInput, *, read_again: bool) 
         except UnreachableError as lost:
             if not environment.cluster:
                 raise
-            return Gathered(with_observed(snapshot, plan=PlanProblem(reasons.CLUSTER_NOT_READY, str(lost))))
-    snapshot = with_observed(snapshot, namespace=namespace)
+            return Gathered(with_observed(gate_input, plan=PlanProblem(reasons.CLUSTER_NOT_READY, str(lost))))
+    gate_input = with_observed(gate_input, namespace=namespace)
     is_bound = namespace is not None and not namespace.terminating and namespace.labels.get(STACK_LABEL) == stack
-    if not (is_bound or snapshot.removes_without_namespace):
+    if not (is_bound or gate_input.removes_without_namespace):
         # The namespace does not belong to this stack, so nothing in it is read. Gate Binding reports it.
-        return Gathered(snapshot)
-    return await _read_bound_target(deps, snapshot, release, environment, effective, read_again=read_again)
+        return Gathered(gate_input)
+    return await _read_bound_target(deps, gate_input, release, environment, effective, read_again=read_again)
 
 
 async def _read_bound_target(
     deps: Deps,
-    snapshot: PartialInput,
+    gate_input: PartialInput,
     release: Release,
     environment: Environment,
     effective: EffectiveEnvironment,
@@ -362,73 +371,73 @@ async def _read_bound_target(
     Whatever cannot be read or planned becomes a problem in the input, which closes a gate. What only some promotions
     need is only read for those, because it takes requests or renderings.
     """
-    stack, target = snapshot.stack, environment.target_namespace(release.spec.application)
+    stack, target = gate_input.stack, environment.target_namespace(release.spec.application)
     # Neither the access ladder nor the classes of data stop what has begun.
-    is_starting = read_again and not ((phase := snapshot.request.status.phase) is not None and phase.executing)
+    is_starting = read_again and not ((phase := gate_input.request.status.phase) is not None and phase.executing)
     may, revisions, plan, admission, related, ladder = await asyncio.gather(
         _deployer_may(deps, target),
-        _read_revisions(deps, snapshot, release, target, fresh=read_again),
-        _make_plan(deps, snapshot, release, environment, effective, fresh=read_again),
-        _admission_self_test(deps, snapshot, effective, fresh=read_again),
-        read_neighbors(deps, snapshot, fresh=read_again),
+        _read_revisions(deps, gate_input, release, target, fresh=read_again),
+        _make_plan(deps, gate_input, release, environment, effective, fresh=read_again),
+        _admission_self_test(deps, gate_input, effective, fresh=read_again),
+        read_neighbors(deps, gate_input, fresh=read_again),
         read_access_ladder(deps, stack, release.spec.application, target, effective, fresh=is_starting),
     )
-    snapshot = with_observed(
-        snapshot, deployer_has_access=may, admission=admission, related_applications=related, ladder=ladder
+    gate_input = with_observed(
+        gate_input, deployer_has_access=may, admission=admission, related_applications=related, ladder=ladder
     )
     if isinstance(revisions, PlanProblem):
         # Without Helm's storage it is unknown what is running, so no plan may be executed.
-        return Gathered(with_observed(snapshot, plan=revisions))
+        return Gathered(with_observed(gate_input, plan=revisions))
     replaced = replaced_revisions(environment, release.spec.application, revisions)
-    snapshot = with_observed(
-        snapshot,
+    gate_input = with_observed(
+        gate_input,
         revisions=revisions,
-        running_releases=releases_in_production(snapshot, replaced, effective),
+        running_releases=releases_in_production(gate_input, replaced, effective),
         helm_release_owners=helm_releases_of_others(deps, release, environment, revisions),
     )
     # A rollback from Helm's history can only be planned now that the revisions have been read.
-    if (order := order_of_promotion(snapshot)) is not None:
-        allowed = _may_read_secrets(deps, snapshot, release, effective)
+    if (order := order_of_promotion(gate_input)) is not None:
+        allowed = _may_read_secrets(deps, gate_input, release, effective)
         order = with_recorded_contents(deps, order, environment, target)
         plan = await plan_rollback(deps, order, release, environment, effective, secrets=allowed)
     # The objects that run are needed to compare them with the plan: for a change's risk and pattern, and for the images
     # in custom resources.
-    is_under_change = effective.spec.change_control is not None and snapshot.change is not None
+    is_under_change = effective.spec.change_control is not None and gate_input.change is not None
     if is_under_change or (isinstance(plan, Planned) and plan.plan.other_images):
         async with deps.working_on(target):
             running = await deps.revision_cache.running(deps.helm, deps.store, target, revisions)
         if isinstance(plan, Planned):
-            is_rollback = snapshot.request.action is Action.ROLLBACK
+            is_rollback = gate_input.request.action is Action.ROLLBACK
             running = await running_with_definitions(deps, running, plan.plan, rollback=is_rollback)
-            is_standard = snapshot.change is not None and snapshot.change.spec.standard_change_ref is not None
+            is_standard = gate_input.change is not None and gate_input.change.spec.standard_change_ref is not None
             # A pattern limits what a new chart changes, so the running chart is rendered with the new values.
             if is_standard and not is_rollback and not isinstance(running, PlanProblem):
-                releases = snapshot.objects.releases_by_name
+                releases = gate_input.objects.releases_by_name
                 running = await with_running_charts(deps, running, revisions, plan, releases, effective.name)
-        snapshot = with_observed(snapshot, running_footprints=running)
+        gate_input = with_observed(gate_input, running_footprints=running)
     labels: _Labels = {}
-    drift = await _compare_with_live(deps, snapshot, release, revisions, labels, fresh=read_again)
-    snapshot = with_observed(snapshot, drift=drift)
+    drift = await _compare_with_live(deps, gate_input, release, revisions, labels, fresh=read_again)
+    gate_input = with_observed(gate_input, drift=drift)
     # A removal renders no chart. Its plan follows from the revisions.
     if plan is None:
-        plan = plan_removal(deps, release, environment, effective, revisions, snapshot.request.removal)
+        plan = plan_removal(deps, release, environment, effective, revisions, gate_input.request.removal)
     # An upgrade of Lockflight must not void approvals (ADR 0189). The plan of a rollback has seen to that.
     if isinstance(plan, Planned) and order is None and not environment.cluster:
-        stored = _stored_digest(snapshot)
+        stored = _stored_digest(gate_input)
         plan = await with_kept_digest(deps, plan, release, effective, stored)
     # An adoption, or a rollback to an adopted release, also depends on what is installed in the target.
     if isinstance(plan, Planned) and release.spec.adopts is not None:
-        plan = await _starting_point_problem(deps, snapshot, release, effective, plan) or plan
+        plan = await _starting_point_problem(deps, gate_input, release, effective, plan) or plan
     if isinstance(plan, PlanProblem):
-        return Gathered(with_observed(snapshot, plan=plan))
+        return Gathered(with_observed(gate_input, plan=plan))
     data_labels = await read_data_classes(deps, target, plan.plan, fresh=is_starting, known=labels)
-    snapshot = with_observed(snapshot, plan=plan.plan, data_labels=data_labels)
+    gate_input = with_observed(gate_input, plan=plan.plan, data_labels=data_labels)
     # An adoption applies nothing, and a deployment that has begun has passed these checks.
-    if snapshot.adopts or snapshot.request.has_begun:
-        snapshot = replace(snapshot, observed=snapshot.observed.with_nothing_in_the_way())
-    if not snapshot.adopts:
-        snapshot = await _with_facts_for_applying(deps, snapshot, release, effective, plan, read_again=read_again)
-    return Gathered(snapshot, plan)
+    if gate_input.adopts or gate_input.request.has_begun:
+        gate_input = replace(gate_input, observed=gate_input.observed.with_nothing_in_the_way())
+    if not gate_input.adopts:
+        gate_input = await _with_facts_for_applying(deps, gate_input, release, effective, plan, read_again=read_again)
+    return Gathered(gate_input, plan)
 
 
 def _stored_digest(s: PartialInput) -> StoredDigest | None:
@@ -439,27 +448,29 @@ def _stored_digest(s: PartialInput) -> StoredDigest | None:
 
 async def _with_facts_for_applying(
     deps: Deps,
-    snapshot: PartialInput,
+    gate_input: PartialInput,
     release: Release,
     effective: EffectiveEnvironment,
     plan: Planned,
     *,
     read_again: bool,
 ) -> PartialInput:
-    if not snapshot.request.has_begun:
-        snapshot = await _with_obstacles(deps, snapshot, release, plan, snapshot.observed.revisions, fresh=read_again)
-        snapshot = await _with_lost_values(deps, snapshot, release, effective)
-        snapshot = with_observed(
-            snapshot,
-            cannot_return=await check_way_back(deps, snapshot, plan),
-            returning_values=await find_returning_values(deps, snapshot, release, effective, plan.plan.namespace),
+    if not gate_input.request.has_begun:
+        gate_input = await _with_obstacles(
+            deps, gate_input, release, plan, gate_input.observed.revisions, fresh=read_again
         )
-    elif is_between_clusters(snapshot.request):
-        snapshot = with_observed(snapshot, tool_problem=await find_tool_problem(deps, snapshot, plan))
-    tool_settings = await judge_before_start(deps, snapshot, plan, fresh=read_again)
-    snapshot = with_observed(snapshot, tool_settings=tool_settings)
-    snapshot = await with_artifact_facts(deps, snapshot, may_ask=not read_again)
-    return await _with_recorded_scans(deps, snapshot, plan.plan, effective)
+        gate_input = await _with_lost_values(deps, gate_input, release, effective)
+        gate_input = with_observed(
+            gate_input,
+            cannot_return=await check_way_back(deps, gate_input, plan),
+            returning_values=await find_returning_values(deps, gate_input, release, effective, plan.plan.namespace),
+        )
+    elif is_between_clusters(gate_input.request):
+        gate_input = with_observed(gate_input, tool_problem=await find_tool_problem(deps, gate_input, plan))
+    tool_settings = await judge_before_start(deps, gate_input, plan, fresh=read_again)
+    gate_input = with_observed(gate_input, tool_settings=tool_settings)
+    gate_input = await with_artifact_facts(deps, gate_input, may_ask=not read_again)
+    return await _with_recorded_scans(deps, gate_input, plan.plan, effective)
 
 
 async def _with_lost_values(
@@ -502,26 +513,32 @@ async def _with_recorded_scans(
 
 
 async def _with_obstacles(
-    deps: Deps, snapshot: PartialInput, release: Release, plan: Planned, revisions: tuple[Revision, ...], *, fresh: bool
+    deps: Deps,
+    gate_input: PartialInput,
+    release: Release,
+    plan: Planned,
+    revisions: tuple[Revision, ...],
+    *,
+    fresh: bool,
 ) -> PartialInput:
-    """The snapshot with what may keep the plan from starting: immutable fields, the tool, and deleted data."""
-    request = snapshot.request
+    """The input with what may keep the plan from starting: immutable fields, the tool, and deleted data."""
+    request = gate_input.request
     immutable = await find_immutable_changes(
         deps, release, plan, revisions, fresh=fresh, rollback=request.action is Action.ROLLBACK
     )
-    tool_problem = await find_tool_problem(deps, snapshot, plan)
+    tool_problem = await find_tool_problem(deps, gate_input, plan)
     removals = await find_removals(
         deps, release, plan, revisions, request.action, fresh=fresh, own_promotions=request.own_uids
     )
     claimed = await find_claimed_objects(deps, release, request.environment, plan, revisions)
     return with_observed(
-        snapshot, immutable=immutable, tool_problem=tool_problem, removals=removals, claimed_objects=claimed
+        gate_input, immutable=immutable, tool_problem=tool_problem, removals=removals, claimed_objects=claimed
     )
 
 
 async def _compare_with_live(
     deps: Deps,
-    snapshot: PartialInput,
+    gate_input: PartialInput,
     release: Release,
     revisions: tuple[Revision, ...],
     labels: _Labels,
@@ -529,16 +546,16 @@ async def _compare_with_live(
     fresh: bool,
 ) -> Drift | PlanProblem | None:
     """The drift of the target, if gate Drift applies. If ``fresh``, live objects are read, and ``labels`` filled."""
-    environment, effective, phase = snapshot.environment, snapshot.effective, snapshot.request.status.phase
+    environment, effective, phase = gate_input.environment, gate_input.effective, gate_input.request.status.phase
     if environment is None or effective is None or drift_mode(effective.spec) is DriftMode.OFF:
         return None
-    if not applies(reasons.DRIFT, snapshot.request.action, effective.spec.tier):
+    if not applies(reasons.DRIFT, gate_input.request.action, effective.spec.tier):
         return None
     if phase is not None and phase.executing:
         # The promotion is changing the target right now.
         return None
     application = release.spec.application
-    if is_unwatched(snapshot):
+    if is_unwatched(gate_input):
         # Nothing is watched there, so a difference would have no record that people could accept.
         return Drift()
     if not fresh:
@@ -551,12 +568,12 @@ async def _compare_with_live(
 
 
 async def _read_revisions(
-    deps: Deps, snapshot: PartialInput, release: Release, target: str, *, fresh: bool
+    deps: Deps, gate_input: PartialInput, release: Release, target: str, *, fresh: bool
 ) -> tuple[Revision, ...] | PlanProblem:
     """The Helm revisions in ``target`` that belong to the application of the release."""
-    if snapshot.observed.namespace is None:
+    if gate_input.observed.namespace is None:
         return ()
-    environment = snapshot.request.environment
+    environment = gate_input.request.environment
     try:
         adopted = deps.store.siblings(release.metadata.namespace, release.spec.application).adopted_helm_releases
         # The store may not contain this release yet.
@@ -575,7 +592,7 @@ async def _read_revisions(
 
 async def _make_plan(
     deps: Deps,
-    snapshot: PartialInput,
+    gate_input: PartialInput,
     release: Release,
     environment: Environment,
     effective: EffectiveEnvironment,
@@ -586,21 +603,21 @@ async def _make_plan(
 
     ``fresh``: whether to look for new APIs in the cluster, with which charts may render something else.
     """
-    if snapshot.request.action is Action.REMOVE:
+    if gate_input.request.action is Action.REMOVE:
         return None
     target = environment.target_namespace(release.spec.application)
-    approved_plan = snapshot.request.status.plan if snapshot.request.has_begun else None
+    approved_plan = gate_input.request.status.plan if gate_input.request.has_begun else None
     kept_images = (
         {image for component in approved_plan.components for image in component.images}
         if approved_plan is not None
         else ()
     )
-    phase = snapshot.request.status.phase
+    phase = gate_input.request.status.phase
     try:
         if fresh and (phase is None or not phase.executing):
             key = (deps.helm.read_capabilities, cluster_of(target))
             await deps.shared_reads.share(key, partial(deps.helm.read_capabilities, target))
-        if follows_history(snapshot.request):
+        if follows_history(gate_input.request):
             return None
         return await plan_for(
             deps,
@@ -609,7 +626,7 @@ async def _make_plan(
             environment,
             effective,
             target,
-            secrets=_may_read_secrets(deps, snapshot, release, effective),
+            secrets=_may_read_secrets(deps, gate_input, release, effective),
             kept_images=kept_images,
         )
     except PortError as error:
@@ -640,21 +657,21 @@ async def secrets_allowed(
         return True
     meta = environment.metadata
     asking = Request(stack=meta.namespace, release=release.metadata.name, environment=meta.name)
-    return may_read_secrets(await snapshot_without_helm(deps, asking), deps.clock.now())
+    return may_read_secrets(await input_without_helm(deps, asking), deps.clock.now())
 
 
 async def _admission_self_test(
-    deps: Deps, snapshot: PartialInput, effective: EffectiveEnvironment, *, fresh: bool
+    deps: Deps, gate_input: PartialInput, effective: EffectiveEnvironment, *, fresh: bool
 ) -> AdmissionStatus | None:
     """The result of the self-test, if gate Admission applies."""
-    if not applies(reasons.ADMISSION, snapshot.request.action, effective.spec.tier):
+    if not applies(reasons.ADMISSION, gate_input.request.action, effective.spec.tier):
         return None
     result = await (
-        selftest.check_promotion(deps, snapshot) if fresh else selftest.last_or_first_result(deps, snapshot.stack)
+        selftest.check_promotion(deps, gate_input) if fresh else selftest.last_or_first_result(deps, gate_input.stack)
     )
-    if snapshot.observed.namespace is None:
+    if gate_input.observed.namespace is None:
         return result
-    others = await readiness.check_other_clusters(deps, snapshot.observed.namespace, effective.spec, fresh=fresh)
+    others = await readiness.check_other_clusters(deps, gate_input.observed.namespace, effective.spec, fresh=fresh)
     if others is None:
         return None
     return readiness.joined(result, *others) if others else result

@@ -21,7 +21,7 @@ from lockflight.workflow.runtime.store import Store
 
 
 def with_precedence(store: Store, s: PartialInput, bulk_parts: Iterable[ChangeRequest], now: datetime) -> PartialInput:
-    """The snapshot with the incidents, and with how the releases stand that run in the target or are promoted there."""
+    """The input with the incidents, and with how the releases stand that run in the target or are promoted there."""
     promotions = TargetPromotions.of(s.objects.other_promotions).open
     running = s.environment.targets_of(s.release.spec.application) if s.environment and s.release else ()
     promoted = (each.spec.release_ref.name for each in promotions)

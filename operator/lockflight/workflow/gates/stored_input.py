@@ -45,7 +45,7 @@ from lockflight.policy.promotions.observed import Observed
 from lockflight.policy.promotions.urgency import is_emergency
 from lockflight.policy.promotions.waves import promotions_in
 from lockflight.policy.releases.routes.asked import requested_route
-from lockflight.policy.releases.routes.automatic import Follower, is_followed_to
+from lockflight.policy.releases.routes.automatic import ReleaseInStack, is_followed_to
 from lockflight.policy.releases.services import service_of
 from lockflight.policy.rules.baselines import baseline_for_tier
 from lockflight.policy.rules.chart_values import persons_in_force
@@ -70,7 +70,7 @@ from lockflight.workflow.targets.claims import other_owners
 _RULES = ("Environment", "FreezeWindow", "ReleaseCalendar")
 
 
-def build_snapshot(
+def build_gate_input(
     context: ReadContext,
     request: Request,
     release: Release | None = None,
@@ -405,12 +405,12 @@ def route_changes_of(context: ReadContext, release: Release | None) -> tuple[Cha
     return tuple(context.store.get(ChangeRequest, meta.namespace, each.metadata.name) or each for each in asking)
 
 
-def follower_of(
+def release_in_stack(
     context: ReadContext,
     release: Release,
     environments: Mapping[str, EffectiveEnvironment],
     promotions: Sequence[Promotion],
-) -> Follower:
+) -> ReleaseInStack:
     """A release with all that takes it along its route.
 
     Unless one of its changes is open, it does not read what only a promotion under them would need.
@@ -420,10 +420,10 @@ def follower_of(
     bulk = (store.get(ChangeRequest, root, each.name) for each in release.status.bulk_changes or ())
     changes = (*own, *filter(None, (part_for_stack(each, stack) for each in bulk if each is not None)))
     if all(each.status.phase and each.status.phase.ended for each in changes):
-        return Follower(release, environments, promotions, changes)
+        return ReleaseInStack(release, environments, promotions, changes)
     calendars = {name: calendar_of(context, stack, each) for name, each in environments.items() if is_followed_to(each)}
     namespace = store.namespace(stack)
-    return Follower(
+    return ReleaseInStack(
         release,
         environments,
         promotions,
@@ -522,13 +522,13 @@ def possible_rehearsals(context: ReadContext, release: Release) -> tuple[Promoti
 
 
 def releases_in_production(
-    snapshot: PartialInput, revisions: tuple[Revision, ...], effective: EffectiveEnvironment
+    gate_input: PartialInput, revisions: tuple[Revision, ...], effective: EffectiveEnvironment
 ) -> tuple[Release, ...]:
     """The releases that are deployed in a target of tier Production."""
     if effective.spec.tier is not Tier.PRODUCTION:
         return ()
     running = {(r.version, r.release_digest) for r in running_revisions(revisions)}
-    by_labels = ApplicationReleases.of(snapshot.objects.releases_by_name).by_labels
+    by_labels = ApplicationReleases.of(gate_input.objects.releases_by_name).by_labels
     return tuple(release for labels in sorted(running) for release in by_labels.get(labels, ()))
 
 
@@ -584,15 +584,15 @@ class _ContextWithLastSeen(ReadContext, Protocol):
         """What was last read from the clusters."""
 
 
-def remember_snapshot(deps: _ContextWithLastSeen, snapshot: PartialInput) -> None:
+def remember_input(deps: _ContextWithLastSeen, gate_input: PartialInput) -> None:
     """Keep what was read for a promotion that goes on waiting."""
     # The objects are taken from the store again. Kept here, their outdated versions would stay in memory.
-    clusters = snapshot.in_each_cluster
+    clusters = gate_input.in_each_cluster
     observed = tuple((each.environment.cluster if each.environment else None, each.observed) for each in clusters)
-    deps.last_seen.record_observed(snapshot.request.actual_promotion.metadata.uid, observed)
+    deps.last_seen.record_observed(gate_input.request.actual_promotion.metadata.uid, observed)
 
 
-def expected_snapshot(deps: _ContextWithLastSeen, promotion: Promotion) -> PartialInput | None:
+def expected_input(deps: _ContextWithLastSeen, promotion: Promotion) -> PartialInput | None:
     """The store's objects with the rest as it was last read; None if nothing was read yet.
 
     Never start or end anything because of it.
@@ -600,7 +600,7 @@ def expected_snapshot(deps: _ContextWithLastSeen, promotion: Promotion) -> Parti
     observed = deps.last_seen.take_observed(promotion.metadata.uid)
     if observed is None:
         return None
-    s = build_snapshot(deps, Request.of(promotion))
+    s = build_gate_input(deps, Request.of(promotion))
     first, *others = (_as_last_read(s, cluster, last) for cluster, last in observed)
     return replace(first, other_clusters=tuple(others))
 

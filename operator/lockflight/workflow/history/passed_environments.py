@@ -12,8 +12,8 @@ from collections.abc import Mapping
 
 from lockflight.api.environment import Environment, TargetStatus
 from lockflight.api.promotion import Promotion
-from lockflight.api.release import Passage, Release
-from lockflight.policy.history.passed_environments import updated_passages
+from lockflight.api.release import DeploymentRecord, Release
+from lockflight.policy.history.passed_environments import updated_deployment_records
 from lockflight.policy.promotions.gate_input import EffectiveEnvironment
 from lockflight.policy.promotions.waves import targets_and_copies
 from lockflight.policy.releases.relevant_builds import ApplicationHistory
@@ -21,16 +21,16 @@ from lockflight.workflow.runtime.deps import Deps
 from lockflight.workflow.runtime.keys import Index
 
 
-def current_passages(
+def current_deployment_records(
     deps: Deps,
     release: Release,
     environments: Mapping[str, Environment],
     effective_environments: Mapping[str, EffectiveEnvironment],
-) -> tuple[Passage, ...]:
+) -> tuple[DeploymentRecord, ...]:
     """The proofs in the release's status, updated with everything that its application's promotions have done since."""
     needs = {name: tuple(e.spec.exit.sign_offs) if e.spec.exit else () for name, e in effective_environments.items()}
     promotions = _relevant_promotions(deps, release)
-    return updated_passages(
+    return updated_deployment_records(
         release.status.environments, release, promotions, environments, deps.clock.now(), needs, deps.options.persons
     )
 

@@ -70,7 +70,7 @@ def _tiers_elsewhere(context: ReadContext, stack: str, releases: Iterable[Releas
     store = context.store
     if store.get(Environment, stack, name) is not None or had_environment(context, stack, name):
         return None
-    if any(passage.name == name for each in releases for passage in each.status.environments):
+    if any(deployment_record.name == name for each in releases for deployment_record in each.status.environments):
         return None
     # No stack is woken by another. Whatever waits for this is checked regularly.
     with store.without_tracking():

@@ -29,9 +29,9 @@ async def adopt(run: Run, gathered: Gathered, *, resumed: bool) -> datetime | No
     Raises PortError if the cluster does not answer; it is resumed later then.
     """
     await seal_intent(run, gathered, ())
-    run.revisions, is_history_known = gathered.snapshot.observed.revisions, True
+    run.revisions, is_history_known = gathered.gate_input.observed.revisions, True
     if run.release is None or run.effective is None:
-        # The snapshot has no revisions then, but the record has to say whether an interrupted attempt has added one.
+        # The input has no revisions then, but the record has to say whether an interrupted attempt has added one.
         try:
             run.revisions = await run.history()
         except RefusedError:
@@ -47,7 +47,7 @@ async def adopt(run: Run, gathered: Gathered, *, resumed: bool) -> datetime | No
         return None
     now = run.deps.clock.now()
     run.status = run.status.with_fields(deployed_at=now)
-    until = await finish_cluster(run, gathered.snapshot.environment)
+    until = await finish_cluster(run, gathered.gate_input.environment)
     if until is None:
         # The way back only leads to what has this time.
         run.status = run.status.with_fields(verified_at=now)

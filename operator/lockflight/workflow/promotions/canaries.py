@@ -178,8 +178,8 @@ async def _decision(run: PlannedRun, canary: CanaryStatus) -> Attestation | None
 
 async def _calendar_is_closed(run: PlannedRun) -> str:
     """Why nothing may begin now; empty if it may. What runs by itself continues, but resuming is a new beginning."""
-    snapshot = (await gatherer.gather_fresh(run.deps, run.promotion)).snapshot
-    verdicts = (each for each in evaluate_all(snapshot, run.deps.clock.now()) if each.gate in CALENDAR_GATES)
+    gate_input = (await gatherer.gather_fresh(run.deps, run.promotion)).gate_input
+    verdicts = (each for each in evaluate_all(gate_input, run.deps.clock.now()) if each.gate in CALENDAR_GATES)
     closed = (each for each in verdicts if not each.verdict.open and each.verdict.reason not in _TOO_LATE_TO_START)
     return "; ".join(f"gate {each.gate} is closed: {each.verdict.with_command}" for each in closed)
 

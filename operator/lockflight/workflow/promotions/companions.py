@@ -20,12 +20,12 @@ CheckedGates = Mapping[str, tuple[GateStatus, ...]]
 """By the UID of the promotion."""
 
 
-async def check_companions(deps: Deps, snapshot: PartialInput) -> CheckedGates:
+async def check_companions(deps: Deps, gate_input: PartialInput) -> CheckedGates:
     """The gates of those that still wait. Raises PortError.
 
     For the first release of the group, all is read from the API server. Later, that would take quadratic time.
     """
-    others = snapshot.objects.companions.others if snapshot.objects.companions else ()
+    others = gate_input.objects.companions.others if gate_input.objects.companions else ()
     has_begun = any(each.progress is ProgressInGroup.DONE for each in others)
     checked = {}
     with deps.shared_reads.step():
@@ -38,7 +38,7 @@ async def check_companions(deps: Deps, snapshot: PartialInput) -> CheckedGates:
                     if has_begun
                     else gatherer.gather_in_step(deps, promotion)
                 )
-                theirs, now = (await read).snapshot, deps.clock.now()
+                theirs, now = (await read).gate_input, deps.clock.now()
                 verdicts = without_rechecks(evaluate_all(theirs, now), now)
                 checked[promotion.metadata.uid] = status_with_gates(promotion.status, theirs, verdicts).gates
     return checked
@@ -46,11 +46,11 @@ async def check_companions(deps: Deps, snapshot: PartialInput) -> CheckedGates:
 
 def with_checked_gates(read: Gathered, checked: CheckedGates) -> Gathered:
     """What was read for a start. Whoever was not checked has no gates, and so keeps the group waiting."""
-    group = read.snapshot.objects.companions
+    group = read.gate_input.objects.companions
     if group is None:
         return read
     others = tuple(
         replace(each, checked_gates=checked.get(each.promotion.metadata.uid, ())) if each.promotion else each
         for each in group.others
     )
-    return replace(read, snapshot=with_objects(read.snapshot, companions=replace(group, others=others)))
+    return replace(read, gate_input=with_objects(read.gate_input, companions=replace(group, others=others)))

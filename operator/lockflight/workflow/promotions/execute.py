@@ -170,7 +170,7 @@ async def _continue(run: PlannedRun, gathered: Gathered, promotion: Promotion) -
 
 async def _run_stage(run: Run, gathered: Gathered, *, resumed: bool) -> Failure | Pause | None:
     """Continue from the current stage for as long as nobody else has to act."""
-    s = gathered.snapshot
+    s = gathered.gate_input
     match stage_of(run.status):
         case Stage.REMOVING:
             return _pause(await remove(run, gathered, is_bound=await _namespace_is_bound(run), resumed=resumed))
@@ -219,7 +219,7 @@ async def _follow_canaries(run: PlannedRun) -> Failure | Pause | None:
 
 async def _apply_and_test(run: PlannedRun, gathered: Gathered, *, resumed: bool) -> Failure | Pause | None:
     """Apply what Helm's storage does not show as deployed, run the tests that have not passed, and go on from there."""
-    s = gathered.snapshot
+    s = gathered.gate_input
     if run.revisions_are_old:
         run.revisions = await run.history()
         run.revisions, run.revisions_are_old = run.target_history.revisions, False
@@ -266,7 +266,7 @@ async def _check_that_it_ran(run: Run, s: PartialInput, clusters: Sequence[str])
 
 def _new_run(deps: Deps, gathered: Gathered, promotion: Promotion, running: RunningPromotion) -> Run:
     """The state of this execution; a PlannedRun if the promotion can continue as planned."""
-    s, planned = gathered.snapshot, gathered.planned
+    s, planned = gathered.gate_input, gathered.planned
     plan = promotion.status.plan
     timeout = parse_duration((s.effective.spec.timeout if s.effective else None) or DEFAULT_TIMEOUT)
     application = promotion.application
@@ -284,7 +284,7 @@ def _new_run(deps: Deps, gathered: Gathered, promotion: Promotion, running: Runn
             release=s.release,
             effective=s.effective,
             change=s.change,
-            snapshot=s,
+            gate_input=s,
         )
     return PlannedRun(
         deps=deps,
@@ -297,7 +297,7 @@ def _new_run(deps: Deps, gathered: Gathered, promotion: Promotion, running: Runn
         release=s.release,
         effective=s.effective,
         change=s.change,
-        snapshot=s,
+        gate_input=s,
         planned=planned,
         revisions=s.observed.revisions,
         drifted=not isinstance(s.observed.drift, Drift) or bool(s.observed.drift.digest or s.observed.drift.unfinished),
@@ -397,7 +397,12 @@ async def _stopped_by_gates(run: PlannedRun, component: PlannedComponent) -> Fai
 def _other_way_back(run: PlannedRun, component: PlannedComponent) -> str:
     """Advice for a rollback that has failed to apply a chart, but could restore a revision."""
     way, name = run.planned.plan.rollback, component.helm_release
-    if way is None or name not in way.rendered or run.snapshot is None or not earlier_revisions(run.snapshot).get(name):
+    if (
+        way is None
+        or name not in way.rendered
+        or run.gate_input is None
+        or not earlier_revisions(run.gate_input).get(name)
+    ):
         return ""
     return "; to restore the earlier revision instead, with its secret values, roll back with --earlier-secrets"
 
@@ -414,7 +419,7 @@ async def _last_stop(run: PlannedRun) -> Failure | None:
 
 async def _needs_repair(run: PlannedRun, target: Revision) -> bool:
     """Whether a rollback has to apply the revision that runs. Nothing else removes the drift of an adopted release."""
-    drift = run.snapshot.observed.drift if run.snapshot is not None and run.release.spec.adopts else None
+    drift = run.gate_input.observed.drift if run.gate_input is not None and run.release.spec.adopts else None
     return (isinstance(drift, Drift) and bool(drift.digest)) or await has_lost_objects(run, target)
 
 

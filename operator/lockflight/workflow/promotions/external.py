@@ -214,10 +214,12 @@ async def reconcile_verification(
 ) -> datetime | None:
     """Reconcile a promotion in phase AwaitingVerification. Decisions are made from fresh reads. Raises PortError."""
     await trail.seal_promotion(deps, promotion)
-    snapshot = await gatherer.snapshot_without_helm(deps, Request.of(promotion))
-    rows, ignored = await _evaluate_attestations(deps, snapshot, fresh=False)
-    if aborted_or_superseded(snapshot, "its verification") is None and not _is_decided(snapshot.request.status, rows):
-        return await _keep_awaiting_verification(deps, snapshot, rows, ignored)
+    gate_input = await gatherer.input_without_helm(deps, Request.of(promotion))
+    rows, ignored = await _evaluate_attestations(deps, gate_input, fresh=False)
+    if aborted_or_superseded(gate_input, "its verification") is None and not _is_decided(
+        gate_input.request.status, rows
+    ):
+        return await _keep_awaiting_verification(deps, gate_input, rows, ignored)
     async with exclusive_target() as exclusive:
         if not exclusive:
             return deps.clock.now() + deps.options.plan_retry
@@ -260,18 +262,18 @@ async def _keep_awaiting_verification(
 
 
 async def _decide_verification(deps: Deps, promotion: Promotion) -> datetime | None:
-    snapshot = await gatherer.fresh_snapshot_without_helm(deps, promotion)
-    current, now = snapshot.request.actual_promotion, deps.clock.now()
+    gate_input = await gatherer.fresh_input_without_helm(deps, promotion)
+    current, now = gate_input.request.actual_promotion, deps.clock.now()
     if current.status.phase is not Phase.AWAITING_VERIFICATION:
         return now
-    ended = aborted_or_superseded(snapshot, "its verification")
+    ended = aborted_or_superseded(gate_input, "its verification")
     if ended is not None:
         status = current.status.with_fields(verification=cancel_verifications(current.status.verification, now))
         await end_promotion(deps, current, ended.phase, ended.reason, ended.message, status=status)
         return None
-    rows, ignored = await _evaluate_attestations(deps, snapshot, fresh=True)
+    rows, ignored = await _evaluate_attestations(deps, gate_input, fresh=True)
     if not _is_decided(current.status, rows):
-        return await _keep_awaiting_verification(deps, snapshot, rows, ignored)
+        return await _keep_awaiting_verification(deps, gate_input, rows, ignored)
     status = current.status.with_fields(verification=rows, waits_for=None)
     failure = failed_verification(status)
     message = f"verification {failure.name} failed: {failure.message}" if failure else "all verifications passed"
@@ -284,32 +286,34 @@ async def _decide_verification(deps: Deps, promotion: Promotion) -> datetime | N
 async def reconcile_sign_off(deps: Deps, promotion: Promotion) -> datetime | None:
     """Reconcile a promotion in phase AwaitingSignOff. Decisions are made from fresh reads. Raises PortError."""
     await trail.seal_promotion(deps, promotion)
-    cached_snapshot = with_covered_releases(deps, await gatherer.snapshot_without_helm(deps, Request.of(promotion)))
-    if _sign_off_outcome(cached_snapshot) is None and not _has_new_sign_off(cached_snapshot):
-        await _keep_awaiting_sign_off(deps, cached_snapshot)
+    cached_input = with_covered_releases(deps, await gatherer.input_without_helm(deps, Request.of(promotion)))
+    if _sign_off_outcome(cached_input) is None and not _has_new_sign_off(cached_input):
+        await _keep_awaiting_sign_off(deps, cached_input)
         return None
-    snapshot = with_covered_releases(deps, await gatherer.fresh_snapshot_without_helm(deps, promotion))
-    if snapshot.request.status.phase is not Phase.AWAITING_SIGN_OFF:
+    gate_input = with_covered_releases(deps, await gatherer.fresh_input_without_helm(deps, promotion))
+    if gate_input.request.status.phase is not Phase.AWAITING_SIGN_OFF:
         return deps.clock.now()
-    ended = _sign_off_outcome(snapshot)
-    status = snapshot.request.status.with_fields(missing_sign_offs=None, how_to_sign_off=None)
-    if (ended is None or ended.phase is Phase.SUCCEEDED) and _has_new_sign_off(snapshot):
+    ended = _sign_off_outcome(gate_input)
+    status = gate_input.request.status.with_fields(missing_sign_offs=None, how_to_sign_off=None)
+    if (ended is None or ended.phase is Phase.SUCCEEDED) and _has_new_sign_off(gate_input):
         try:
-            replacement = await _find_replacement(deps, snapshot)
+            replacement = await _find_replacement(deps, gate_input)
         except PortError as error:
-            if not has_emergency_ahead(snapshot):
+            if not has_emergency_ahead(gate_input):
                 message = f"the sign-off counts once it is known that the release still runs: {error}"
-                await _show_awaiting_sign_off(deps, snapshot.request.actual_promotion, snapshot.request.status, message)
+                await _show_awaiting_sign_off(
+                    deps, gate_input.request.actual_promotion, gate_input.request.status, message
+                )
                 return deps.clock.now() + RECHECK_INTERVAL
             unknown = f"it is not known whether the release still ran, and an emergency does not wait for that: {error}"
             replacement, ended = None, ended and replace(ended, message=f"{ended.message}; {unknown}")
         if replacement is not None:
-            ended, status = _without_sign_offs(snapshot.request.actual_promotion, status, replacement)
+            ended, status = _without_sign_offs(gate_input.request.actual_promotion, status, replacement)
     if ended is None:
-        await _keep_awaiting_sign_off(deps, snapshot)
+        await _keep_awaiting_sign_off(deps, gate_input)
     else:
         await end_promotion(
-            deps, snapshot.request.actual_promotion, ended.phase, ended.reason, ended.message, status=status
+            deps, gate_input.request.actual_promotion, ended.phase, ended.reason, ended.message, status=status
         )
     return None
 

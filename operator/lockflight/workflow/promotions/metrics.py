@@ -184,9 +184,7 @@ async def _is_aborted_by_freeze(deps: Deps, promotion: Promotion) -> bool:
     freezes = deps.store.list_cached(FreezeWindow, deps.options.root_namespace, promotion.metadata.namespace)
     if not any(freeze.spec.on_running is OnRunning.ABORT for freeze in versions_in_force(freezes)):
         return False
-    return (
-        aborting_freeze(await gatherer.snapshot_without_helm(deps, Request.of(promotion)), deps.clock.now()) is not None
-    )
+    return aborting_freeze(await gatherer.input_without_helm(deps, Request.of(promotion)), deps.clock.now()) is not None
 
 
 def _urgent_promotion(deps: Deps, promotion: Promotion) -> Promotion | None:

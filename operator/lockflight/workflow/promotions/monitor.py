@@ -15,7 +15,7 @@ from lockflight.api.changerequest import ChangeRequest
 from lockflight.api.common import API_VERSION, duration_field, parse_duration
 from lockflight.api.environment import Environment
 from lockflight.api.promotion import Action, Promotion, PromotionStatus
-from lockflight.api.release import Passage, Release
+from lockflight.api.release import DeploymentRecord, Release
 from lockflight.policy.audit.due_entries import blocked_rollback_entry, soak_entry, watch_entry
 from lockflight.policy.gates.start_decision import Finish, Wait
 from lockflight.policy.history.replaced import has_taken_over, is_undone
@@ -85,9 +85,11 @@ def begin_watch_of_cluster(
 
 def soaking_promotions(deps: Deps, release: Release) -> Iterator[Promotion]:
     """The promotions with which the release runs somewhere that a later environment wants to see healthy."""
-    for passage in release.status.environments:
-        if passage.running_since is not None and _soak_checks(deps, release.metadata.namespace, passage.name):
-            yield from filter(None, [deps.store.promotion(passage.promotion_uid)])
+    for deployment_record in release.status.environments:
+        if deployment_record.running_since is not None and _soak_checks(
+            deps, release.metadata.namespace, deployment_record.name
+        ):
+            yield from filter(None, [deps.store.promotion(deployment_record.promotion_uid)])
 
 
 async def monitor(deps: Deps, promotion: Promotion) -> datetime | None:
@@ -169,8 +171,8 @@ async def _measure_watch(deps: Deps, promotion: Promotion, before: WatchStatus) 
     if watch.state is AnalysisState.PASSED:
         watch = await _unless_replaced(deps, promotion, watch) or before
     if watch.state is AnalysisState.FAILED:
-        snapshot = await gatherer.fresh_snapshot_without_helm(deps, promotion)
-        watch = with_remediation(watch, snapshot, _lasting_promotions(deps, promotion), deps.clock.now())
+        gate_input = await gatherer.fresh_input_without_helm(deps, promotion)
+        watch = with_remediation(watch, gate_input, _lasting_promotions(deps, promotion), deps.clock.now())
     is_news = (watch.state, watch.blind_at) != (before.state, before.blind_at)
     if is_news:
         # The record comes first: nothing would write it later, because the promotion itself has ended.
@@ -320,20 +322,22 @@ async def _soak(deps: Deps, promotion: Promotion) -> Promotion:
 def _required_analyses(deps: Deps, promotion: Promotion) -> tuple[Analysis, ...]:
     stack, recorded = promotion.metadata.namespace, promotion.status.soak or ()
     release = deps.store.get(Release, stack, promotion.spec.release_ref.name)
-    passage = _passage_of(promotion, release)
-    if release is None or passage is None or passage.running_since is None:
+    deployment_record = _deployment_record_of(promotion, release)
+    if release is None or deployment_record is None or deployment_record.running_since is None:
         # It no longer runs. What is still running ends with the promotion that came after it.
         return recorded
-    checks = _soak_checks(deps, stack, passage.name)
+    checks = _soak_checks(deps, stack, deployment_record.name)
     if not checks:
         return ()
     peers, releases = deps.store.others_into_target(promotion), deps.store.siblings(stack, release.spec.application)
-    return soak_analyses(recorded, checks, tuple(subjects(promotion, release, peers, releases)), passage.running_since)
+    return soak_analyses(
+        recorded, checks, tuple(subjects(promotion, release, peers, releases)), deployment_record.running_since
+    )
 
 
-def _passage_of(promotion: Promotion, release: Release | None) -> Passage | None:
-    passages = release.status.environments if release else ()
-    return next((each for each in passages if each.promotion_uid == promotion.metadata.uid), None)
+def _deployment_record_of(promotion: Promotion, release: Release | None) -> DeploymentRecord | None:
+    deployment_records = release.status.environments if release else ()
+    return next((each for each in deployment_records if each.promotion_uid == promotion.metadata.uid), None)
 
 
 def _interrupted(deps: Deps, analysis: Analysis, later: Sequence[Promotion]) -> Analysis:

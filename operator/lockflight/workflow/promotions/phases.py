@@ -84,15 +84,15 @@ async def permission_revoked(deps: Deps, promotion: Promotion) -> str | None:
     if promotion.rolls_back:
         return None
     read = await gatherer.gather_fresh(deps, promotion)
-    plan, now = read.snapshot.observed.plan, deps.clock.now()
+    plan, now = read.gate_input.observed.plan, deps.clock.now()
     if isinstance(plan, PlanProblem) and plan.reason in CLUSTER_PROBLEMS:
         # Nothing is known about the target, so nothing was revoked either. The promotion is resumed later.
         raise UnreachableError(plan.message)
-    freeze = aborting_freeze(read.snapshot, now)
+    freeze = aborting_freeze(read.gate_input, now)
     if freeze is not None:
         return freeze
     skipped = promotion.status.authorization.skipped if promotion.status.authorization else ()
-    for row in evaluate_all(read.snapshot, now):
+    for row in evaluate_all(read.gate_input, now):
         verdict = row.verdict
         revoked = (
             row.gate in _GATES_DECIDED_BY_PEOPLE and verdict.reason not in _NOT_A_REVOCATION
@@ -164,20 +164,20 @@ def progress_conditions(  # noqa: PLR0913
 
 
 def status_with_gates(
-    status: PromotionStatus, snapshot: PartialInput, verdicts: tuple[NamedVerdict, ...], now: datetime | None = None
+    status: PromotionStatus, gate_input: PartialInput, verdicts: tuple[NamedVerdict, ...], now: datetime | None = None
 ) -> PromotionStatus:
     """The status with the verdict of every gate and the plan. With ``now``, also with the route."""
     if now is not None:
         # A label in Helm's storage may be no version. Gate Version is closed then, and says so.
         with suppress(ValueError):
-            status = status.with_fields(route=route_of_promotion(snapshot, verdicts, now))
-    if snapshot.release is not None:
-        is_adoption = snapshot.release.spec.adopts is not None and snapshot.request.action is Action.DEPLOY
+            status = status.with_fields(route=route_of_promotion(gate_input, verdicts, now))
+    if gate_input.release is not None:
+        is_adoption = gate_input.release.spec.adopts is not None and gate_input.request.action is Action.DEPLOY
         status = status.with_fields(adoption=is_adoption or None)
-    if status.execution is None and not snapshot.request.current_values:
-        found = (each.observed.returning_values for each in snapshot.in_each_cluster)
+    if status.execution is None and not gate_input.request.current_values:
+        found = (each.observed.returning_values for each in gate_input.in_each_cluster)
         returning = next((each for each in found if isinstance(each, ReturningValues)), None)
-        way = snapshot.observed.plan.rollback if isinstance(snapshot.observed.plan, Plan) else None
+        way = gate_input.observed.plan.rollback if isinstance(gate_input.observed.plan, Plan) else None
         if returning is not None and not (way is not None and way.drops_secrets):
             returning = returning.without_secrets()
         status = status.with_fields(returning_values=returning)
@@ -194,25 +194,25 @@ def status_with_gates(
             blockers=v.verdict.blockers[:MAX_STEPS] or None,
             behind_blockers=v.verdict.is_behind_blockers or None,
             steps=for_status(v.verdict.steps),
-            **_missing_approvals(snapshot, v.verdict),
+            **_missing_approvals(gate_input, v.verdict),
         ).with_fields(freezes=v.verdict.freezes)
         for v in verdicts
     )
-    if isinstance(snapshot.observed.plan, Plan):
-        removals = snapshot.observed.removals if isinstance(snapshot.observed.removals, tuple) else None
+    if isinstance(gate_input.observed.plan, Plan):
+        removals = gate_input.observed.removals if isinstance(gate_input.observed.removals, tuple) else None
         return status.with_fields(
-            gates=gates, plan=plan_status(snapshot.observed.plan).with_fields(removals=removals or None)
+            gates=gates, plan=plan_status(gate_input.observed.plan).with_fields(removals=removals or None)
         )
     # Between two clusters, the plan says what was deployed to the first one.
     return status.with_fields(gates=gates, plan=status.plan if status.waves else None)
 
 
-def _missing_approvals(snapshot: PartialInput, verdict: Verdict) -> dict[str, Any]:
+def _missing_approvals(gate_input: PartialInput, verdict: Verdict) -> dict[str, Any]:
     """The fields of a gate's status that say which change waits for whom."""
-    if snapshot.change is None or verdict.reason not in (reasons.APPROVALS_MISSING, reasons.PLAN_CHANGED):
+    if gate_input.change is None or verdict.reason not in (reasons.APPROVALS_MISSING, reasons.PLAN_CHANGED):
         return {}
     roles = verdict.roles[:MAX_ROLES]
-    return {"change": change_name_in_stack(snapshot.change, snapshot.stack), "roles": roles}
+    return {"change": change_name_in_stack(gate_input.change, gate_input.stack), "roles": roles}
 
 
 def plan_status(plan: Plan) -> PlanStatus:
@@ -251,10 +251,10 @@ def plan_status(plan: Plan) -> PlanStatus:
     )
 
 
-def initial_components(snapshot: PartialInput, plan: Plan) -> tuple[ComponentStatus, ...]:
+def initial_components(gate_input: PartialInput, plan: Plan) -> tuple[ComponentStatus, ...]:
     """The components before anything is applied, each with the verified revision to return to."""
-    if plan.removes and snapshot.release is not None:
-        prefix = f"{snapshot.release.spec.application}-"
+    if plan.removes and gate_input.release is not None:
+        prefix = f"{gate_input.release.spec.application}-"
         return tuple(
             ComponentStatus(
                 name=r.helm_release.removeprefix(prefix),
@@ -264,13 +264,13 @@ def initial_components(snapshot: PartialInput, plan: Plan) -> tuple[ComponentSta
             )
             for r in plan.removes
         )
-    return_to = {} if snapshot.request.action is Action.ROLLBACK else rollback_revisions(snapshot)
+    return_to = {} if gate_input.request.action is Action.ROLLBACK else rollback_revisions(gate_input)
     return tuple(
         ComponentStatus(
             name=c.name,
             helm_release=c.helm_release,
             previous_revision=return_to.get(c.helm_release, 0),
-            made=(next_revision(snapshot.observed.revisions, c.helm_release),),
+            made=(next_revision(gate_input.observed.revisions, c.helm_release),),
             state="Pending",
         )
         for c in plan.components

@@ -70,7 +70,7 @@ from lockflight.workflow.audit import trail
 from lockflight.workflow.changes import reconcile as changes
 from lockflight.workflow.gates import gatherer
 from lockflight.workflow.gates.gatherer import Gathered
-from lockflight.workflow.gates.stored_input import candidate_changes, expected_snapshot, remember_snapshot
+from lockflight.workflow.gates.stored_input import candidate_changes, expected_input, remember_input
 from lockflight.workflow.promotions import external, metrics
 from lockflight.workflow.promotions.companions import CheckedGates, check_companions, with_checked_gates
 from lockflight.workflow.promotions.execute import Stage, execute, stage_of
@@ -144,20 +144,20 @@ def _executed_target(promotion: Promotion) -> tuple[str, str]:
 
 async def _reconcile_waiting(deps: Deps, promotion: Promotion) -> datetime | None:
     """Evaluate the gates with what is in the store. To start or to end the promotion, read everything again first."""
-    snapshot = expected_snapshot(deps, promotion)
-    verdicts = _verdicts_if_it_starts(deps, snapshot) if snapshot is not None else ()
-    if snapshot is None or not verdicts:
-        snapshot = (await gatherer.gather_cached(deps, Request.of(promotion))).snapshot
-        verdicts, decision = _evaluate(deps, snapshot)
+    gate_input = expected_input(deps, promotion)
+    verdicts = _verdicts_if_it_starts(deps, gate_input) if gate_input is not None else ()
+    if gate_input is None or not verdicts:
+        gate_input = (await gatherer.gather_cached(deps, Request.of(promotion))).gate_input
+        verdicts, decision = _evaluate(deps, gate_input)
         if isinstance(decision, Wait):
-            return await _keep_waiting(deps, snapshot, verdicts, decision)
+            return await _keep_waiting(deps, gate_input, verdicts, decision)
         if isinstance(decision, Finish):
             return await _decide_from_fresh_reads(deps, promotion, may_start=False)
-    await check_health_before_start(deps, promotion, is_urgent=any(map(is_emergency, snapshot.objects.changes)))
-    target = _target(snapshot)
+    await check_health_before_start(deps, promotion, is_urgent=any(map(is_emergency, gate_input.objects.changes)))
+    target = _target(gate_input)
     async with _exclusive_target(deps, promotion, target) as exclusive:
         if not exclusive:
-            _hurry_those_in_the_way(deps, snapshot)
+            _hurry_those_in_the_way(deps, gate_input)
             # The end of the other promotion triggers this one. The retry is for an operator that stops before that.
             return deps.clock.now() + deps.options.plan_retry
         slot = deps.deployment_slots.slot(
@@ -167,31 +167,31 @@ async def _reconcile_waiting(deps: Deps, promotion: Promotion) -> datetime | Non
             queued=partial(_show_queued, deps, promotion),
             size=deps.large_work.size_in(target[0]),
             # Its phase would stay the same, and its change shows that it is approved.
-            quiet=promotion.status.phase is Phase.WAITING and _requires_change(snapshot),
-            alone=snapshot.objects.bulk_change is not None or snapshot.objects.standard_change is not None,
+            quiet=promotion.status.phase is Phase.WAITING and _requires_change(gate_input),
+            alone=gate_input.objects.bulk_change is not None or gate_input.objects.standard_change is not None,
         )
         deps.free_worker()
         async with slot as has_slot:
             if not has_slot:
                 return deps.clock.now()
-            async with _sole_writer(deps, promotion, snapshot):
+            async with _sole_writer(deps, promotion, gate_input):
                 # It was kept again if the promotion showed that it is queued.
                 deps.last_seen.take_observed(promotion.metadata.uid)
-                checked = await check_companions(deps, snapshot)
+                checked = await check_companions(deps, gate_input)
                 retry_at = await _decide_from_fresh_reads(deps, promotion, may_start=True, checked=checked)
     # Only now, because a target is not compared while it is reserved.
-    _have_new_drift_recorded(deps, snapshot)
+    _have_new_drift_recorded(deps, gate_input)
     return retry_at
 
 
-def _have_new_drift_recorded(deps: Deps, snapshot: PartialInput) -> None:
+def _have_new_drift_recorded(deps: Deps, gate_input: PartialInput) -> None:
     """Compare the target at once if fresh reads closed gate Drift: its commands read the environment's status."""
-    written = deps.store.promotion(snapshot.request.actual_promotion.metadata.uid)
+    written = deps.store.promotion(gate_input.request.actual_promotion.metadata.uid)
     found = written is not None and any(
         gate.reason in (reasons.DRIFT_DETECTED, reasons.DRIFT_CHANGED) for gate in written.status.gates
     )
-    if found and snapshot.observed.namespace is not None:
-        deps.comparisons.request(snapshot.observed.namespace)
+    if found and gate_input.observed.namespace is not None:
+        deps.comparisons.request(gate_input.observed.namespace)
 
 
 async def _show_queued(deps: Deps, queued: Promotion) -> bool:
@@ -201,63 +201,63 @@ async def _show_queued(deps: Deps, queued: Promotion) -> bool:
     if promotion is None or promotion.metadata.deletion_timestamp is not None:
         return False
     try:
-        snapshot = (await gatherer.gather_cached(deps, Request.of(promotion))).snapshot
-        verdicts, decision = _evaluate(deps, snapshot)
+        gate_input = (await gatherer.gather_cached(deps, Request.of(promotion))).gate_input
+        verdicts, decision = _evaluate(deps, gate_input)
         if not isinstance(decision, Start):
             return False
         with deps.store.without_tracking():
             ahead = [(deps.store.promotion(key), of) for key, of in deps.deployment_slots.in_the_way_of(uid).items()]
         own = [each.metadata.name if each else "a revert of drift" for each, of in ahead if of == stack]
         message = describe_queue(own, [of for _, of in ahead if of != stack])
-        await _keep_waiting(deps, snapshot, verdicts, Wait(Phase.WAITING, reasons.DEPLOYMENT_QUEUED, message))
+        await _keep_waiting(deps, gate_input, verdicts, Wait(Phase.WAITING, reasons.DEPLOYMENT_QUEUED, message))
     except PortError as error:
         log.info("could not show that the promotion is queued", problem=str(error))
     return True
 
 
-def _sole_writer(deps: Deps, promotion: Promotion, snapshot: PartialInput) -> AbstractAsyncContextManager[None]:
+def _sole_writer(deps: Deps, promotion: Promotion, gate_input: PartialInput) -> AbstractAsyncContextManager[None]:
     """Keep the change from updating its own status until the promotion has used its approval."""
-    change = snapshot.objects.bulk_change or snapshot.change
-    if change is None or not _requires_change(snapshot):
+    change = gate_input.objects.bulk_change or gate_input.change
+    if change is None or not _requires_change(gate_input):
         return nullcontext()
     return deps.change_writers.exclusive(key_of(change), promotion.metadata.uid)
 
 
-def _evaluate(deps: Deps, snapshot: PartialInput) -> tuple[tuple[NamedVerdict, ...], Decision]:
+def _evaluate(deps: Deps, gate_input: PartialInput) -> tuple[tuple[NamedVerdict, ...], Decision]:
     now = deps.clock.now()
-    verdicts = evaluate_all(snapshot, now)
-    return without_rechecks(verdicts, now), _decide(snapshot, verdicts, now)
+    verdicts = evaluate_all(gate_input, now)
+    return without_rechecks(verdicts, now), _decide(gate_input, verdicts, now)
 
 
-def _decide(snapshot: PartialInput, verdicts: tuple[NamedVerdict, ...], now: datetime) -> Decision:
-    return with_spacing(decide(snapshot, verdicts, now), snapshot, now)
+def _decide(gate_input: PartialInput, verdicts: tuple[NamedVerdict, ...], now: datetime) -> Decision:
+    return with_spacing(decide(gate_input, verdicts, now), gate_input, now)
 
 
-def _verdicts_if_it_starts(deps: Deps, snapshot: PartialInput) -> tuple[NamedVerdict, ...]:
+def _verdicts_if_it_starts(deps: Deps, gate_input: PartialInput) -> tuple[NamedVerdict, ...]:
     """Empty if it would wait or end. Deciding to wait includes a forecast, which would be thrown away."""
     now = deps.clock.now()
-    if _still_waits_for_gate(snapshot, now):
+    if _still_waits_for_gate(gate_input, now):
         return ()
-    verdicts = evaluate_all(snapshot, now)
-    starts = all(each.verdict.open for each in verdicts) and isinstance(_decide(snapshot, verdicts, now), Start)
+    verdicts = evaluate_all(gate_input, now)
+    starts = all(each.verdict.open for each in verdicts) and isinstance(_decide(gate_input, verdicts, now), Start)
     return without_rechecks(verdicts, now) if starts else ()
 
 
-def _still_waits_for_gate(snapshot: PartialInput, now: datetime) -> bool:
+def _still_waits_for_gate(gate_input: PartialInput, now: datetime) -> bool:
     """Whether the first gate that was closed still is. That is the usual case, and quicker to see than all verdicts."""
-    closed = (gate.name for gate in snapshot.request.status.gates if gate.outcome is Outcome.WAITING)
+    closed = (gate.name for gate in gate_input.request.status.gates if gate.outcome is Outcome.WAITING)
     first = next(closed, None)
     # An approval usually is the last thing to come, and an emergency may skip the gate.
-    has_emergency = any(map(is_emergency, (*snapshot.objects.changes, *snapshot.objects.route_changes)))
+    has_emergency = any(map(is_emergency, (*gate_input.objects.changes, *gate_input.objects.route_changes)))
     if first is None or first == reasons.CHANGE_CONTROL or has_emergency:
         return False
-    return not evaluate_one(first, snapshot, now).open
+    return not evaluate_one(first, gate_input, now).open
 
 
-def _target(snapshot: PartialInput) -> tuple[str, str]:
-    planned = snapshot.observed.plan.namespace if isinstance(snapshot.observed.plan, Plan) else ""
-    namespace = snapshot.observed.namespace.name if snapshot.observed.namespace else planned
-    return namespace, snapshot.release.spec.application if snapshot.release else ""
+def _target(gate_input: PartialInput) -> tuple[str, str]:
+    planned = gate_input.observed.plan.namespace if isinstance(gate_input.observed.plan, Plan) else ""
+    namespace = gate_input.observed.namespace.name if gate_input.observed.namespace else planned
+    return namespace, gate_input.release.spec.application if gate_input.release else ""
 
 
 async def _decide_from_fresh_reads(
@@ -271,12 +271,12 @@ async def _decide_from_fresh_reads(
         read = await gatherer.gather_fresh(deps, promotion)
     if may_start:
         read = with_checked_gates(read, checked or {})
-    verdicts, decision = _evaluate(deps, read.snapshot)
+    verdicts, decision = _evaluate(deps, read.gate_input)
     match decision:
         case Wait():
-            return await _keep_waiting(deps, read.snapshot, verdicts, decision)
+            return await _keep_waiting(deps, read.gate_input, verdicts, decision)
         case Finish():
-            await _end_without_deploying(deps, read.snapshot, verdicts, decision)
+            await _end_without_deploying(deps, read.gate_input, verdicts, decision)
         case Start() if may_start:
             return await _start(deps, read, verdicts)
         case Start():
@@ -285,14 +285,14 @@ async def _decide_from_fresh_reads(
 
 
 async def _keep_waiting(
-    deps: Deps, snapshot: PartialInput, verdicts: tuple[NamedVerdict, ...], decision: Wait
+    deps: Deps, gate_input: PartialInput, verdicts: tuple[NamedVerdict, ...], decision: Wait
 ) -> datetime | None:
-    promotion, now = snapshot.request.actual_promotion, deps.clock.now()
+    promotion, now = gate_input.request.actual_promotion, deps.clock.now()
     generation = promotion.metadata.generation
-    remember_snapshot(deps, snapshot)
+    remember_input(deps, gate_input)
     before = find(promotion.status.conditions, reasons.SUCCEEDED)
     status = enter_phase(
-        status_with_gates(promotion.status, snapshot, verdicts, now), decision.phase, now, decision.message
+        status_with_gates(promotion.status, gate_input, verdicts, now), decision.phase, now, decision.message
     )
     status = status.with_fields(
         observed_generation=generation,
@@ -306,18 +306,18 @@ async def _keep_waiting(
     written = await write_status(deps, promotion, with_next_steps(deps, promotion, status), guarded=True)
     if before is None or before.reason != decision.reason:
         deps.events.emit(promotion, Severity.NORMAL, decision.reason, decision.with_command)
-    await _request_reading(deps, snapshot, verdicts)
-    _hurry_those_in_the_way(deps, snapshot)
-    reminders = (await report_blocked_rollback(deps, snapshot, decision), _ask_to_give_way(deps, written))
+    await _request_reading(deps, gate_input, verdicts)
+    _hurry_those_in_the_way(deps, gate_input)
+    reminders = (await report_blocked_rollback(deps, gate_input, decision), _ask_to_give_way(deps, written))
     return min(filter(None, (decision.retry_at, *reminders)), default=None)
 
 
-def _hurry_those_in_the_way(deps: Deps, snapshot: PartialInput) -> None:
+def _hurry_those_in_the_way(deps: Deps, gate_input: PartialInput) -> None:
     """What an incident waits for in its own target must not wait for other stacks either."""
     if current_work().is_urgent:
         with deps.store.without_tracking():
-            peers = deps.store.others_into_target(snapshot.request.actual_promotion).open
-        deps.executions.hurry(_target(snapshot), {each.metadata.uid for each in peers})
+            peers = deps.store.others_into_target(gate_input.request.actual_promotion).open
+        deps.executions.hurry(_target(gate_input), {each.metadata.uid for each in peers})
 
 
 def _ask_to_give_way(deps: Deps, promotion: Promotion) -> datetime | None:
@@ -336,22 +336,22 @@ def _ask_to_give_way(deps: Deps, promotion: Promotion) -> datetime | None:
     return deps.clock.now() + deps.options.plan_retry
 
 
-async def _request_reading(deps: Deps, snapshot: PartialInput, verdicts: tuple[NamedVerdict, ...]) -> None:
+async def _request_reading(deps: Deps, gate_input: PartialInput, verdicts: tuple[NamedVerdict, ...]) -> None:
     """Have the ticket read again if nothing else is missing. The connector's answer leads to the next pass."""
-    change, now = snapshot.objects.bulk_change or snapshot.change, deps.clock.now()
+    change, now = gate_input.objects.bulk_change or gate_input.change, deps.clock.now()
     closed_gates = [each.gate for each in verdicts if not each.verdict.open]
-    if change is not None and closed_gates == [reasons.TICKET] and needs_reading(snapshot, now):
+    if change is not None and closed_gates == [reasons.TICKET] and needs_reading(gate_input, now):
         connector_works = any(each.verdict.reason == reasons.TICKET_READING_DUE for each in verdicts)
-        is_urgent = is_emergency(change) or snapshot.request.action is Action.ROLLBACK
+        is_urgent = is_emergency(change) or gate_input.request.action is Action.ROLLBACK
         status = with_reading_requested(change, now, renews=connector_works and is_urgent)
         await write_status(deps, change, status, guarded=True)
 
 
 async def _end_without_deploying(
-    deps: Deps, snapshot: PartialInput, verdicts: tuple[NamedVerdict, ...], decision: Finish
+    deps: Deps, gate_input: PartialInput, verdicts: tuple[NamedVerdict, ...], decision: Finish
 ) -> None:
-    promotion = snapshot.request.actual_promotion
-    status = status_with_gates(promotion.status, snapshot, verdicts, deps.clock.now())
+    promotion = gate_input.request.actual_promotion
+    status = status_with_gates(promotion.status, gate_input, verdicts, deps.clock.now())
     # If something else was deployed since, this release no longer runs in the clusters that it reached.
     # After a failed watch period, the message says what follows.
     may_continue = decision.reason not in (reasons.OVERTAKEN, reasons.UNHEALTHY)
@@ -360,78 +360,80 @@ async def _end_without_deploying(
     if decision.phase is Phase.FAILED and status.execution is not None:
         summary = "A cluster did not pass its watch period, so the next one does not follow"
         status = status.with_fields(execution=status.execution.with_fields(failure=summary))
-    await report_blocked_rollback(deps, snapshot, decision)
+    await report_blocked_rollback(deps, gate_input, decision)
     await end_promotion(deps, promotion, decision.phase, decision.reason, message, status=status)
 
 
 async def _start(deps: Deps, read: Gathered, verdicts: tuple[NamedVerdict, ...]) -> datetime | None:
     """Record the use of the approval, then the intent, then run Helm. Each step is in the cluster before the next
     begins."""
-    snapshot, planned = read.snapshot, read.planned
+    gate_input, planned = read.gate_input, read.planned
     if planned is None:
         msg = "all gates are open, but there is no plan"
         raise ValueError(msg)
-    if snapshot.assumptions:
-        msg = f"all gates are open, but only in a forecast: {', '.join(sorted(snapshot.assumptions))}"
+    if gate_input.assumptions:
+        msg = f"all gates are open, but only in a forecast: {', '.join(sorted(gate_input.assumptions))}"
         raise ValueError(msg)
     fencing = await deps.fence()
-    change, now = snapshot.change if _requires_change(snapshot) else None, deps.clock.now()
-    permit = authorization(snapshot, verdicts, now)
+    change, now = gate_input.change if _requires_change(gate_input) else None, deps.clock.now()
+    permit = authorization(gate_input, verdicts, now)
     if change is not None:
         try:
-            if snapshot.objects.standard_change is not None and not permit.back_out:
+            if gate_input.objects.standard_change is not None and not permit.back_out:
                 await approvals.record_use(
-                    deps, snapshot.objects.standard_change, change, snapshot.request.actual_promotion
+                    deps, gate_input.objects.standard_change, change, gate_input.request.actual_promotion
                 )
-            passed_freezes = () if permit.back_out else overridden_freezes(snapshot, now)
-            debts = _emergency_debts(snapshot, verdicts, now)
-            lacked = later_fixes(snapshot.release, snapshot.objects.releases_by_name, snapshot.request.environment)
+            passed_freezes = () if permit.back_out else overridden_freezes(gate_input, now)
+            debts = _emergency_debts(gate_input, verdicts, now)
+            lacked = later_fixes(
+                gate_input.release, gate_input.objects.releases_by_name, gate_input.request.environment
+            )
             change = await changes.record_use(
                 deps,
-                snapshot.objects.bulk_change or change,
-                snapshot.request.actual_promotion,
+                gate_input.objects.bulk_change or change,
+                gate_input.request.actual_promotion,
                 planned.plan.digest,
                 passed_freezes,
                 debts,
-                coverage_of_target(snapshot, change, lacked),
+                coverage_of_target(gate_input, change, lacked),
                 approvals_of_change(verdicts),
             )
             for freeze in passed_freezes:
                 await deps.audit.seal(
-                    snapshot.stack, override_record(change, freeze, snapshot.request.actual_promotion, permit)
+                    gate_input.stack, override_record(change, freeze, gate_input.request.actual_promotion, permit)
                 )
         except GoneError as gone:
             raise ConflictError(str(gone)) from gone
-        own_part = part_for_stack(change, snapshot.stack) or change
-        snapshot = with_objects(
-            snapshot, changes=(own_part,), bulk_change=change if snapshot.objects.bulk_change is not None else None
+        own_part = part_for_stack(change, gate_input.stack) or change
+        gate_input = with_objects(
+            gate_input, changes=(own_part,), bulk_change=change if gate_input.objects.bulk_change is not None else None
         )
-    promotion = await _write_intent(deps, snapshot, planned.plan, verdicts, fencing, permit)
+    promotion = await _write_intent(deps, gate_input, planned.plan, verdicts, fencing, permit)
     deps.change_writers.give_back(promotion.metadata.uid)
-    read = replace(read, snapshot=replace(snapshot, request=Request.of(promotion)))
+    read = replace(read, gate_input=replace(gate_input, request=Request.of(promotion)))
     return await _execute(deps, read, promotion, resumed=False)
 
 
-def _requires_change(snapshot: PartialInput) -> bool:
+def _requires_change(gate_input: PartialInput) -> bool:
     """Whether the environment requires a change. Only then an approval is used up."""
-    return snapshot.effective is not None and snapshot.effective.spec.change_control is not None
+    return gate_input.effective is not None and gate_input.effective.spec.change_control is not None
 
 
-def _emergency_debts(snapshot: PartialInput, verdicts: tuple[NamedVerdict, ...], now: datetime) -> tuple[Debt, ...]:
+def _emergency_debts(gate_input: PartialInput, verdicts: tuple[NamedVerdict, ...], now: datetime) -> tuple[Debt, ...]:
     """What has to be made up for after this emergency change. Rolling back under the same change adds nothing."""
-    change, effective = snapshot.change, snapshot.effective
+    change, effective = gate_input.change, gate_input.effective
     rule = emergency_terms(effective.spec.change_control) if effective else None
     is_rollback = any(row.verdict.reason == reasons.BACK_OUT for row in verdicts if row.gate == reasons.CHANGE_CONTROL)
     if change is None or effective is None or rule is None or is_rollback or not is_emergency(change):
         return ()
     # In each further cluster, only gates count that were not skipped before.
-    known = {row.key for row in change.status.debts} if snapshot.request.status.waves else set()
+    known = {row.key for row in change.status.debts} if gate_input.request.status.waves else set()
     return tuple(row for row in new_debts(effective.name, rule, verdicts, now) if row.key not in known)
 
 
 async def _write_intent(
     deps: Deps,
-    snapshot: PartialInput,
+    gate_input: PartialInput,
     plan: Plan,
     verdicts: tuple[NamedVerdict, ...],
     fencing: int,
@@ -441,17 +443,17 @@ async def _write_intent(
 
     This happens before Helm starts. Raises ConflictError if the promotion has changed since the gates were evaluated.
     """
-    promotion, now = snapshot.request.actual_promotion, deps.clock.now()
-    deployed = snapshot.release if promotion.spec.action is Action.DEPLOY else None
+    promotion, now = gate_input.request.actual_promotion, deps.clock.now()
+    deployed = gate_input.release if promotion.spec.action is Action.DEPLOY else None
     removes = promotion.spec.action is Action.REMOVE
     reason = reasons.REMOVING if removes else reasons.DEPLOYING
-    verb, where = ("removing", "from") if removes else ("adopting", "in") if snapshot.adopts else ("applying", "to")
+    verb, where = ("removing", "from") if removes else ("adopting", "in") if gate_input.adopts else ("applying", "to")
     if promotion.spec.hands_over:
         verb, where = "handing over", "in"
     elif promotion.spec.action is Action.ROLLBACK:
         verb, where = "rolling back", "in"
     status = enter_phase(
-        status_with_gates(promotion.status, snapshot, verdicts, now),
+        status_with_gates(promotion.status, gate_input, verdicts, now),
         Phase.DEPLOYING,
         now,
         f"all gates are open; {verb}",
@@ -461,9 +463,9 @@ async def _write_intent(
     generation = promotion.metadata.generation
     # The fix of a failed migration has no way back either. For both, the approved rollback plan is kept, because people
     # need it after a failure.
-    is_irreversible = deployed is not None and bool(deployed.spec.irreversible() or fixes_failed_migration(snapshot))
+    is_irreversible = deployed is not None and bool(deployed.spec.irreversible() or fixes_failed_migration(gate_input))
     # The people of a stack may not read a bulk change.
-    change = snapshot.change if is_irreversible and snapshot.objects.bulk_change is None else None
+    change = gate_input.change if is_irreversible and gate_input.objects.bulk_change is None else None
     agreed = change.spec.rollback_plan if change else None
     # After the first of several clusters, this is the same execution.
     began = promotion.status.execution.started_at if promotion.status.execution else now
@@ -471,22 +473,22 @@ async def _write_intent(
         observed_generation=generation,
         conditions=progress_conditions(status, None, reason, message, generation=generation, now=now),
         execution=Execution(holder=deps.leadership.holder, fencing=fencing, started_at=began),
-        waves=begin_wave(snapshot.observed.waves, cluster_of(plan.namespace), now),
-        components=initial_components(snapshot, plan),
+        waves=begin_wave(gate_input.observed.waves, cluster_of(plan.namespace), now),
+        components=initial_components(gate_input, plan),
         steps=pending_steps(plan.steps) if promotion.spec.action is Action.DEPLOY else (),
-        change=change_name_in_stack(snapshot.change, snapshot.stack) if snapshot.change else None,
-        application=snapshot.release.spec.application if snapshot.release else None,
-        release_digest=snapshot.release.status.digest if snapshot.release else None,
-        covers=covered_by_sign_offs(deps, snapshot),
+        change=change_name_in_stack(gate_input.change, gate_input.stack) if gate_input.change else None,
+        application=gate_input.release.spec.application if gate_input.release else None,
+        release_digest=gate_input.release.status.digest if gate_input.release else None,
+        covers=covered_by_sign_offs(deps, gate_input),
         authorization=permit,
         # An adoption applies nothing, so it deploys no artifacts.
-        artifacts=None if snapshot.adopts else deployed_artifacts(snapshot, now) or None,
+        artifacts=None if gate_input.adopts else deployed_artifacts(gate_input, now) or None,
         irreversible=is_irreversible or None,
         rollback_plan=ApprovedRollback(strategy=agreed.strategy.value, steps=agreed.steps) if agreed else None,
         forecast=None,
         # A watch period in the status is that of the cluster before.
         watch=None,
-        waits_for=waits_for_deployer(snapshot.effective, plan.namespace),
+        waits_for=waits_for_deployer(gate_input.effective, plan.namespace),
     )
     try:
         promotion = await write_status(deps, promotion, status, guarded=True)
@@ -534,22 +536,22 @@ async def _resume_on_target(deps: Deps, promotion: Promotion) -> datetime | None
         read = await gatherer.gather_fresh(deps, promotion)
     except (RefusedError, UnreachableError) as error:
         return await report_interruption(deps, promotion, str(error), outage=isinstance(error, UnreachableError))
-    current = read.snapshot.request.actual_promotion
+    current = read.gate_input.request.actual_promotion
     if current.status.phase is None or not current.status.phase.executing:
         return deps.clock.now()
     if (
-        isinstance(read.snapshot.observed.plan, PlanProblem)
-        and _is_transient(read.snapshot.observed.plan)
+        isinstance(read.gate_input.observed.plan, PlanProblem)
+        and _is_transient(read.gate_input.observed.plan)
         and not current.spec.abort
     ):
-        return await report_interruption(deps, current, read.snapshot.observed.plan.message, outage=True)
+        return await report_interruption(deps, current, read.gate_input.observed.plan.message, outage=True)
     plan = current.status.plan
     if read.planned is not None and (plan is None or read.planned.plan.digest != plan.digest):
         # What would be applied now is not what the gates allowed.
-        read = replace(read, snapshot=with_observed(read.snapshot, plan=None), planned=None)
+        read = replace(read, gate_input=with_observed(read.gate_input, plan=None), planned=None)
     current = await _claim_execution(deps, current)
     log.info("resuming an execution", promotion=promotion.metadata.name, namespace=promotion.metadata.namespace)
-    read = replace(read, snapshot=replace(read.snapshot, request=Request.of(current)))
+    read = replace(read, gate_input=replace(read.gate_input, request=Request.of(current)))
     return await _execute(deps, read, current, resumed=True)
 
 

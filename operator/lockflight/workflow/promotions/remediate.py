@@ -190,7 +190,7 @@ async def _read_what_is_left(run: Run) -> tuple[RunningComponent, ...]:
     planned = {each.helm_release for each in run.status.components}
     running = run.target_history.running(unverified={run.promotion.metadata.uid})
     left = tuple(each for each in running if each.helm_release in planned or not each.verified)
-    environment = run.snapshot.environment if run.snapshot is not None else None
+    environment = run.gate_input.environment if run.gate_input is not None else None
     handovers = environment.handovers_in(run.namespace) if environment is not None else ()
     kept = {each.helm_release for handover in handovers for each in handover.kept_running or ()}
     # What has returned to how it was handed over is still not managed here.

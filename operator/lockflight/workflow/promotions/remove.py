@@ -60,7 +60,7 @@ async def remove(run: Run, gathered: Gathered, *, is_bound: bool, resumed: bool)
             )
         if failure is not None:
             break
-    until = await finish_cluster(run, gathered.snapshot.environment) if failure is None else None
+    until = await finish_cluster(run, gathered.gate_input.environment) if failure is None else None
     if until is None:
         is_intact = (
             failure is not None and bool(uninstalled) and all(_is_intact(run, row.helm_release) for row in uninstalled)

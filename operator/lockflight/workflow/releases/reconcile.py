@@ -18,8 +18,8 @@ from lockflight.api.promotion import Action, Phase, Promotion
 from lockflight.api.release import (
     MAX_REFUSALS,
     BulkChangeUse,
+    DeploymentRecord,
     Obstacle,
-    Passage,
     Refusal,
     Release,
     ReleaseStatus,
@@ -61,7 +61,12 @@ from lockflight.policy.releases.lasting_record import (
     recorded_hold,
     with_earlier_failures,
 )
-from lockflight.policy.releases.routes.automatic import Follower, followed_changes, following_promotions, is_followed_to
+from lockflight.policy.releases.routes.automatic import (
+    ReleaseInStack,
+    followed_changes,
+    following_promotions,
+    is_followed_to,
+)
 from lockflight.policy.releases.routes.hotfix import back_merge, back_merged_condition
 from lockflight.policy.releases.services import service_of
 from lockflight.policy.rules.unknown_names import unknown_environments
@@ -81,9 +86,9 @@ from lockflight.workflow.audit.release_record import (
 from lockflight.workflow.audit.retention.needs import with_protection
 from lockflight.workflow.changes.assess import Assessment, assess, pattern_targets
 from lockflight.workflow.gates.gatherer import secrets_allowed
-from lockflight.workflow.gates.stored_input import bulk_changes, effective_environment, follower_of
+from lockflight.workflow.gates.stored_input import bulk_changes, effective_environment, release_in_stack
 from lockflight.workflow.history.fixes import fix_obstacles
-from lockflight.workflow.history.passed_environments import application_history, current_passages
+from lockflight.workflow.history.passed_environments import application_history, current_deployment_records
 from lockflight.workflow.plans.planning import check_values_size, plan_for
 from lockflight.workflow.releases.losses import data_obstacles, value_obstacles, warn_of_losses, with_losses
 from lockflight.workflow.releases.route import with_route
@@ -263,7 +268,7 @@ async def reconcile(deps: Deps, release: Release) -> datetime | None:
     promotions = deps.store.by_index(Promotion, Index.PROMOTIONS_OF_RELEASE, stack, release.metadata.name)
     environments = {e.metadata.name: e for e in deps.store.list(Environment, stack)}
     effective_environments = {name: effective_environment(deps, e) for name, e in environments.items()}
-    rows = current_passages(deps, release.with_fields(status=status), environments, effective_environments)
+    rows = current_deployment_records(deps, release.with_fields(status=status), environments, effective_environments)
     running = any(row.running_since is not None for row in rows)
     # If not all clusters of an environment got it, no proof says that it runs in some of them.
     several = (e for e in environments.values() if e.clusters)
@@ -295,15 +300,15 @@ async def reconcile(deps: Deps, release: Release) -> datetime | None:
     is_moving = at_rest.is_moving(release, promotions, deps.clock.now())
     status = with_losses(deps, release.with_fields(status=status), effective_environments, is_moving=is_moving)
     status = _with_refusals(deps, release.with_fields(status=status), environments, effective_environments)
-    follower = _follower(deps, release.with_fields(status=status), effective_environments, promotions)
-    status = status.with_fields(followed=followed_changes(follower) or None)
+    in_stack = _in_stack(deps, release.with_fields(status=status), effective_environments, promotions)
+    status = status.with_fields(followed=followed_changes(in_stack) or None)
     status = with_next_steps(deps, release, with_protection(deps.store, release, status))
     # Guarded, because this pins the digest, and the new status is computed from the one that was read.
     written = await write_status(deps, release, status, guarded=True)
     _warn_if_back_merge_overdue(deps, release, written)
     warn_of_losses(deps, release, written)
     _warn_of_refusals(deps, release, written)
-    due = (*_due_promotions(deps, written, effective_environments), *following_promotions(follower))
+    due = (*_due_promotions(deps, written, effective_environments), *following_promotions(in_stack))
     next_check = await _create_automatic_promotions(deps, written, due)
     written = await set_promotable_condition(deps, written, effective_environments, promotions)
     times = (retry_at, route_ends_at, leaves_at, due_by, next_check, await draft_changes(deps, written))
@@ -313,7 +318,7 @@ async def reconcile(deps: Deps, release: Release) -> datetime | None:
     return min((t for t in times if t is not None), default=None)
 
 
-def _name_with_outcome(row: Passage, promotions: Iterable[Promotion]) -> str:
+def _name_with_outcome(row: DeploymentRecord, promotions: Iterable[Promotion]) -> str:
     """The name of a passed environment. Alone, it would suggest that the release has stayed there."""
     if row.rolled_back_at is not None:
         return f"{row.name} (rolled back)"
@@ -531,15 +536,15 @@ def _warn_of_refusals(deps: Deps, before: Release, after: Release) -> None:
             deps.events.emit(after, Severity.WARNING, reasons.AUTO_PROMOTION_REFUSED, message)
 
 
-def _follower(
+def _in_stack(
     deps: Deps, release: Release, environments: Mapping[str, EffectiveEnvironment], promotions: Sequence[Promotion]
-) -> Follower:
+) -> ReleaseInStack:
     """Without a route that is followed, it has no changes, and so reads none."""
     if not any(map(is_followed_to, environments.values())):
-        return Follower(release, environments, promotions, ())
-    follower = follower_of(deps, release, environments, promotions)
-    have_ended = all(each.status.phase and each.status.phase.ended for each in follower.changes)
-    return replace(follower, changes=()) if have_ended else follower
+        return ReleaseInStack(release, environments, promotions, ())
+    in_stack = release_in_stack(deps, release, environments, promotions)
+    have_ended = all(each.status.phase and each.status.phase.ended for each in in_stack.changes)
+    return replace(in_stack, changes=()) if have_ended else in_stack
 
 
 async def _create_automatic_promotions(

@@ -15,7 +15,7 @@ from lockflight.policy.promotions.progress import start_order
 from lockflight.policy.releases.routes.replacement import with_place
 from lockflight.policy.releases.routes.route import Route, route_of
 from lockflight.policy.releases.routes.status import places_behind
-from lockflight.workflow.gates.gatherer import snapshot_without_helm
+from lockflight.workflow.gates.gatherer import input_without_helm
 from lockflight.workflow.gates.stored_input import route_changes_of
 from lockflight.workflow.rules.lookup import calendar_of
 from lockflight.workflow.runtime.deps import Deps
@@ -67,5 +67,5 @@ async def _requested(deps: Deps, release: Release, production: Mapping[str, obje
     for change in route_changes_of(deps, release):
         for name in (each for each in change.spec.environments if each in production):
             request = Request.under(change, release.metadata.name, name)
-            routes.append(route_of(await snapshot_without_helm(deps, request), deps.clock.now(), for_gates=False))
+            routes.append(route_of(await input_without_helm(deps, request), deps.clock.now(), for_gates=False))
     return min(routes, key=lambda route: route.request is not None, default=Route())

@@ -288,7 +288,7 @@ async def _abort_running(deps: Deps, freeze: FreezeWindow, now: datetime) -> Non
         elsewhere = _bound_namespace(deps, freeze) not in (None, promotion.metadata.namespace)
         if elsewhere or promotion.rolls_back:
             continue
-        reason = aborting_freeze(await gatherer.snapshot_without_helm(deps, Request.of(promotion)), now)
+        reason = aborting_freeze(await gatherer.input_without_helm(deps, Request.of(promotion)), now)
         if reason is not None:
             interrupt(deps, promotion, reason)
 

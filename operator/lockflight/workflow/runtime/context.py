@@ -77,7 +77,7 @@ class Options:
 
 
 class ReadContext(Protocol):
-    """What building a snapshot needs: the operator passes Deps, and the CLI passes what the user may read."""
+    """What building an input needs: the operator passes Deps, and the CLI passes what the user may read."""
 
     @property
     def store(self) -> Store:
@@ -88,7 +88,7 @@ class ReadContext(Protocol):
         """The operator's settings."""
 
     def now(self) -> datetime:
-        """The time for which the snapshot is built."""
+        """The time for which the input is built."""
 
 
 def applications_of(context: ReadContext, environments: Iterable[Environment]) -> Iterator[tuple[str, str]]:

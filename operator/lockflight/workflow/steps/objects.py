@@ -15,7 +15,7 @@ from lockflight.api.promotion import Action, Promotion
 from lockflight.api.release import Release
 from lockflight.api.releasecalendar import ReleaseCalendar
 from lockflight.policy.approvals.rights import AssumedRights
-from lockflight.policy.changes.risk import activity_snapshots
+from lockflight.policy.changes.risk import activity_inputs
 from lockflight.policy.common.internal_errors import describe_exception
 from lockflight.policy.common.request import Request
 from lockflight.policy.common.steps import step
@@ -27,15 +27,15 @@ from lockflight.policy.promotions.gate_input import (
     is_complete,
     with_observed,
 )
-from lockflight.policy.releases.routes.automatic import Follower, leading_to
+from lockflight.policy.releases.routes.automatic import ReleaseInStack, leading_to
 from lockflight.policy.releases.way_ahead import environments_ahead
 from lockflight.policy.steps.destinations import destinations_of
 from lockflight.policy.steps.standstills import all_standstills, standstills
 from lockflight.policy.steps.walk import Subject, next_steps, step_to_make_up, steps_to_pass
 from lockflight.workflow.gates.stored_input import (
-    build_snapshot,
+    build_gate_input,
     effective_environment,
-    follower_of,
+    release_in_stack,
     releases_in_production,
 )
 from lockflight.workflow.releases.related_applications import running_targets
@@ -71,12 +71,12 @@ def standstills_of(context: ReadContext, release: Release, destination: str | No
 def steps_beyond(context: ReadContext, release: Release, passed: str) -> tuple[str, tuple[NextStep, ...]] | None:
     """The environment on the release's way that follows ``passed``, with the steps there; None if none follows."""
     objects, now = _StoredObjects(context, release), context.now()
-    follower = objects.follower(release)
-    for destination in destinations_of(follower):
+    in_stack = objects.in_stack(release)
+    for destination in destinations_of(in_stack):
         inputs = objects.planned(release, destination)
         for name in (*environments_ahead(inputs, now), destination) if inputs else ():
-            effective = follower.environments[name]
-            if name != passed and passed in (*effective.promotes_from, *leading_to(effective, follower.environments)):
+            effective = in_stack.environments[name]
+            if name != passed and passed in (*effective.promotes_from, *leading_to(effective, in_stack.environments)):
                 return name, steps_to_pass(release, name, destination, objects, now)
     return None
 
@@ -103,7 +103,7 @@ class _StoredObjects:
         self._context, self._subject = context, subject
         self.root, self.persons = context.options.root_namespace, context.options.persons
         self._environments: dict[str, Mapping[str, EffectiveEnvironment]] = {}
-        self._followers: dict[tuple[str, str], Follower] = {}
+        self._in_stacks: dict[tuple[str, str], ReleaseInStack] = {}
 
     def find(self, name: StepObject) -> AnyObject | None:
         own = self._subject.metadata
@@ -127,32 +127,32 @@ class _StoredObjects:
     def siblings(self, release: Release) -> Iterable[Release]:
         return self._context.store.siblings(release.metadata.namespace, release.spec.application).values()
 
-    def follower(self, release: Release) -> Follower:
+    def in_stack(self, release: Release) -> ReleaseInStack:
         stack, name = key = release.metadata.namespace, release.metadata.name
-        if key not in self._followers:
+        if key not in self._in_stacks:
             subject, uid = self._subject, self._subject.metadata.uid
             promotions = self._context.store.by_index(Promotion, Index.PROMOTIONS_OF_RELEASE, stack, name)
             if isinstance(subject, Promotion):
                 promotions = tuple(subject if each.metadata.uid == uid else each for each in promotions)
-            found = follower_of(self._context, release, self.environments(stack), promotions)
+            found = release_in_stack(self._context, release, self.environments(stack), promotions)
             if isinstance(subject, ChangeRequest) and subject.spec.releases is None:
                 found = replace(found, changes=tuple(subject if c.metadata.uid == uid else c for c in found.changes))
-            self._followers[key] = found
-        return self._followers[key]
+            self._in_stacks[key] = found
+        return self._in_stacks[key]
 
     def activity(self, change: ChangeRequest) -> Iterator[PartialInput]:
         store, meta, activity = self._context.store, change.metadata, change.spec.activity
         for name in change.spec.environments:
-            s = build_snapshot(self._context, Request.under(change, meta.name, name))
+            s = build_gate_input(self._context, Request.under(change, meta.name, name))
             s = with_observed(s, rights=AssumedRights(persons=s.observed.rights.persons))
-            yield from activity_snapshots(change, activity, s, store.applications(meta.namespace)) if activity else ()
+            yield from activity_inputs(change, activity, s, store.applications(meta.namespace)) if activity else ()
 
     def planned(self, release: Release, environment: str, action: Action = Action.DEPLOY) -> GateInput | None:
         context, meta = self._context, release.metadata
         request = Request(
             stack=meta.namespace, release=meta.name, environment=environment, action=action, previewed_at=context.now()
         )
-        s = build_snapshot(context, request, release)
+        s = build_gate_input(context, request, release)
         if not is_complete(s):
             return None
         targets = (

@@ -24,7 +24,7 @@ from lockflight.api.environment import Environment
 from lockflight.api.environment_rules import Trust
 from lockflight.api.release import Obstacle, Release
 from lockflight.policy.gates import applies
-from lockflight.policy.gates.in_advance.obstacles import provenance_obstacles, snapshot_ahead
+from lockflight.policy.gates.in_advance.obstacles import input_ahead, provenance_obstacles
 from lockflight.policy.plans.model import Plan
 from lockflight.policy.promotions.gate_input import (
     EffectiveEnvironment,
@@ -35,7 +35,7 @@ from lockflight.policy.promotions.gate_input import (
     with_observed,
 )
 from lockflight.policy.supply_chain.artifacts import facts
-from lockflight.policy.supply_chain.artifacts.listing import reference_of, snapshot_artifacts
+from lockflight.policy.supply_chain.artifacts.listing import planned_artifacts, reference_of
 from lockflight.policy.supply_chain.artifacts.rules import artifact_rules
 from lockflight.policy.supply_chain.provenance import checked_artifacts, judge_artifacts
 from lockflight.policy.supply_chain.reviews.origin import claimed_commit
@@ -81,7 +81,7 @@ class _Order:
 async def with_artifact_facts(
     deps: Deps, s: PartialInput, artifacts: Sequence[Artifact] | None = None, *, may_ask: bool = True
 ) -> PartialInput:
-    """Start to look up what is missing for the artifacts of the plan; returns the snapshot with what is known by then.
+    """Start to look up what is missing for the artifacts of the plan; returns the input with what is known by then.
 
     It waits only for a moment. Without ``may_ask``, as right before a start, nothing is looked up.
     """
@@ -92,7 +92,7 @@ async def with_artifact_facts(
     if not has_rules or not applies(reasons.PROVENANCE, s.request.action, s.effective.spec.tier):
         return s
     order, asker, now = _order(s), _asker(s), deps.clock.now()
-    open_lookups = _open_lookups(deps, s, order, snapshot_artifacts(s) if artifacts is None else artifacts)
+    open_lookups = _open_lookups(deps, s, order, planned_artifacts(s) if artifacts is None else artifacts)
     due = [each for each in open_lookups if may_ask and deps.lookups.is_due(each, asker, now)]
     if due:
         await asyncio.wait({deps.lookups.start(due, _look_up(deps, order, due, asker))}, timeout=LONG_SECONDS)
@@ -112,7 +112,7 @@ async def look_up_ahead(
     deps: Deps, release: Release, environment: Environment, effective: EffectiveEnvironment, plan: Plan
 ) -> tuple[Obstacle, ...]:
     """Like ``with_artifact_facts``, before there is a promotion. Returns what no further signature would resolve."""
-    s = await with_artifact_facts(deps, _snapshot_ahead(deps, release, environment, effective, plan))
+    s = await with_artifact_facts(deps, _input_ahead(deps, release, environment, effective, plan))
     return provenance_obstacles(s, deps.clock.now())
 
 
@@ -120,14 +120,14 @@ def checked_ahead(
     deps: Deps, release: Release, environment: Environment, effective: EffectiveEnvironment, plan: Plan
 ) -> tuple[CheckedArtifact, ...]:
     """What a deployment of the plan would rely on now, as far as the signatures were read."""
-    s = _snapshot_ahead(deps, _with_latest_facts(deps, release), environment, effective, plan)
+    s = _input_ahead(deps, _with_latest_facts(deps, release), environment, effective, plan)
     return checked_artifacts(s, deps.clock.now())
 
 
-def _snapshot_ahead(
+def _input_ahead(
     deps: Deps, release: Release, environment: Environment, effective: EffectiveEnvironment, plan: Plan
 ) -> PartialInput:
-    s, stack = snapshot_ahead(release, environment, effective, plan), release.metadata.namespace
+    s, stack = input_ahead(release, environment, effective, plan), release.metadata.namespace
     if not artifact_rules(effective):
         return s
     siblings = deps.store.siblings(stack, release.spec.application)

@@ -477,7 +477,7 @@ class Case:
     def _upstream(self) -> Iterator[Obstacle]:
         earlier = PATH[: PATH.index(self.environment)]
         for environment in earlier:
-            state = self.passage(environment)
+            state = self.deployment_record(environment)
             is_skipped = environment == INTEGRATION and self.is_hotfix and self.release.spec.get("type") == "Hotfix"
             is_owed = self.is_emergency and (environment == UAT or state == "not signed off")
             # An approved emergency may skip the sign-offs on its whole way.
@@ -505,7 +505,7 @@ class Case:
                 if is_same_build and (self.is_strict or is_certain) and self.reading.is_rejected(each):
                     yield Obstacle(30, "a rejection that stands", f"it was rejected in {each.name}")
 
-    def passage(self, environment: str) -> str:
+    def deployment_record(self, environment: str) -> str:
         """What is wrong with its way through that environment; empty if it has passed."""
         started = self.facts.target(self.release, environment).started
         own = [each for each in started if each.release is self.release and not each.is_removal]
@@ -693,7 +693,7 @@ class Case:
         return self.facts.calendar.not_missed(self.release.train, earliest)
 
     def _has_passed_here(self) -> bool:
-        return self.target.started[-1].phase == "Succeeded" and (self.is_production or not self.passage(UAT))
+        return self.target.started[-1].phase == "Succeeded" and (self.is_production or not self.deployment_record(UAT))
 
     def _freezes(self) -> Iterator[Obstacle]:
         for name, freeze in self.facts.freezes.items():

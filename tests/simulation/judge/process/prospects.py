@@ -168,7 +168,7 @@ class _Way:
             end = self._soaked_at()
             if end is None or end > self.now + _SLACK:
                 return True
-        return bool(self._case(PRODUCTION).passage(environment))
+        return bool(self._case(PRODUCTION).deployment_record(environment))
 
     def routes(self) -> set[str]:
         """Those that it may take. Without an open change, people may ask for the same route again, or for none."""
@@ -317,7 +317,7 @@ class _Way:
     def _end_of_soak(self, entry: datetime, *, is_patient: bool) -> datetime:
         """``entry`` is when the calendar lets it into UAT."""
         # After a withdrawn sign-off, it is deployed there again, which ends a soak that is not over.
-        is_repeated = is_patient and self._case(PRODUCTION).passage(UAT) == "withdrawn"
+        is_repeated = is_patient and self._case(PRODUCTION).deployment_record(UAT) == "withdrawn"
         if (end := self._soaked_at()) is not None and not (is_repeated and end > self.now - _SLACK):
             return end
         there = self.facts.target(self.release, UAT).runs

@@ -7,7 +7,17 @@ from lockflight.api.promotion import Phase, SignOff
 from lockflight.insight.calendar.train import Standing
 from lockflight.operations.calendar.train.listing import Listing, Outcome, carry_out
 from lockflight.operations.common.errors import NotFoundError, UnreachableError
-from tests.unit.policy.builders import NOW, PLAN_DIGEST, approval, digest, environment, hours, passage, reviewed, use
+from tests.unit.policy.builders import (
+    NOW,
+    PLAN_DIGEST,
+    approval,
+    deployment_record,
+    digest,
+    environment,
+    hours,
+    reviewed,
+    use,
+)
 
 from .trains import API, LEDGER, WEB, Scene, aboard, build, cases, changed, edited, promoted, raising, setback
 
@@ -58,9 +68,12 @@ def test_a_release_that_is_off_the_train_takes_no_step(step, standing):
             f"it has ended as {phase}": ([ended(phase)], "to discuss")
             for phase in (Phase.ABORTED, Phase.REJECTED, Phase.FAILED, Phase.ROLLED_BACK, Phase.EXPIRED)
         },
-        "only the release remembers": ([aboard(build(passed=[passage("uat", API)]))], "done"),
-        "it was not signed off": ([aboard(build(passed=[passage("uat", API, signed_off_at=None)]))], "chosen"),
-        "it has passed another one": ([aboard(build(passed=[passage("qa", API)]))], "chosen"),
+        "only the release remembers": ([aboard(build(passed=[deployment_record("uat", API)]))], "done"),
+        "it was not signed off": (
+            [aboard(build(passed=[deployment_record("uat", API, signed_off_at=None)]))],
+            "chosen",
+        ),
+        "it has passed another one": ([aboard(build(passed=[deployment_record("qa", API)]))], "chosen"),
         "it is on hold": ([aboard(build(held="Slow"))], "to discuss"),
         "the service has left there": ([removed_from(environment("uat", "UAT"))], "not possible"),
         "the service has left production": ([GONE], "not possible"),
@@ -185,7 +198,7 @@ def deployed(release=API, ago=1, to="production", change=None, phase=Phase.SUCCE
 
 def ran(name, ago):
     at = NOW - hours(ago)
-    return build(name, passed=[passage("production", name, deployed_at=at, verified_at=at, running_since=at)])
+    return build(name, passed=[deployment_record("production", name, deployed_at=at, verified_at=at, running_since=at)])
 
 
 def live(*others, standing=Standing.LIVE, phase=ChangePhase.REVIEW, **passenger):

@@ -30,8 +30,8 @@ from tests.unit.policy.builders import (
     STACK,
     approval,
     change,
+    deployment_record,
     digest,
-    passage,
     promotion,
     release,
     use,
@@ -89,11 +89,11 @@ def test_an_adverse_event_excludes_standard_changes_unless_it_is_routine_or_thei
 @pytest.mark.parametrize(
     ("proof", "at", "objects"),
     [
-        (passage("production", deployed_at=ago(4), signed_off_at=None), ago(5), False),
-        (passage("production", deployed_at=ago(5), verified_at=NOW), ago(5), True),
-        (passage("production", deployed_at=ago(4), verified_at=None), ago(5), True),
-        (passage("uat", deployed_at=ago(4)), ago(5), True),
-        (passage("production"), None, True),
+        (deployment_record("production", deployed_at=ago(4), signed_off_at=None), ago(5), False),
+        (deployment_record("production", deployed_at=ago(5), verified_at=NOW), ago(5), True),
+        (deployment_record("production", deployed_at=ago(4), verified_at=None), ago(5), True),
+        (deployment_record("uat", deployed_at=ago(4)), ago(5), True),
+        (deployment_record("production"), None, True),
     ],
 )
 def test_a_verified_deployment_after_an_adverse_event_answers_it(proof, at, objects):
@@ -363,7 +363,9 @@ def test_a_lasting_proof_has_the_times_and_images_on_record_but_no_sign_off(star
         "started_at": ago(2),
         "verified_at": NOW,
     }
-    proof = lasting_record.earlier_passage(RecordedPromotion.model_construct(**facts), FIVE[3], start).as_passage()
+    proof = lasting_record.earlier_deployment_record(
+        RecordedPromotion.model_construct(**facts), FIVE[3], start
+    ).as_deployment_record()
     assert (proof.deployed_at, proof.verified_at, proof.signed_off_at, proof.images) == (ago(2), NOW, None, images)
 
 

@@ -23,9 +23,9 @@ from tests.unit.policy.builders import (
     OTHER_IMAGE,
     change,
     component,
+    deployment_record,
     digest,
     environment,
-    passage,
     planned,
     promotion,
     release,
@@ -63,7 +63,7 @@ def with_images(**images):
     ],
 )
 def test_gate_artifacts_needs_the_images_that_were_tested_named_as_precisely_as_required(image, tested, rules, reason):
-    made = release(passed=(passage("integration", images=tested),))
+    made = release(passed=(deployment_record("integration", images=tested),))
     s = world(environment=with_images(**rules), release=made, plan=planned(images=[image]))
     assert judge(reasons.ARTIFACTS, s).reason == reason
 
@@ -71,14 +71,14 @@ def test_gate_artifacts_needs_the_images_that_were_tested_named_as_precisely_as_
 @pytest.mark.parametrize(("require", "reason"), [("Digest", reasons.IMAGE_NOT_RESOLVED), ("Versioned", reasons.PASSED)])
 def test_gate_artifacts_waits_for_a_digest_only_if_it_needs_one(require, reason):
     plan = replace(planned(images=[TAGGED]), unresolved_images={TAGGED: "no answer"})
-    made = release(passed=(passage("integration", images=(TAGGED,)),))
+    made = release(passed=(deployment_record("integration", images=(TAGGED,)),))
     assert (
         judge(reasons.ARTIFACTS, world(environment=with_images(require=require), release=made, plan=plan)).reason
         == reason
     )
 
 
-RAN_HERE = release(passed=(passage("production", images=(OTHER_IMAGE,)),))
+RAN_HERE = release(passed=(deployment_record("production", images=(OTHER_IMAGE,)),))
 OWN_REVISION = (revision(1, "2.4.0", status=HelmStatus.SUPERSEDED), revision(2, "2.5.0"))
 
 
@@ -108,9 +108,9 @@ def test_gate_artifacts_lets_a_rollback_bring_only_what_was_verified_here(image,
     ],
 )
 def test_gate_artifacts_lets_a_config_release_have_only_the_images_of_its_base(kind, base_proof, rules, reason):
-    tested = (passage("integration", "payments-2.3.1+cfg.1", images=(OTHER_IMAGE,)),)
+    tested = (deployment_record("integration", "payments-2.3.1+cfg.1", images=(OTHER_IMAGE,)),)
     made = release("2.3.1+cfg.1", type=kind, basedOn={"name": "payments-2.3.1"}, passed=tested)
-    base = release("2.3.1", passed=(passage("production", "payments-2.3.1", **base_proof),))
+    base = release("2.3.1", passed=(deployment_record("production", "payments-2.3.1", **base_proof),))
     s = world(
         environment=with_images(**rules),
         release=made,
@@ -254,7 +254,7 @@ def test_gate_access_ladder_limits_people_and_the_programs_that_are_not_listed(l
 
 def going_back(to=BEFORE, reversible=True, phase=ChangePhase.IMPLEMENT, **given):
     """A rollback of 2.4.0, whose change has no rollback plan of its own. Before it, 2.3.1 ran, and 2.3.0."""
-    bad = release(passed=(passage("production"),), components=[component(reversible=reversible)])
+    bad = release(passed=(deployment_record("production"),), components=[component(reversible=reversible)])
     old = (revision(number, f"2.3.{number - 1}", status=HelmStatus.SUPERSEDED) for number in (1, 2))
     facts = {
         "release": to,
@@ -267,8 +267,8 @@ def going_back(to=BEFORE, reversible=True, phase=ChangePhase.IMPLEMENT, **given)
     return world(**{**facts, **given})
 
 
-OLDEST = release("2.3.0", passed=(passage("production", "payments-2.3.0", deployed_at=ago(99)),))
-HIGHER = release("2.5.0", passed=(passage("production", "payments-2.5.0"),))
+OLDEST = release("2.3.0", passed=(deployment_record("production", "payments-2.3.0", deployed_at=ago(99)),))
+HIGHER = release("2.5.0", passed=(deployment_record("production", "payments-2.5.0"),))
 
 
 @pytest.mark.parametrize(

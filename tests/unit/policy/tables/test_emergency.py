@@ -34,11 +34,11 @@ from tests.unit.policy.builders import (
     altered,
     approval,
     change,
+    deployment_record,
     emergency,
     environment,
     hours,
     lenient,
-    passage,
     promotion,
     release,
     reviewed,
@@ -402,7 +402,7 @@ def test_only_an_approved_emergency_under_rules_for_it_has_a_bypass(change_contr
     ],
 )
 def test_what_a_bypass_would_skip_is_known_before_the_approval(given, reason, is_skipped, reads_secrets):
-    made, unapproved = release(passed=(passage("system-test"),)), emergency(approvals=())
+    made, unapproved = release(passed=(deployment_record("system-test"),)), emergency(approvals=())
     s = world(**{"environment": RULES, "changes": (unapproved,), "release": made, **given})
     s = altered(s, upstream=s.objects.upstream | {"system-test": effective(environment("system-test", "SystemTest"))})
     assert (skips(s, GATES[reasons.SOAK], waiting(reason, "")), may_read_secrets(s, NOW)) == (is_skipped, reads_secrets)
@@ -416,7 +416,7 @@ def after_bypass(require, proofs, made=None, evaluate=evaluate_all, **terms):
     target = with_spec(
         lenient(**terms), promotes_from=("left", "right"), require=environment(require=require).spec.require
     )
-    fix = release(passed=[passage(name, **given) for name, given in proofs.items()])
+    fix = release(passed=[deployment_record(name, **given) for name, given in proofs.items()])
     verdicts = evaluate(into(target, LEFT, RIGHT, release=fix, changes=(made or emergency(),), upstream=UPSTREAM), NOW)
     order = next(each.verdict for each in verdicts if each.gate == reasons.ORDER)
     return [(each.gate, each.upstream) for each in order.skipped_gates] if order.open else None
@@ -487,7 +487,7 @@ def test_a_bypass_skips_only_the_listed_gates_and_owes_their_images_and_commits(
 
 
 def test_a_bypass_of_sign_offs_does_not_spare_a_hotfix_the_rest_of_its_path():
-    fix = release(type="Hotfix", basedOn={"name": "payments-2.3.1"}, passed=(passage(**UNSIGNED),))
+    fix = release(type="Hotfix", basedOn={"name": "payments-2.3.1"}, passed=(deployment_record(**UNSIGNED),))
     s = world(environment=lenient(bypass=["SignOffs"], orderDownTo=None), release=fix, changes=(emergency(),))
     order = next(each.verdict for each in evaluate_all(s, NOW) if each.gate == reasons.ORDER)
     assert (order.open, may_read_secrets(s, NOW), may_read_secrets(world(), NOW)) == (False, False, True)
@@ -506,7 +506,7 @@ def test_a_test_environment_reads_its_secrets_if_only_a_sign_off_is_missing_that
 ):
     s = into(
         environment("uat", "UAT"),
-        release=release(passed=(passage("system-test", **proof),)),
+        release=release(passed=(deployment_record("system-test", **proof),)),
         changes=(),
         route_changes=(emergency(approvals=()),),
         productions_ahead=(effective(lenient(bypass=bypass)),),

@@ -108,9 +108,11 @@ def test_a_failure_after_a_restore_does_not_hide_the_one_that_was_in_its_place()
     assert len(evidence_failures(attested(word("Failed"), earlier_failures=(lost,)))) == 2
 
 
-@pytest.mark.parametrize(("passages", "started", "count"), [(True, None, 1), (False, NOW, 1), (False, None, 0)])
-def test_replacements_without_a_reason_stay_only_if_a_deployment_rests_on_them(passages, started, count):
-    made = with_status(release(passed=None if passages else ()), evidence=(word(),))
+@pytest.mark.parametrize(
+    ("deployment_records", "started", "count"), [(True, None, 1), (False, NOW, 1), (False, None, 0)]
+)
+def test_replacements_without_a_reason_stay_only_if_a_deployment_rests_on_them(deployment_records, started, count):
+    made = with_status(release(passed=None if deployment_records else ()), evidence=(word(),))
     assert made.status.excused_evidence([promotion(), promotion(started=started)]) == count
 
 

@@ -18,7 +18,18 @@ from lockflight.policy.approvals.coverage import (
 from lockflight.policy.plans.model import HelmStatus
 from lockflight.policy.releases.fixes.undoing import Build
 from lockflight.policy.releases.routes.hotfix import back_merge, back_merged_condition, count_hotfixes, hotfix_approvals
-from tests.unit.policy.builders import FIVE, NOW, altered, calendar, change, passage, release, revision, use, world
+from tests.unit.policy.builders import (
+    FIVE,
+    NOW,
+    altered,
+    calendar,
+    change,
+    deployment_record,
+    release,
+    revision,
+    use,
+    world,
+)
 from tests.unit.policy.tables.cases import SECOND, ago, by_name, judge, with_status
 
 
@@ -29,7 +40,7 @@ def made(version, kind=None, base=None, passed=(), **spec):
 
 
 def in_production(version, at, **given):
-    return (passage("production", f"payments-{version}", deployed_at=ago(at), **given),)
+    return (deployment_record("production", f"payments-{version}", deployed_at=ago(at), **given),)
 
 
 ONE, FIX, TWO, THREE = made("1.0.0"), made("1.0.2", "Hotfix", "1.0.0"), made("2.0.0"), made("3.0.0")
@@ -148,7 +159,7 @@ DUE = BackMerge(since=ago(10), due_by=ago(-14), calendar="payments/four-weekly")
         (fixed(), (), DUE),
         (fixed(signed_off_at=None), (), DUE),
         (fixed(verified_at=None), (), None),
-        (made("1.0.2", "Hotfix", "1.0.0", (passage(),)), (), None),
+        (made("1.0.2", "Hotfix", "1.0.0", (deployment_record(),)), (), None),
         (base(10), (), None),
         (fixed(), (TWO, made("2.0.1", "Hotfix", "1.0.2"), made("1.0.1", includes=["payments-1.0.2"])), DUE),
         (fixed(), (made("4.0.0", includes=["payments-3.0.0"]), MERGED), DUE.with_fields(merged_by="payments-3.0.0")),
@@ -156,7 +167,7 @@ DUE = BackMerge(since=ago(10), due_by=ago(-14), calendar="payments/four-weekly")
         (STOPPED, (base(10),), DUE.with_fields(backed_out=True)),
         (STOPPED, (base(11),), DUE),
         (STOPPED, (base(5, running_since=None),), DUE),
-        (STOPPED, (made("1.0.0", passed=(passage(deployed_at=NOW),)),), DUE),
+        (STOPPED, (made("1.0.0", passed=(deployment_record(deployed_at=NOW),)),), DUE),
         (STOPPED, (made("2.0.0", passed=in_production("2.0.0", 5)),), DUE),
         (with_status(STOPPED, back_merge=DUE.with_fields(backed_out=True)), (), DUE.with_fields(backed_out=True)),
         (with_status(fixed(), back_merge=DUE.with_fields(backed_out=True)), (base(5),), DUE),
@@ -253,8 +264,12 @@ def test_coverage_of_a_bulk_change_is_kept_for_each_stack():
     ],
 )
 def test_a_hotfix_is_rolled_back_only_if_every_production_environment_went_back(second, back_in, backed_out):
-    proofs = (*STOPPED.status.environments, passage("second", deployed_at=ago(8), **second), passage())
-    lower = made("1.0.0", passed=[passage(name, deployed_at=ago(5)) for name in back_in])
+    proofs = (
+        *STOPPED.status.environments,
+        deployment_record("second", deployed_at=ago(8), **second),
+        deployment_record(),
+    )
+    lower = made("1.0.0", passed=[deployment_record(name, deployed_at=ago(5)) for name in back_in])
     found = back_merge(with_status(FIX, environments=proofs), {"production": RULES, "second": None}, by_name(lower))
     assert found == DUE.with_fields(backed_out=backed_out)
 

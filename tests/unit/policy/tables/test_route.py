@@ -25,11 +25,11 @@ from tests.unit.policy.builders import (
     approval,
     calendar,
     change,
+    deployment_record,
     digest,
     emergency,
     environment,
     hours,
-    passage,
     planned,
     promotion,
     release,
@@ -284,11 +284,11 @@ def test_a_back_out_does_not_take_the_route_of_the_change_that_it_undoes():
 
 
 def has_passed(**given):
-    return release(passed=(passage(), passage("production", **given)))
+    return release(passed=(deployment_record(), deployment_record("production", **given)))
 
 
 RUNS = {"release": has_passed(), "revisions": (revision(version="2.4.0"),)}
-HIGHER = release("2.5.0", passed=(passage("production", "payments-2.5.0"),))
+HIGHER = release("2.5.0", passed=(deployment_record("production", "payments-2.5.0"),))
 BEHIND = {
     "release": has_passed(running_since=None),
     "revisions": (revision(version="2.5.0"),),
@@ -359,7 +359,7 @@ def test_gate_order_skips_upstream_tiers_only_for_a_confirmed_hotfix(made, given
 
 
 def test_what_runs_in_production_skips_an_upstream_environment_that_it_has_never_been_in():
-    made = release(passed=(passage("system-test"), passage("production")))
+    made = release(passed=(deployment_record("system-test"), deployment_record("production")))
     s = scene(change(), last=production(soak="999h"), **RUNS | {"release": made})
     s = altered(s, upstream={**s.objects.upstream, "system-test": effective(SYSTEM_TEST)})
     verdicts = [judge(gate, s).reason for gate in (reasons.ORDER, reasons.SOAK, reasons.ARTIFACTS)]
@@ -377,7 +377,7 @@ FROM_FIX_BRANCH = {"source": {"branch": "hotfix/1", "tag": "v2.4.0"}}
         (None, release(), "UAT", True),
         (None, release(**FROM_FIX_BRANCH), "UAT", False),
         (None, release(**FROM_FIX_BRANCH), "SystemTest", True),
-        (None, release(**FROM_FIX_BRANCH, passed=(passage("production"),)), "UAT", True),
+        (None, release(**FROM_FIX_BRANCH, passed=(deployment_record("production"),)), "UAT", True),
         (STANDARD, release(**FROM_FIX_BRANCH), "UAT", False),
         (approved(STANDARD), release(**FROM_FIX_BRANCH), "UAT", True),
     ],
@@ -479,7 +479,7 @@ def test_gate_requires_tests_the_older_line_beside_applications_that_are_ahead(m
 
 
 def test_gate_order_asks_what_runs_in_production_for_the_upstream_environments_that_are_left():
-    s = scene(change(), **RUNS | {"release": release(passed=(passage("production"),))})
+    s = scene(change(), **RUNS | {"release": release(passed=(deployment_record("production"),))})
     s = altered(
         s, upstream={**s.objects.upstream, "system-test": replace(effective(SYSTEM_TEST), promotes_from=("gone",))}
     )
@@ -487,7 +487,7 @@ def test_gate_order_asks_what_runs_in_production_for_the_upstream_environments_t
 
 
 def test_gate_order_does_not_let_a_test_environment_skip_anything_for_what_it_runs():
-    made = release(passed=(passage(),))
+    made = release(passed=(deployment_record(),))
     s = scene(at=UAT, release=made, revisions=RUNS["revisions"])
     assert (route_of(s, NOW).runs_here, judge(reasons.ORDER, s).reason) == (True, reasons.UPSTREAM_NOT_PASSED)
     assert not upstream_path(s, NOW).is_proven_here
@@ -628,7 +628,10 @@ def test_gate_order_needs_all_that_is_left_of_a_path_and_never_skips_tier_local(
 
 def test_an_environment_before_two_skipped_ones_is_required_once():
     left, right = (environment(name, "UAT", promotesFrom=["system-test"]) for name in ("left", "right"))
-    last, made = production(promotesFrom=["left", "right"]), release(passed=map(passage, ("system-test", "production")))
+    last, made = (
+        production(promotesFrom=["left", "right"]),
+        release(passed=map(deployment_record, ("system-test", "production"))),
+    )
     upstream = {each.metadata.name: effective(each) for each in (left, right, SYSTEM_TEST)}
     path = upstream_path(scene(change(), last=last, upstream=upstream, **RUNS | {"release": made}), NOW)
     assert (path.names, path.skipped) == (("system-test",), ("left", "right"))
@@ -636,7 +639,7 @@ def test_an_environment_before_two_skipped_ones_is_required_once():
 
 def test_a_hotfix_that_skips_an_environment_still_soaks_in_the_one_before_it():
     rules = calendar(hotfix={"tiers": ["Integration", "UAT", "Production"], "approvals": [{"role": "cab"}]})
-    fix = release(type="Hotfix", passed=(passage("integration", running_since=ago(4)),), **OF_RUNNING)
+    fix = release(type="Hotfix", passed=(deployment_record("integration", running_since=ago(4)),), **OF_RUNNING)
     s = scene(HOTFIX, environment("uat", "UAT", soak="10h"), rules=rules, release=fix)
     assert upstream_path(s, NOW).skipped == ("system-test",)
     verdict = judge(reasons.SOAK, s)
@@ -644,16 +647,16 @@ def test_a_hotfix_that_skips_an_environment_still_soaks_in_the_one_before_it():
 
 
 def test_gate_order_does_not_ask_a_hotfix_that_runs_for_its_whole_path_again():
-    fix = release(type="Hotfix", passed=(passage(), passage("production")), **OF_RUNNING)
+    fix = release(type="Hotfix", passed=(deployment_record(), deployment_record("production")), **OF_RUNNING)
     assert judge(reasons.ORDER, scene(change(), **RUNS | {"release": fix})).open
 
 
 @pytest.mark.parametrize(
     ("upstream", "reason"),
-    [((passage(images=(OTHER_IMAGE,)),), reasons.PASSED), ((), reasons.IMAGE_NOT_TESTED_UPSTREAM)],
+    [((deployment_record(images=(OTHER_IMAGE,)),), reasons.PASSED), ((), reasons.IMAGE_NOT_TESTED_UPSTREAM)],
 )
 def test_a_release_that_runs_in_production_gets_another_image_only_if_that_was_tested_upstream(upstream, reason):
-    running = release(passed=(*upstream, passage("production")))
+    running = release(passed=(*upstream, deployment_record("production")))
     s = scene(change(), **RUNS | {"release": running, "plan": planned(images=[OTHER_IMAGE])})
     assert route_of(s, NOW, for_gates=True).runs_here
     assert judge(reasons.ARTIFACTS, s).reason == reason

@@ -6,7 +6,7 @@ from lockflight.api import reasons
 from lockflight.api.analysis import Analysis, AnalysisState
 from lockflight.policy.promotions.analysis.soak import soak_checks
 from lockflight.policy.promotions.gate_input import Assumption
-from tests.unit.policy.builders import NOW, digest, environment, hours, passage, promotion, release
+from tests.unit.policy.builders import NOW, deployment_record, digest, environment, hours, promotion, release
 from tests.unit.policy.tables.cases import SECOND, ago, into, judge, with_status
 
 ERRORS = {"name": "errors", "server": "main", "query": "errors", "threshold": {"max": 1}, "interval": "1h"}
@@ -24,13 +24,13 @@ def soak(target, *proofs, promotions=(), others=(), **given):
 @pytest.mark.parametrize(
     ("proof", "expected"),
     [
-        (passage(running_since=ago(10)), (reasons.PASSED, None)),
-        (passage(running_since=ago(10) + SECOND), (reasons.SOAKING, NOW + SECOND)),
-        (passage(running_since=ago(1), longest_soak="10h"), (reasons.PASSED, None)),
-        (passage(running_since=ago(1), longest_soak="9h"), (reasons.SOAKING, NOW + hours(9))),
-        (passage(**STOPPED, longest_soak="10h"), (reasons.PASSED, None)),
-        (passage(**STOPPED, longest_soak="9h"), (reasons.NOT_RUNNING_UPSTREAM, None)),
-        (passage(signed_off_at=None), (reasons.NOT_RUNNING_UPSTREAM, None)),
+        (deployment_record(running_since=ago(10)), (reasons.PASSED, None)),
+        (deployment_record(running_since=ago(10) + SECOND), (reasons.SOAKING, NOW + SECOND)),
+        (deployment_record(running_since=ago(1), longest_soak="10h"), (reasons.PASSED, None)),
+        (deployment_record(running_since=ago(1), longest_soak="9h"), (reasons.SOAKING, NOW + hours(9))),
+        (deployment_record(**STOPPED, longest_soak="10h"), (reasons.PASSED, None)),
+        (deployment_record(**STOPPED, longest_soak="9h"), (reasons.NOT_RUNNING_UPSTREAM, None)),
+        (deployment_record(signed_off_at=None), (reasons.NOT_RUNNING_UPSTREAM, None)),
     ],
 )
 def test_one_uninterrupted_run_has_to_last_the_soak_time(proof, expected):
@@ -78,20 +78,20 @@ RUNNING = measured("Running")
     ],
 )
 def test_the_measurements_of_verified_deployments_of_this_release_decide(promotions, reason):
-    assert soak(MEASURED, passage(), promotions=promotions) == (reason, None)
+    assert soak(MEASURED, deployment_record(), promotions=promotions) == (reason, None)
 
 
 @pytest.mark.parametrize(
     ("proof", "there", "expected"),
     [
-        (passage(running_since=ago(4)), measured("Passed"), (reasons.SOAKING, NOW + hours(6))),
-        (passage(running_since=ago(4)), RUNNING, (reasons.SOAKING, NOW + hours(6))),
-        (passage(running_since=ago(4), longest_soak="10h"), RUNNING, (reasons.SOAKING, NOW + hours(6))),
-        (passage(), measured("Running", healthy=8, next_at=NOW), (reasons.SOAKING, NOW + hours(1))),
-        (passage(), measured("Running", healthy=9, next_at=NOW), (reasons.SOAK_NOT_MEASURED, None)),
-        (passage(running_since=ago(47)), measured("Running", next_at=NOW), (reasons.SOAK_NOT_MEASURED, None)),
-        (passage(**STOPPED, longest_soak="10h"), RUNNING, (reasons.NOT_RUNNING_UPSTREAM, None)),
-        (passage(signed_off_at=None), measured("Passed"), (reasons.NOT_RUNNING_UPSTREAM, None)),
+        (deployment_record(running_since=ago(4)), measured("Passed"), (reasons.SOAKING, NOW + hours(6))),
+        (deployment_record(running_since=ago(4)), RUNNING, (reasons.SOAKING, NOW + hours(6))),
+        (deployment_record(running_since=ago(4), longest_soak="10h"), RUNNING, (reasons.SOAKING, NOW + hours(6))),
+        (deployment_record(), measured("Running", healthy=8, next_at=NOW), (reasons.SOAKING, NOW + hours(1))),
+        (deployment_record(), measured("Running", healthy=9, next_at=NOW), (reasons.SOAK_NOT_MEASURED, None)),
+        (deployment_record(running_since=ago(47)), measured("Running", next_at=NOW), (reasons.SOAK_NOT_MEASURED, None)),
+        (deployment_record(**STOPPED, longest_soak="10h"), RUNNING, (reasons.NOT_RUNNING_UPSTREAM, None)),
+        (deployment_record(signed_off_at=None), measured("Passed"), (reasons.NOT_RUNNING_UPSTREAM, None)),
     ],
 )
 def test_the_soak_lasts_until_both_its_time_and_its_measurements_are_complete(proof, there, expected):
@@ -99,7 +99,9 @@ def test_the_soak_lasts_until_both_its_time_and_its_measurements_are_complete(pr
 
 
 def test_only_a_forecast_assumes_that_missing_measurements_are_healthy():
-    assert soak(MEASURED, passage(), promotions=(RUNNING,), assumed=Assumption.HEALTHY_SOAK)[0] == reasons.PASSED
+    assert (
+        soak(MEASURED, deployment_record(), promotions=(RUNNING,), assumed=Assumption.HEALTHY_SOAK)[0] == reasons.PASSED
+    )
 
 
 STATES = {
@@ -146,7 +148,7 @@ def test_each_environment_that_stops_the_soak_has_its_step():
 def side_by_side(require, left, right):
     target = environment(soak="10h", soakMetrics=[ERRORS], promotesFrom=["left", "right"], require=require)
     states = {"left": STATES[left], "right": STATES[right]}
-    proofs = [passage(name, **given) for name, (given, _) in states.items()]
+    proofs = [deployment_record(name, **given) for name, (given, _) in states.items()]
     promotions = tuple(measured(state, f"payments-2.4.0-{name}", to=name) for name, (_, state) in states.items())
     return judge(
         reasons.SOAK, into(target, LEFT, RIGHT, release=release(passed=proofs), upstream_promotions=promotions)

@@ -22,11 +22,11 @@ from tests.unit.policy.builders import (
     approval,
     calendar,
     change,
+    deployment_record,
     digest,
     emergency,
     environment,
     hours,
-    passage,
     promotion,
     release,
     use,
@@ -77,7 +77,7 @@ def window(made=None, now=EARLY, **given):
 LATE = {"replaces": {"release": "payments-2.3.9", "train": FIRST.name}}
 VALUES = {"routes": {"enabled": ["Values"]}}
 CONFIG = built("2.3.1+cfg.1", type="Config", basedOn={"name": "payments-2.3.1"})
-LIVE = built(passed=(passage(), passage("production")))
+LIVE = built(passed=(deployment_record(), deployment_record("production")))
 FOR_HOTFIXES = calendar(hotfix={"tiers": ["UAT", "Production"], "approvals": [{"role": "cab"}]})
 HOTFIX = {"release": built(type="Hotfix", basedOn={"name": "payments-2.3.1"})}
 
@@ -116,7 +116,10 @@ HOTFIX = {"release": built(type="Hotfix", basedOn={"name": "payments-2.3.1"})}
         (None, {"environment": target(runs=(running("2.4.0", verified_at=None),), **VALUES)}, True),
         (
             None,
-            {"environment": target(**VALUES), "release": built(passed=(passage("production", withdrawn="no"),))},
+            {
+                "environment": target(**VALUES),
+                "release": built(passed=(deployment_record("production", withdrawn="no"),)),
+            },
             True,
         ),
         (None, {"environment": target(runs=(running("2.3.1"),), **VALUES), "release": CONFIG}, False),
@@ -246,8 +249,8 @@ CANDIDATE = built("2.3.9", passed=())
 WANTED = Replacement(release="payments-2.3.9", train=FIRST.name)
 PLACE = board_late(CALENDAR, WANTED, NOW, release=None)
 FIX = built(at=FIRST.cut_off)
-GONE = built("2.3.9", passed=(passage("production", "payments-2.3.9", running_since=None),))
-AHEAD = release("2.3.10", passed=(passage("production", "payments-2.3.10"),))
+GONE = built("2.3.9", passed=(deployment_record("production", "payments-2.3.9", running_since=None),))
+AHEAD = release("2.3.10", passed=(deployment_record("production", "payments-2.3.10"),))
 
 
 @pytest.mark.parametrize(
@@ -264,7 +267,7 @@ AHEAD = release("2.3.10", passed=(passage("production", "payments-2.3.10"),))
         ((), {"release": on_board(FIX, PLACE)}, None),
         ((), {"release": on_board(FIX, PLACE.with_fields(replaces="other"))}, "lower version"),
         ((CANDIDATE,), {"release": CANDIDATE}, "lower version"),
-        ((built("2.3.9", passed=(passage("production", "payments-2.3.9"),)),), {}, "has reached production"),
+        ((built("2.3.9", passed=(deployment_record("production", "payments-2.3.9"),)),), {}, "has reached production"),
         ((GONE,), {}, None),
         ((GONE, AHEAD), {}, "has reached production"),
         ((built("2.3.9", FIRST.cut_off),), {}, "is not on train"),

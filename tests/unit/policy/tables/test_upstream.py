@@ -15,10 +15,10 @@ from lockflight.policy.history.passed_environments import (
     UpstreamPath,
     check_environment,
     check_whole_path,
-    find_passage,
+    find_deployment_record,
     may_have_withdrawn_results,
     revoked_evidence,
-    updated_passages,
+    updated_deployment_records,
     upstream_is_satisfied,
     upstream_path,
     withdrawn_sign_off,
@@ -31,9 +31,9 @@ from tests.unit.policy.builders import (
     OTHER_IMAGE,
     PLAN_DIGEST,
     altered,
+    deployment_record,
     digest,
     environment,
-    passage,
     promotion,
     release,
     world,
@@ -62,7 +62,7 @@ def sign(by=QUINN, decision="Approved", role="qa", plan=PLAN_DIGEST):
 
 
 def in_uat(name="payments-2.4.0-uat", at=48, phase=Phase.SUCCEEDED, **given):
-    """A promotion that was deployed so many hours ago. By default, it made the proof of ``passage``."""
+    """A promotion that was deployed so many hours ago. By default, it made the proof of ``deployment_record``."""
     times = {"started": ago(at), "deployed": ago(at), "verified": ago(at), "finished": ago(at)}
     return promotion(name, **{"to": "uat", "phase": phase, "sign_offs": (sign(),), **times, **given})
 
@@ -135,7 +135,7 @@ def test_evidence_is_revoked_by_a_failure_or_when_all_who_gave_it_withdraw(words
 
 @pytest.mark.parametrize(("given", "may"), [({}, False), ({"withdrawn": "no"}, True), ({"unhealthy": "no"}, True)])
 def test_the_quick_check_finds_withdrawals_in_any_proof(given, may):
-    made = release(passed=(passage("integration"), passage(**given)))
+    made = release(passed=(deployment_record("integration"), deployment_record(**given)))
     assert may_have_withdrawn_results(with_status(made, evidence=(word("Passed"),))) is may
 
 
@@ -144,7 +144,7 @@ def test_the_quick_check_finds_withdrawals_in_any_proof(given, may):
     [{"name": "integration", "environment_uid": "uid-uat"}, {"digest": digest("x")}, {"environment_uid": "old"}],
 )
 def test_a_proof_is_about_this_digest_and_this_very_environment(given):
-    assert find_passage(world(release=release(passed=(passage(**given),))), "uat") is None
+    assert find_deployment_record(world(release=release(passed=(deployment_record(**given),))), "uat") is None
 
 
 def checked(*proofs, promotions=(), environments=(UAT,), **given):
@@ -163,22 +163,30 @@ FAILED_WATCH = with_status(in_uat(), watch=watch())
     ("proofs", "given", "reason"),
     [
         ((), {}, reasons.PASSED),
-        ((passage("integration"),), {}, reasons.UPSTREAM_NOT_PASSED),
-        ((passage(signed_off_at=None),), {}, reasons.UPSTREAM_NOT_PASSED),
-        ((passage(signed_off_at=None),), OWED, reasons.PASSED),
-        ((passage(verified_at=None),), OWED, reasons.UPSTREAM_NOT_PASSED),
-        ((passage(withdrawn="no"),), {}, reasons.UPSTREAM_RESULT_WITHDRAWN),
-        ((passage(withdrawn="no"),), OWED, reasons.UPSTREAM_RESULT_WITHDRAWN),
-        ((passage(unhealthy="errors"),), OWED, reasons.UNHEALTHY_UPSTREAM),
-        ((passage(), passage("integration")), WHOLE_PATH, reasons.PASSED),
-        ((passage(), passage("integration", unhealthy="errors")), WHOLE_PATH, reasons.UPSTREAM_RESULT_WITHDRAWN),
-        ((passage(), passage("integration", withdrawn="no")), WHOLE_PATH, reasons.UPSTREAM_RESULT_WITHDRAWN),
+        ((deployment_record("integration"),), {}, reasons.UPSTREAM_NOT_PASSED),
+        ((deployment_record(signed_off_at=None),), {}, reasons.UPSTREAM_NOT_PASSED),
+        ((deployment_record(signed_off_at=None),), OWED, reasons.PASSED),
+        ((deployment_record(verified_at=None),), OWED, reasons.UPSTREAM_NOT_PASSED),
+        ((deployment_record(withdrawn="no"),), {}, reasons.UPSTREAM_RESULT_WITHDRAWN),
+        ((deployment_record(withdrawn="no"),), OWED, reasons.UPSTREAM_RESULT_WITHDRAWN),
+        ((deployment_record(unhealthy="errors"),), OWED, reasons.UNHEALTHY_UPSTREAM),
+        ((deployment_record(), deployment_record("integration")), WHOLE_PATH, reasons.PASSED),
+        (
+            (deployment_record(), deployment_record("integration", unhealthy="errors")),
+            WHOLE_PATH,
+            reasons.UPSTREAM_RESULT_WITHDRAWN,
+        ),
+        (
+            (deployment_record(), deployment_record("integration", withdrawn="no")),
+            WHOLE_PATH,
+            reasons.UPSTREAM_RESULT_WITHDRAWN,
+        ),
         ((), {"upstream": {}}, reasons.UPSTREAM_MISSING),
         ((), {"upstream": {"uat": effective(FIVE[0])}}, reasons.UPSTREAM_IS_LOCAL),
         ((), RETIRED, reasons.PASSED),
-        ((passage("integration"),), RETIRED, reasons.UPSTREAM_RETIRED),
-        ((passage(verified_at=None),), RETIRED, reasons.UPSTREAM_RETIRED),
-        ((passage(signed_off_at=None),), RETIRED, reasons.UPSTREAM_NOT_PASSED),
+        ((deployment_record("integration"),), RETIRED, reasons.UPSTREAM_RETIRED),
+        ((deployment_record(verified_at=None),), RETIRED, reasons.UPSTREAM_RETIRED),
+        ((deployment_record(signed_off_at=None),), RETIRED, reasons.UPSTREAM_NOT_PASSED),
     ],
 )
 def test_an_environment_is_passed_when_verified_signed_off_and_healthy(proofs, given, reason):
@@ -210,7 +218,7 @@ def test_the_promotion_behind_a_proof_counts_before_the_proof_shows_it(there, gi
 
 def test_a_withdrawal_is_looked_up_in_the_promotion_that_was_signed_off():
     there = in_uat(sign_offs=WITHDRAWN, finished=ago(7))
-    assert checked(passage(signed_off_at=ago(7)), promotions=(there,)) == reasons.UPSTREAM_RESULT_WITHDRAWN
+    assert checked(deployment_record(signed_off_at=ago(7)), promotions=(there,)) == reasons.UPSTREAM_RESULT_WITHDRAWN
 
 
 LEFT, RIGHT = (environment(name, "UAT", promotesFrom=["integration"]) for name in ("left", "right"))
@@ -234,7 +242,7 @@ def test_gate_order_needs_all_or_any_and_denies_when_no_way_is_left(require, pas
         environment(promotesFrom=["left", "right"], require=require),
         LEFT,
         RIGHT,
-        release=release(passed=[passage(name) for name in (*passed, *rejected)]),
+        release=release(passed=[deployment_record(name) for name in (*passed, *rejected)]),
         upstream_promotions=tuple(in_uat(f"payments-2.4.0-{name}", phase=Phase.REJECTED) for name in rejected),
     )
     verdict = judge(reasons.ORDER, s)
@@ -248,9 +256,9 @@ def test_gate_order_needs_all_or_any_and_denies_when_no_way_is_left(require, pas
 @pytest.mark.parametrize(
     ("proof", "is_open"),
     [
-        (passage("production", signed_off_at=None), True),
-        (passage("production", verified_at=None), False),
-        (passage(), False),
+        (deployment_record("production", signed_off_at=None), True),
+        (deployment_record("production", verified_at=None), False),
+        (deployment_record(), False),
     ],
 )
 def test_gate_order_lets_a_rollback_go_to_what_was_verified_here(proof, is_open):
@@ -273,13 +281,13 @@ def test_gate_order_lets_a_rollback_go_to_what_was_verified_here(proof, is_open)
 )
 def test_the_whole_path_skips_exempt_tiers_but_never_the_last_environment(require, passed, exempt, is_open):
     last = environment("last", "UAT", promotesFrom=["left", "right"], require=require)
-    made = release(passed=[passage(name) for name in passed], type="Hotfix")
+    made = release(passed=[deployment_record(name) for name in passed], type="Hotfix")
     s = into(environment(promotesFrom=["last"]), last, LEFT, RIGHT, release=made)
     assert check_whole_path(s, "last", exempt).open is is_open
 
 
 def test_the_whole_path_ends_at_a_cycle_and_is_closed_at_a_missing_environment():
-    s = world(release=release(passed=[passage(), passage("system-test")]))
+    s = world(release=release(passed=[deployment_record(), deployment_record("system-test")]))
     uat = s.objects.upstream["uat"]
     circle = {"uat": uat, "system-test": replace(uat, name="system-test", promotes_from=("uat",))}
     assert check_whole_path(altered(s, upstream=circle), "uat", exempt=()).open
@@ -292,7 +300,9 @@ OLD_UAT = with_metadata(UAT, creation_timestamp=ago(100))
 def proof(*promotions, before=None, there=OLD_UAT):
     """The proof for UAT after these promotions."""
     environments = {"uat": there} if there else {}
-    rows = updated_passages([before] if before else [], release(), promotions, environments, NOW, {"uat": needs(qa=1)})
+    rows = updated_deployment_records(
+        [before] if before else [], release(), promotions, environments, NOW, {"uat": needs(qa=1)}
+    )
     return rows[0] if rows else None
 
 
@@ -306,17 +316,17 @@ def again(phase=Phase.SUCCEEDED, **given):
     ("later", "before", "times", "image", "by"),
     [
         (again(), None, (8, 7, 6), OTHER_IMAGE, "again"),
-        (again(), passage(withdrawn="no"), (8, 7, 6), OTHER_IMAGE, "again"),
+        (again(), deployment_record(withdrawn="no"), (8, 7, 6), OTHER_IMAGE, "again"),
         (again(Phase.AWAITING_SIGN_OFF), None, (8, 7, None), OTHER_IMAGE, "again"),
-        (again(Phase.AWAITING_SIGN_OFF), passage(), (8, 7, 48), IMAGE, "again"),
-        (again(Phase.AWAITING_SIGN_OFF), passage(signed_off_at=None), (8, 7, None), OTHER_IMAGE, "again"),
-        (again(Phase.REJECTED), passage(), (8, 7, None), OTHER_IMAGE, "again"),
-        (again(action="Rollback"), passage(), (8, 7, 48), IMAGE, "2.4.0-uat"),
-        (again(Phase.FAILED, verified=None), passage(), (48, 48, 48), IMAGE, "2.4.0-uat"),
+        (again(Phase.AWAITING_SIGN_OFF), deployment_record(), (8, 7, 48), IMAGE, "again"),
+        (again(Phase.AWAITING_SIGN_OFF), deployment_record(signed_off_at=None), (8, 7, None), OTHER_IMAGE, "again"),
+        (again(Phase.REJECTED), deployment_record(), (8, 7, None), OTHER_IMAGE, "again"),
+        (again(action="Rollback"), deployment_record(), (8, 7, 48), IMAGE, "2.4.0-uat"),
+        (again(Phase.FAILED, verified=None), deployment_record(), (48, 48, 48), IMAGE, "2.4.0-uat"),
         (again(Phase.FAILED, verified=None), None, (8, None, None), None, "again"),
-        (again(), passage(deployed_at=ago(1)), (1, 48, 48), IMAGE, "2.4.0-uat"),
-        (again(), passage(deployed_at=ago(8)), (8, 7, 6), OTHER_IMAGE, "again"),
-        (again(), passage(deployed_at=ago(1), promotion_uid="uid-again"), (8, 7, 6), OTHER_IMAGE, "again"),
+        (again(), deployment_record(deployed_at=ago(1)), (1, 48, 48), IMAGE, "2.4.0-uat"),
+        (again(), deployment_record(deployed_at=ago(8)), (8, 7, 6), OTHER_IMAGE, "again"),
+        (again(), deployment_record(deployed_at=ago(1), promotion_uid="uid-again"), (8, 7, 6), OTHER_IMAGE, "again"),
     ],
 )
 def test_a_proof_has_the_times_and_images_of_its_latest_deployment(later, before, times, image, by):
@@ -344,11 +354,13 @@ def test_only_a_deployment_of_this_digest_to_this_environment_makes_a_proof(give
 
 
 def test_a_proof_goes_with_its_digest_or_a_new_environment_of_its_name():
-    assert proof(before=passage(digest=digest("other"))) is None
-    assert proof(before=passage(environment_uid="old")) is None
-    assert proof(again(), before=passage(), there=None).deployed_at == ago(8)
+    assert proof(before=deployment_record(digest=digest("other"))) is None
+    assert proof(before=deployment_record(environment_uid="old")) is None
+    assert proof(again(), before=deployment_record(), there=None).deployed_at == ago(8)
     unresolved = with_status(release(), digest=None)
-    assert updated_passages([passage()], unresolved, (), {"uat": UAT}, NOW) == (passage(),)
+    assert updated_deployment_records([deployment_record()], unresolved, (), {"uat": UAT}, NOW) == (
+        deployment_record(),
+    )
 
 
 @pytest.mark.parametrize(
@@ -362,7 +374,7 @@ def test_a_proof_goes_with_its_digest_or_a_new_environment_of_its_name():
     ],
 )
 def test_a_proof_shows_the_withdrawal_of_its_own_sign_off(there, is_withdrawn):
-    assert bool(proof(there, before=passage()).withdrawn) is is_withdrawn
+    assert bool(proof(there, before=deployment_record()).withdrawn) is is_withdrawn
 
 
 @pytest.mark.parametrize(
@@ -376,18 +388,20 @@ def test_a_proof_shows_the_withdrawal_of_its_own_sign_off(there, is_withdrawn):
     ],
 )
 def test_only_a_healthy_deployment_clears_a_failed_watch_period(watched, unhealthy):
-    assert proof(with_status(again(), watch=watched), before=passage(unhealthy="before")).unhealthy == unhealthy
+    assert (
+        proof(with_status(again(), watch=watched), before=deployment_record(unhealthy="before")).unhealthy == unhealthy
+    )
 
 
 @pytest.mark.parametrize(
     ("before", "watched", "times", "unhealthy"),
     [
         (None, watch(), (ago(8), None), "errors"),
-        (passage(), watch(), (ago(8),), "errors"),
-        (passage(deployed_at=ago(8)), watch(), (ago(9), ago(8)), "errors"),
-        (passage(deployed_at=ago(7)), watch(), (ago(8),), None),
-        (passage(), watch(), (None,), None),
-        (passage(), watch("Passed"), (ago(8),), None),
+        (deployment_record(), watch(), (ago(8),), "errors"),
+        (deployment_record(deployed_at=ago(8)), watch(), (ago(9), ago(8)), "errors"),
+        (deployment_record(deployed_at=ago(7)), watch(), (ago(8),), None),
+        (deployment_record(), watch(), (None,), None),
+        (deployment_record(), watch("Passed"), (ago(8),), None),
     ],
 )
 def test_a_watch_period_that_fails_between_clusters_spoils_the_proof(before, watched, times, unhealthy):
@@ -411,7 +425,7 @@ def test_a_proof_keeps_the_proven_commits_and_what_its_route_did():
     facts = ({"commit": "a"}, {"commit": "b", "problem": "unsigned"}, {})
     artifacts = tuple(CheckedArtifact.model_construct(**each) for each in facts)
     assert proof(with_status(again(), artifacts=artifacts)).commits == ("a",)
-    before = passage(displaced="first", warnings=("old",))
+    before = deployment_record(displaced="first", warnings=("old",))
     for given, kept in (({"displaces": "next"}, ("next", ("old",))), ({"warnings": ("new",)}, ("first", ("new",)))):
         row = proof(with_status(again(), route=RouteStatus(kind="Hotfix", message="fix", **given)), before=before)
         assert (row.displaced, row.warnings) == kept
@@ -422,7 +436,7 @@ def test_a_proof_says_since_when_the_release_runs_and_how_long_it_ran():
     assert (proof(first).running_since, proof(first).replaced_at) == (ago(48), None)
     row = proof(first, in_uat("next", 40, release_name="payments-2.5.0"))
     assert (row.running_since, row.replaced_at, row.longest_soak) == (None, ago(40), "8h")
-    assert proof(first, before=passage(longest_soak="20h")).longest_soak == "20h"
+    assert proof(first, before=deployment_record(longest_soak="20h")).longest_soak == "20h"
 
 
 def test_evidence_that_an_upstream_environment_required_counts_there_after_it_was_passed():
@@ -432,4 +446,6 @@ def test_evidence_that_an_upstream_environment_required_counts_there_after_it_wa
 
 
 def test_the_proof_of_a_deleted_environment_is_kept_even_for_another_digest():
-    assert proof(before=passage(digest=digest("other")), there=None) == passage(digest=digest("other"))
+    assert proof(before=deployment_record(digest=digest("other")), there=None) == deployment_record(
+        digest=digest("other")
+    )

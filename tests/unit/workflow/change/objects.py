@@ -33,11 +33,11 @@ from tests.unit.policy.builders import (
     approval,
     change,
     component,
+    deployment_record,
     digest,
     environment,
     hours,
     meta,
-    passage,
     planned,
     release,
     revision,
@@ -199,7 +199,7 @@ def approve_rule(rule, by="alice@example"):
 
 
 FOLLOWS = environment(promotesFrom=[], calendarRef={"name": "four-weekly"})
-HOTFIX = pinned("2.3.2", [passage("production")], type="Hotfix", basedOn={"name": "payments-2.3.1"})
+HOTFIX = pinned("2.3.2", [deployment_record("production")], type="Hotfix", basedOn={"name": "payments-2.3.1"})
 _FIX = Fix(release="payments-2.3.2", version="2.3.2", route="Hotfix", created_at=NOW - hours(3), is_hotfix=True)
 _FIXES = ApplicationFixes(
     application="payments", release=_FIX.release, version="2.3.2", promotion_uid="fix", at=NOW - hours(2), fixes=(_FIX,)

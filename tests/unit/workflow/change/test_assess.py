@@ -24,10 +24,10 @@ from tests.unit.policy.builders import (
     ROOT,
     change,
     component,
+    deployment_record,
     digest,
     environment,
     meta,
-    passage,
     plan_status,
     planned,
     promotion,
@@ -240,7 +240,7 @@ async def test_earlier_failures_raise_the_risk_unless_they_are_those_of_the_chan
 
 @pytest.mark.parametrize(("runs", "is_blocked"), [("2.3.1", True), ("2.5.0", False)])
 async def test_a_deployment_is_told_that_the_cluster_cannot_return_to_what_runs(runs, is_blocked):
-    before = pinned(runs, [passage("production")])
+    before = pinned(runs, [deployment_record("production")])
     deps = holding(running(PRODUCTION, before), before, RELEASE)
     deps.options = replace(deps.options, helm_program=True)
     widget = {"apiVersion": "example.com/v1", "kind": "Widget", "metadata": {"name": "old"}}

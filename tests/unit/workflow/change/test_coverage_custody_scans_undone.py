@@ -7,7 +7,7 @@ from lockflight.api.coverage import Coverage
 from lockflight.api.custody import CustodySummary
 from lockflight.api.fixes import MAX_UNDONE, UndoneFix
 from lockflight.api.promotion import Phase
-from lockflight.api.release import EarlierPassage
+from lockflight.api.release import EarlierDeploymentRecord
 from lockflight.api.scans import Scan, ScanSummary
 from lockflight.api.services import Departure
 from lockflight.policy.changes.bulk import with_all_targets
@@ -19,8 +19,8 @@ from tests.unit.policy.builders import (
     NOW,
     OTHER_IMAGE,
     change,
+    deployment_record,
     environment,
-    passage,
     planned,
     promotion,
     revision,
@@ -174,7 +174,9 @@ def scanned(subject, *images):
 )
 async def test_findings_are_only_compared_with_what_is_known_to_run_everywhere(in_us, is_verified, expected):
     subject = scanned(RELEASE, IMAGE, OTHER_IMAGE)
-    before = scanned(pinned("2.3.1", passed=[passage("production", "payments-2.3.1")] if is_verified else []), IMAGE)
+    before = scanned(
+        pinned("2.3.1", passed=[deployment_record("production", "payments-2.3.1")] if is_verified else []), IMAGE
+    )
     answer = in_clusters(assessment(release=subject), assessment(release=subject, plan=planned(images=[in_us])))
     (summary,) = await scans(change(), answer, subject, before)
     assert (summary.images, summary.compared_down_to is not None, summary.unscanned) == (*expected, 0)
@@ -198,7 +200,9 @@ async def undone(made, *objects):
 
 DONE, BACK = use("uid-1", finished=True), use("uid-back").with_fields(rollback=True)
 NO_FIXES = FIXED.status.fixes[0].with_fields(application="cards", fixes=())
-BEFORE = EarlierPassage(**passage("production").model_dump(include=set(EarlierPassage.model_fields)))
+BEFORE = EarlierDeploymentRecord(
+    **deployment_record("production").model_dump(include=set(EarlierDeploymentRecord.model_fields))
+)
 BROUGHT_BACK = with_status(RELEASE, earlier_passages=(BEFORE,))
 NOW_UNDONE = ["payments-2.3.2"]
 
@@ -249,10 +253,13 @@ async def test_a_change_shows_what_it_would_undo_and_then_what_it_has_undone(use
         pytest.param(activity(), [], None, id="an activity"),
         pytest.param(change(), [running(FIXED, RELEASE)], NOW_UNDONE, id="its own version is no higher one"),
         pytest.param(
-            change(), [NEXT, running(FIXED, NEXT), pinned(passed=[passage("production")])], NOW_UNDONE, id="a return"
+            change(),
+            [NEXT, running(FIXED, NEXT), pinned(passed=[deployment_record("production")])],
+            NOW_UNDONE,
+            id="a return",
         ),
         pytest.param(
-            change(), [NEXT, running(FIXED, NEXT), pinned(passed=[passage()])], None, id="overtaken after UAT"
+            change(), [NEXT, running(FIXED, NEXT), pinned(passed=[deployment_record()])], None, id="overtaken after UAT"
         ),
     ],
 )

@@ -18,11 +18,11 @@ from tests.unit.policy.builders import (
     IMAGE,
     NOW,
     change,
+    deployment_record,
     emergency,
     environment,
     hours,
     lenient,
-    passage,
     promotion,
     reviewed,
     use,
@@ -43,7 +43,7 @@ from tests.unit.workflow.change.objects import (
 from tests.workflow.test_provenance import KEY, entry
 
 USED = {"used_by": [use("uid-1", at=ago(5), finished=True)]}
-TESTED = pinned(passed=[passage("uat")])
+TESTED = pinned(passed=[deployment_record("uat")])
 SOAKS = with_spec(lenient(), soak="72h")
 
 
@@ -83,7 +83,7 @@ async def settled(debts, *objects, made=None):
         pytest.param(debt("Evidence"), [], "Evidence", id="the evidence is there"),
         pytest.param(
             debt("Order", upstream="uat", release="payments-2.3.1"),
-            [pinned("2.3.1", [passage("uat")])],
+            [pinned("2.3.1", [deployment_record("uat")])],
             "passed uat",
             id="the debt is about another release",
         ),
@@ -117,7 +117,7 @@ async def test_an_open_debt_says_how_to_settle_it(owed, objects, step):
 
 
 async def test_the_change_is_looked_at_again_when_its_first_release_has_soaked():
-    longer = pinned("2.3.1", [passage("uat", running_since=ago(60), deployed_at=ago(60))])
+    longer = pinned("2.3.1", [deployment_record("uat", running_since=ago(60), deployed_at=ago(60))])
     debts = debt("Soak"), debt("Soak", release="payments-2.3.1")
     _, found, _, next_check = await settled(debts, promotion("1", phase=Phase.DEPLOYING), SOAKS, TESTED, longer)
     assert ([each.settled_by for each in found], next_check) == ([None, None], NOW + hours(12))

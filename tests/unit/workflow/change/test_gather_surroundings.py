@@ -10,12 +10,12 @@ from tests.unit.policy.builders import (
     NOW,
     calendar,
     change,
+    deployment_record,
     emergency,
     environment,
     freeze,
     hours,
     lenient,
-    passage,
     release,
 )
 from tests.unit.policy.tables.cases import with_spec, with_status
@@ -68,7 +68,7 @@ def surroundings(made, *objects, subject=RELEASE, train=None):
     ("made", "subject", "is_named"),
     [
         (change(), RELEASE, True),
-        (change(), release(passed=[passage(each.metadata.name) for each in FIVE]), False),
+        (change(), release(passed=[deployment_record(each.metadata.name) for each in FIVE]), False),
         (change(action="Remove"), RELEASE, False),
         (change(), None, False),
     ],

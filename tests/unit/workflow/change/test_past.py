@@ -22,9 +22,9 @@ from tests.unit.policy.builders import (
     approval,
     calendar,
     change,
+    deployment_record,
     emergency,
     freeze,
-    passage,
     promotion,
     use,
 )
@@ -196,7 +196,7 @@ def deployment(name, subject, at, **given):
 
 async def test_a_rollback_of_the_release_names_the_change_under_which_it_was_made():
     back = with_status(deployment("back", OLD, 1, action="Rollback"), change="chg-77")
-    subject = pinned(passed=[passage("production", promotion_uid="uid-1", deployed_at=ago(5))])
+    subject = pinned(passed=[deployment_record("production", promotion_uid="uid-1", deployed_at=ago(5))])
     deps = holding(
         PRODUCTION, OLD, subject, deployment("1", subject, 5), back, emergency(release_name="payments-2.3.1")
     )

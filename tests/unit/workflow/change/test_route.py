@@ -6,7 +6,17 @@ from lockflight.api.promotion import Phase
 from lockflight.api.routes import Replacement, RouteStatus
 from lockflight.policy.calendar.boarding import assign_train
 from lockflight.workflow.releases.route import with_route
-from tests.unit.policy.builders import NOW, calendar, change, emergency, environment, hours, lenient, passage, promotion
+from tests.unit.policy.builders import (
+    NOW,
+    calendar,
+    change,
+    deployment_record,
+    emergency,
+    environment,
+    hours,
+    lenient,
+    promotion,
+)
 from tests.unit.policy.tables.cases import ago, approved, with_status
 from tests.unit.workflow.change.objects import FOLLOWS, RELEASE, UAT, effective_of, holding, pinned
 
@@ -26,11 +36,13 @@ def attempt(name="deployed", started=2, **given):
 
 
 @pytest.mark.parametrize(
-    ("passages", "promotions", "expected"),
+    ("deployment_records", "promotions", "expected"),
     [
-        pytest.param([passage("production")], [attempt()], "stored", id="live"),
-        pytest.param([passage("production", verified_at=None)], [attempt()], "deployed", id="not verified yet"),
-        pytest.param([passage("uat"), passage("local")], [], None, id="only below production"),
+        pytest.param([deployment_record("production")], [attempt()], "stored", id="live"),
+        pytest.param(
+            [deployment_record("production", verified_at=None)], [attempt()], "deployed", id="not verified yet"
+        ),
+        pytest.param([deployment_record("uat"), deployment_record("local")], [], None, id="only below production"),
         pytest.param([], [attempt(phase=Phase.SUCCEEDED, verified=ago(1))], "deployed", id="just verified"),
         pytest.param([], [attempt("last", 1), attempt("first", 3)], "last", id="the last deployment counts"),
         pytest.param([], [with_status(attempt(), route=None)], None, id="on the usual route"),
@@ -41,8 +53,8 @@ def attempt(name="deployed", started=2, **given):
         pytest.param([], [attempt(action="Remove")], None, id="a removal"),
     ],
 )
-async def test_a_release_keeps_the_route_on_which_it_went_live(passages, promotions, expected):
-    found = await route(pinned(passed=passages), promotions=promotions)
+async def test_a_release_keeps_the_route_on_which_it_went_live(deployment_records, promotions, expected):
+    found = await route(pinned(passed=deployment_records), promotions=promotions)
     assert (found and found.message) == expected
 
 

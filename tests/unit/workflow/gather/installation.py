@@ -99,9 +99,9 @@ class Installation:
         chart["digest"] = self.charts.publish(chart["oci"], version)
         made = b.release(version, **{"components": [{"name": "app", "chart": chart}], **spec})
         digest = release_digest(made, {"app": chart["digest"]})
-        passages = [each.with_fields(digest=digest) for each in made.status.environments]
+        deployment_records = [each.with_fields(digest=digest) for each in made.status.environments]
         resolved = [{"name": "app", "chart_digest": chart["digest"]}]
-        return self.put(with_status(made, digest=digest, components=resolved, environments=passages))
+        return self.put(with_status(made, digest=digest, components=resolved, environments=deployment_records))
 
     def install(self, revision: Revision, namespace: str = TARGET, **values: Any) -> None:
         """Add a revision with the labels of ``revision``, and with the Deployment of the fake chart."""

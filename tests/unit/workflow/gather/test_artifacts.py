@@ -6,7 +6,7 @@ from typing import Any
 
 from lockflight.api.artifacts import MAX_PLATFORMS, MAX_SIGNATURES, Artifact
 from lockflight.api.signatures import SIGNATURE, SLSA_V1
-from lockflight.policy.supply_chain.artifacts.listing import snapshot_artifacts
+from lockflight.policy.supply_chain.artifacts.listing import planned_artifacts
 from lockflight.ports.errors import ConflictError, UnreachableError
 from lockflight.ports.signatures import VerifierError
 from lockflight.workflow.supply_chain import artifacts
@@ -37,12 +37,12 @@ class Registry(Installation):
         self.environment = b.environment(entry=entry)
         super().__init__(b.FIVE[0], self.environment, trust_roots={"public": "{}"})
         self.deps.artifact_signatures = self.registry = FakeArtifactSignatures()
-        self.snapshot = b.world(environment=self.environment, release=self.put(release))
+        self.gate_input = b.world(environment=self.environment, release=self.put(release))
 
     async def look_up(self, kind: str = "Image", *, may_ask: bool = True, **given: Any) -> Any:
-        chosen = [each for each in snapshot_artifacts(self.snapshot) if each.kind == kind]
+        chosen = [each for each in planned_artifacts(self.gate_input) if each.kind == kind]
         return await artifacts.with_artifact_facts(
-            self.deps, b.altered(self.snapshot, **given), chosen, may_ask=may_ask
+            self.deps, b.altered(self.gate_input, **given), chosen, may_ask=may_ask
         )
 
     async def facts(self, kind: str = "Image") -> Any:
@@ -184,14 +184,16 @@ async def test_a_registry_is_asked_again_after_a_pause(rule: Any, documents: Any
         site.registry.sign(b.IMAGE, predicate, pem=KEY, stated_repository=source["repository"], stated_commit="0" * 40)
     for hours, count in ((0, 1), (0, 1), (1, 1 + asks_again)):
         site.clock.advance(b.hours(hours))
-        site.snapshot = await site.look_up()
+        site.gate_input = await site.look_up()
         await asyncio.sleep(0)
-        assert (len(site.registry.asked), site.snapshot.observed.unchecked_artifacts) == (count, set())
+        assert (len(site.registry.asked), site.gate_input.observed.unchecked_artifacts) == (count, set())
 
 
 async def test_an_image_without_a_digest_is_not_looked_up() -> None:
     site = Registry({**signed(), "scan": SCAN})
-    await artifacts.with_artifact_facts(site.deps, site.snapshot, [Artifact(kind="Image", name="registry.example/a:1")])
+    await artifacts.with_artifact_facts(
+        site.deps, site.gate_input, [Artifact(kind="Image", name="registry.example/a:1")]
+    )
     assert site.written() is None
 
 
@@ -211,7 +213,7 @@ async def test_facts_of_another_release_of_the_same_name_do_not_count() -> None:
     assert (await site.look_up(release=other)).release == other
     site.delete(NEW)
     site.clock.advance(b.hours(1))
-    assert (await site.look_up()).release == site.snapshot.release
+    assert (await site.look_up()).release == site.gate_input.release
 
 
 async def test_facts_are_added_to_the_release_as_it_is_now_or_read_again() -> None:
@@ -229,14 +231,14 @@ async def test_facts_are_added_to_the_release_as_it_is_now_or_read_again() -> No
 async def test_signatures_are_read_before_there_is_a_promotion() -> None:
     site = Registry(signed())
     site.registry.sign(b.IMAGE, pem=KEY)
-    arguments: Any = site.deps, NEW, site.environment, site.snapshot.effective, b.planned()
+    arguments: Any = site.deps, NEW, site.environment, site.gate_input.effective, b.planned()
     assert await artifacts.look_up_ahead(*arguments) == ()
     assert {each.kind: len(each.signatures) for each in artifacts.checked_ahead(*arguments)} == {"Chart": 0, "Image": 1}
 
 
 async def test_the_platforms_of_an_image_are_read_once() -> None:
     site = Registry({"scan": SCAN})
-    site.snapshot = await site.look_up()
+    site.gate_input = await site.look_up()
     site.registry.down = True
     site.clock.advance(b.hours(1))
     assert (await site.facts()).problem is None

@@ -15,7 +15,7 @@ RECORDED = Coverage(environment="uat", versions=("1.0.0",))
 IN_PRODUCTION = showing(row(RELEASES["2.1.0"]))
 
 
-def snapshot(**given: Any) -> Any:
+def gate_input(**given: Any) -> Any:
     releases = {each.metadata.name: each for each in RELEASES.values()}
     return b.world(**{"environment": UAT, "releases_by_name": releases, **given})
 
@@ -30,13 +30,13 @@ def snapshot(**given: Any) -> Any:
         "a rollback is signed off too": ([], {"promotion": b.promotion(action="Rollback")}, ("2.3.1",)),
         "another cluster lags": (
             [],
-            {"other_clusters": (snapshot(revisions=(b.revision(version="2.2.0"),)),)},
+            {"other_clusters": (gate_input(revisions=(b.revision(version="2.2.0"),)),)},
             ("2.2.0", "2.3.1"),
         ),
     },
 )
 def test_sign_offs_cover_everything_since(objects: list[Any], given: dict[str, Any], since: tuple[str, ...]) -> None:
-    covers = coverage.covered_by_sign_offs(Installation(*objects).deps, snapshot(**given))
+    covers = coverage.covered_by_sign_offs(Installation(*objects).deps, gate_input(**given))
     assert covers is not None
     assert covers.since == since
 
@@ -61,15 +61,15 @@ def test_sign_offs_cover_everything_since(objects: list[Any], given: dict[str, A
     },
 )
 def test_nothing_new_is_covered(given: dict[str, Any], covers: Coverage | None) -> None:
-    assert coverage.covered_by_sign_offs(Installation().deps, snapshot(**given)) == covers
+    assert coverage.covered_by_sign_offs(Installation().deps, gate_input(**given)) == covers
 
 
 def test_a_promotion_of_an_older_operator_gets_its_coverage_only_from_production() -> None:
     deps = Installation(IN_PRODUCTION).deps
-    covers = coverage.with_covered_releases(deps, snapshot()).request.status.covers
+    covers = coverage.with_covered_releases(deps, gate_input()).request.status.covers
     assert covers is not None
     assert covers.versions == ("2.4.0", "2.3.1", "2.2.0")
-    alone = altered(snapshot(), environments=())
+    alone = altered(gate_input(), environments=())
     assert coverage.with_covered_releases(deps, alone).request.status.covers is None
 
 
@@ -78,7 +78,10 @@ def test_undone_deployments_are_the_higher_releases_that_were_there_with_what_th
         return Coverage(environment="production", versions=(version,))
 
     places = {"2.1.0": "production", "2.2.0": "production", "2.3.1": "uat", "2.4.0": "production"}
-    releases = {v: b.release(v, passed=[b.passage(place), b.passage("local")]) for v, place in places.items()}
+    releases = {
+        v: b.release(v, passed=[b.deployment_record(place), b.deployment_record("local")])
+        for v, place in places.items()
+    }
     site = Installation(
         with_status(b.change("used", used_by=[b.use("u")]), covers=[covering("1.0.1")]),
         with_status(b.change("unused"), covers=[covering("1.0.2")]),
@@ -102,24 +105,44 @@ def release_by(author: str, version: str, *passed: Any) -> Any:
 
 
 def left(name: str) -> Any:
-    return b.passage(name, running_since=None)
+    return b.deployment_record(name, running_since=None)
 
 
 @cases(
     "own, other, stack, names",
     {
-        "it is furthest": ([b.passage("production")], [left("production")], (UAT, PRODUCTION), ["ann@example"]),
-        "one in production remembers": ([b.passage("uat")], [b.passage("production")], (UAT, PRODUCTION), []),
-        "the other has left production": ([b.passage("uat")], [left("production")], (UAT, PRODUCTION), ["ann@example"]),
-        "none has reached production": ([b.passage("local")], [b.passage("uat")], (*b.FIVE, UAT), ["ann@example"]),
+        "it is furthest": (
+            [b.deployment_record("production")],
+            [left("production")],
+            (UAT, PRODUCTION),
+            ["ann@example"],
+        ),
+        "one in production remembers": (
+            [b.deployment_record("uat")],
+            [b.deployment_record("production")],
+            (UAT, PRODUCTION),
+            [],
+        ),
+        "the other has left production": (
+            [b.deployment_record("uat")],
+            [left("production")],
+            (UAT, PRODUCTION),
+            ["ann@example"],
+        ),
+        "none has reached production": (
+            [b.deployment_record("local")],
+            [b.deployment_record("uat")],
+            (*b.FIVE, UAT),
+            ["ann@example"],
+        ),
         "it runs in UAT too": (
-            [b.passage("local"), b.passage("uat")],
-            [b.passage("uat")],
+            [b.deployment_record("local"), b.deployment_record("uat")],
+            [b.deployment_record("uat")],
             (b.FIVE[0], UAT),
             ["ann@example"],
         ),
-        "there is no production": ([b.passage("local")], [b.passage("uat")], (b.FIVE[0], UAT), []),
-        "nobody decides": ([b.passage("local")], [], b.FIVE[:2], []),
+        "there is no production": ([b.deployment_record("local")], [b.deployment_record("uat")], (b.FIVE[0], UAT), []),
+        "nobody decides": ([b.deployment_record("local")], [], b.FIVE[:2], []),
     },
 )
 def test_a_running_release_remembers_earlier_authors(own: Any, other: Any, stack: Any, names: list[str]) -> None:

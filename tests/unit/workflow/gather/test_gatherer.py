@@ -55,13 +55,13 @@ class Stack(Installation):
             self.put(each)
 
     async def fresh(self, cluster: str | None = None) -> Any:
-        return (await gatherer.gather_fresh(self.deps, self.promotion, cluster)).snapshot
+        return (await gatherer.gather_fresh(self.deps, self.promotion, cluster)).gate_input
 
     async def cached(self) -> Any:
-        return (await gatherer.gather_cached(self.deps, Request.of(self.promotion))).snapshot
+        return (await gatherer.gather_cached(self.deps, Request.of(self.promotion))).gate_input
 
     async def objects(self) -> Any:
-        return await gatherer.fresh_snapshot_without_helm(self.deps, self.promotion)
+        return await gatherer.fresh_input_without_helm(self.deps, self.promotion)
 
 
 def names(objects: Any) -> list[str]:
@@ -105,7 +105,7 @@ async def test_the_rules_of_a_start_are_read_again_and_returned_for_the_record()
         stack.cluster.put(each)
     gathered: Any = await gatherer.gather_fresh(stack.deps, stack.promotion)
     assert names(gathered.rules) == ["desk", "four-weekly", "patches", "production", "uat", "year-end"]
-    assert gathered.snapshot.objects.standard_change.metadata.namespace == b.STACK
+    assert gathered.gate_input.objects.standard_change.metadata.namespace == b.STACK
 
 
 async def test_the_calendar_of_the_platform_replaces_one_that_was_just_deleted() -> None:
@@ -140,7 +140,7 @@ async def test_a_role_that_was_just_taken_does_not_count_for_a_start() -> None:
     assert not await denied(stack.cached())
     stack.cluster.leavers.add("bob@example")
     assert not await denied(stack.cached())
-    assert not await denied(gatherer.snapshot_without_helm(stack.deps, Request.of(stack.promotion)))
+    assert not await denied(gatherer.input_without_helm(stack.deps, Request.of(stack.promotion)))
     assert await denied(stack.objects())
     stack.cluster.leavers.clear()
     assert not await denied(stack.fresh())
@@ -196,7 +196,7 @@ async def test_what_just_arrived_in_a_cluster_proves_the_base(kind: Any, target:
 )
 async def test_a_recorded_rejection_stands_against(change: Any, deployed_at: Any, rejected: Any) -> None:
     stack = Stack(change, standard_change())
-    release = stack.release(passed=[b.passage("production", deployed_at=deployed_at)] if deployed_at else [])
+    release = stack.release(passed=[b.deployment_record("production", deployed_at=deployed_at)] if deployed_at else [])
     assert (await stack.cached()).observed.rejected_changes == ()
     await stack.deps.audit.seal(b.STACK, rejection_entry(release, "production", b.change("chg-1")))
     assert (await stack.cached()).observed.rejected_changes == rejected
@@ -244,7 +244,7 @@ async def test_what_cannot_be_read_leaves_no_plan(
     stack.namespace(f"eu/{TARGET}")
     setattr(getattr(stack, port), method, failing(error))
     gathered: Any = await gatherer.gather_fresh(stack.deps, stack.promotion)
-    assert (gathered.snapshot.observed.plan.reason, gathered.planned) == (reason, None)
+    assert (gathered.gate_input.observed.plan.reason, gathered.planned) == (reason, None)
 
 
 async def test_an_error_of_the_hub_is_no_outage_of_a_cluster() -> None:

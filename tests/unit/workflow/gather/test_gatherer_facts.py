@@ -8,7 +8,7 @@ from lockflight.api.promotion import Phase
 from lockflight.policy.history.running_revisions import revisions_from_status
 from lockflight.policy.targets.access.guard import TargetNamespace
 from lockflight.workflow.gates import gatherer
-from lockflight.workflow.history.passed_environments import current_passages, current_targets
+from lockflight.workflow.history.passed_environments import current_deployment_records, current_targets
 from lockflight.workflow.runtime.keys import key_of
 from tests.fakes.signatures import FakeArtifactSignatures
 from tests.unit.policy import builders as b
@@ -151,16 +151,16 @@ async def test_a_followed_change_that_was_just_deleted_is_missing_before_a_start
 @cases(
     "passed, objects, is_woken",
     {
-        "it runs somewhere": ([b.passage(), b.passage("local", running_since=None)], [], True),
+        "it runs somewhere": ([b.deployment_record(), b.deployment_record("local", running_since=None)], [], True),
         "a failing deployment may bring it back": ([], [deployed(OLD, phase=Phase.DEPLOYING)], True),
-        "it runs nowhere": ([b.passage(running_since=None)], [], False),
+        "it runs nowhere": ([b.deployment_record(running_since=None)], [], False),
     },
 )
 def test_promotions_of_its_application_wake_a_release(passed: Any, objects: Any, is_woken: bool) -> None:
     release, other = b.release(passed=passed), b.promotion("other", release_name=OLD.metadata.name)
     site = Installation(OLD, release, *objects)
     with site.store.tracking_reads(key_of(release)):
-        current_passages(site.deps, release, {}, {})
+        current_deployment_records(site.deps, release, {}, {})
     assert bool(site.store.readers(key_of(other), None, other)) == is_woken
 
 

@@ -106,7 +106,7 @@ async def test_other_environments_and_applications_with_longer_names_do_not_coun
 
 async def test_a_joint_test_upstream_is_known_also_from_the_status() -> None:
     beside = {"application": "cards", "release": "cards-1.0.0", "version": "1.0.0", "digest": CARDS.status.digest}
-    release, site = b.release(requires=requires("cards"), passed=[b.passage(beside=[beside])]), cards_in()
+    release, site = b.release(requires=requires("cards"), passed=[b.deployment_record(beside=[beside])]), cards_in()
     assert (await cards(site, release=release)).tested_together_in == ("uat",)
     assert (await cards(site, release=release, effective=None)).tested_together_in == ()
     assert related.neighbors_from_status(site.deps, b.world(release=release))["cards"].tested_together_in == ("uat",)

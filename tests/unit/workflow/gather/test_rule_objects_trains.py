@@ -83,7 +83,7 @@ async def test_a_release_follows_the_times_of_its_train_until_it_goes_live(passe
     site = Rules(b.environment(**CALENDAR), b.calendar())
     (first,), _ = await trains(site, FRESH)
     site.put(b.calendar(train={"production": "+1bd 20:00"}))
-    known = with_status(KNOWN, trains=[first], environments=[b.passage(name) for name in passed])
+    known = with_status(KNOWN, trains=[first], environments=[b.deployment_record(name) for name in passed])
     (row,), again = await trains(site, known)
     assert (row.production - first.production, again) == (timedelta(hours=11 if follows else 0), None)
 

@@ -39,7 +39,7 @@ BULK, HOTFIX = bulk_change(), b.release(type="Hotfix", basedOn={"name": OLD.meta
 
 def built(*objects: Any, promotion: Any = DEPLOY) -> PartialInput:
     deps = Installation(*b.FIVE, OLD, NEW, *objects).deps
-    return stored_input.build_snapshot(deps, Request.of(promotion))
+    return stored_input.build_gate_input(deps, Request.of(promotion))
 
 
 def names(objects: Any) -> list[str]:
@@ -320,7 +320,7 @@ def test_what_cannot_be_read_is_named() -> None:
         ("Environment", "other", "d"),
     ]:
         site.store.unreadable_objects[Key(kind, namespace, name)] = "it is invalid"
-    s = stored_input.build_snapshot(site.deps, Request.of(DEPLOY))
+    s = stored_input.build_gate_input(site.deps, Request.of(DEPLOY))
     assert s.effective is not None
     kinds = [each.split()[0] for each in s.effective.problems if "cannot be read" in each]
     assert (s.objects.unreadable, kinds) == (
@@ -374,19 +374,19 @@ def test_a_rollback_in_a_lower_tier_is_a_rehearsal_where_changes_are_controlled(
 
 def test_the_expected_snapshot_has_the_last_answers_and_expects_new_approvers_to_hold_their_role() -> None:
     site = Installation(b.environment(target={"clusters": ["eu", "us"]}), NEW)
-    assert stored_input.expected_snapshot(site.deps, DEPLOY) is None
+    assert stored_input.expected_input(site.deps, DEPLOY) is None
     left, new = (Question(b.STACK, name, (), "approve", "roles") for name in ("ann", "bo"))
-    last = stored_input.in_cluster(stored_input.build_snapshot(site.deps, Request.of(DEPLOY)), "us")
-    stored_input.remember_snapshot(site.deps, altered(last, rights=Rights({left: False}), adverse_events=("held",)))
-    s: Any = stored_input.expected_snapshot(site.deps, DEPLOY)
+    last = stored_input.in_cluster(stored_input.build_gate_input(site.deps, Request.of(DEPLOY)), "us")
+    stored_input.remember_input(site.deps, altered(last, rights=Rights({left: False}), adverse_events=("held",)))
+    s: Any = stored_input.expected_input(site.deps, DEPLOY)
     assert (s.observed.rights.may(left), s.observed.rights.may(new), s.environment.cluster) == (False, True, "us")
     assert s.observed.adverse_events == ("held",)
-    stored_input.remember_snapshot(site.deps, last)
+    stored_input.remember_input(site.deps, last)
     site.delete(PRODUCTION)
     for _ in ("the environment was just deleted", "it was missing before"):
-        s = stored_input.expected_snapshot(site.deps, DEPLOY)
+        s = stored_input.expected_input(site.deps, DEPLOY)
         assert s.environment is None
-        stored_input.remember_snapshot(site.deps, s)
+        stored_input.remember_input(site.deps, s)
 
 
 def test_debts_follow_an_application_to_its_new_name() -> None:

@@ -35,14 +35,14 @@ TOOL, PLANNED = Tool(DeployerType.ARGO_CD, "argocd"), Planned(b.planned(), {}, {
 UNSUPPORTED = replace(PLANNED, unsupported="it has a hook")
 
 
-def snapshot(deployer: Any = ARGO_CD, **given: Any) -> Any:
+def gate_input(deployer: Any = ARGO_CD, **given: Any) -> Any:
     return b.world(environment=b.environment(deployer=deployer), **given)
 
 
 def rollback(tool: Tool | None) -> Any:
     history = b.revision(status=HelmStatus.SUPERSEDED, tool=tool), b.revision(2, "2.4.0", tool=TOOL)
     promotion = b.promotion("back", release_name="payments-2.3.1", action="Rollback")
-    return snapshot(promotion=promotion, release=b.BEFORE, revisions=history, other_promotions=(deployed(),))
+    return gate_input(promotion=promotion, release=b.BEFORE, revisions=history, other_promotions=(deployed(),))
 
 
 def with_application(*objects: Any) -> Installation:
@@ -56,10 +56,10 @@ def with_application(*objects: Any) -> Installation:
 @cases(
     "s, is_needed",
     {
-        "a deployment": (snapshot(), True),
-        "with Helm": (snapshot(None), False),
-        "without an environment": (snapshot(effective=None), False),
-        "a removal": (snapshot(promotion=b.promotion(action="Remove")), False),
+        "a deployment": (gate_input(), True),
+        "with Helm": (gate_input(None), False),
+        "without an environment": (gate_input(effective=None), False),
+        "a removal": (gate_input(promotion=b.promotion(action="Remove")), False),
         "a rollback to what it has deployed": (rollback(TOOL), True),
         "a rollback to what Helm has deployed": (rollback(None), False),
     },
@@ -71,21 +71,21 @@ def test_when_the_tool_is_needed(s: Any, is_needed: bool) -> None:
 @cases(
     "s, planned, reason",
     {
-        "nothing is wrong": (snapshot(), PLANNED, None),
-        "it cannot deploy the chart": (snapshot(), UNSUPPORTED, "UnsupportedByTool"),
+        "nothing is wrong": (gate_input(), PLANNED, None),
+        "it cannot deploy the chart": (gate_input(), UNSUPPORTED, "UnsupportedByTool"),
         "which does not stop the way back": (rollback(TOOL), UNSUPPORTED, None),
         "unless a part has no way back": (
             rollback(TOOL),
             replace(UNSUPPORTED, plan=b.planned("app", "db")),
             "UnsupportedByTool",
         ),
-        "which does not matter to Helm": (snapshot(None), UNSUPPORTED, None),
+        "which does not matter to Helm": (gate_input(None), UNSUPPORTED, None),
         "one component has no Application": (
-            snapshot(),
+            gate_input(),
             replace(PLANNED, plan=b.planned("app", "db")),
             "ToolObjectMissing",
         ),
-        "its Cluster is missing": (snapshot(CENTRAL), PLANNED, "ToolNotInstalled"),
+        "its Cluster is missing": (gate_input(CENTRAL), PLANNED, "ToolNotInstalled"),
     },
 )
 async def test_why_the_tool_cannot_deploy(s: Any, planned: Planned, reason: str | None) -> None:
@@ -109,7 +109,7 @@ async def test_a_central_one_needs_consent_but_not_the_newest_policies(
     if outdated is not None:
         deps.last_seen.record_cluster_test("tools", ClusterTest(AdmissionStatus(outdated=outdated), b.NOW, {}))
     planned = replace(PLANNED, plan=replace(PLANNED.plan, namespace=namespace))
-    problem = await tools.find_tool_problem(deps, snapshot(deployer), planned)
+    problem = await tools.find_tool_problem(deps, gate_input(deployer), planned)
     assert (problem and problem.reason) == reason
 
 
@@ -125,18 +125,18 @@ async def test_an_application_set_that_would_undo_the_pin(tool: Any, sets: Any, 
     site = with_application()
     site.tools.applications[TARGET]["metadata"]["ownerReferences"] = [{"kind": "ApplicationSet", "name": "shop"}]
     site.tools.application_sets = sets
-    problem = await tools.find_tool_problem(site.deps, snapshot(revisions=(b.revision(tool=tool),)), PLANNED)
+    problem = await tools.find_tool_problem(site.deps, gate_input(revisions=(b.revision(tool=tool),)), PLANNED)
     assert (problem and problem.reason) == reason
 
 
 async def test_windows_are_matched_with_the_applications_that_exist_and_unreadable_objects_close_the_gate() -> None:
     site, planned = with_application(), replace(PLANNED, plan=b.planned("app", "db"))
     site.deps.tool_settings.windows = [window("deny", "0 22 * * *", "1h")]
-    judgment: Any = await tool_checks.judge_before_start(site.deps, snapshot(), planned, fresh=True)
+    judgment: Any = await tool_checks.judge_before_start(site.deps, gate_input(), planned, fresh=True)
     assert (len(judgment.windows), judgment.stopping()) == (1, [])
     site.tools.observe = failing(UnreachableError("no answer"))
-    judgment = await tool_checks.judge_before_start(site.deps, snapshot(), planned, fresh=True)
-    problem: Any = await tools.find_tool_problem(site.deps, snapshot(), planned)
+    judgment = await tool_checks.judge_before_start(site.deps, gate_input(), planned, fresh=True)
+    problem: Any = await tools.find_tool_problem(site.deps, gate_input(), planned)
     assert ("no answer" in judgment.flaws[0].message, problem.reason) == (True, "ToolUnreadable")
 
 
@@ -182,7 +182,7 @@ async def test_a_new_release_names_the_environments_whose_tool_cannot_deploy_it(
 )
 async def test_settings_are_judged_before_each_cluster(phase: Phase, waves: list[str], is_judged: bool) -> None:
     rows = [{"cluster": state.lower(), "state": state, "plan_digest": b.PLAN_DIGEST} for state in waves]
-    s = snapshot(promotion=with_status(b.promotion(phase=phase, started=b.NOW), waves=rows))
+    s = gate_input(promotion=with_status(b.promotion(phase=phase, started=b.NOW), waves=rows))
     assert bool(await tool_checks.judge_before_start(with_application().deps, s, PLANNED, fresh=True)) == is_judged
 
 
@@ -201,5 +201,7 @@ async def test_argo_cd_may_not_exclude_a_kind_that_it_is_to_apply(kind: str, rev
     site, planned = with_application(), replace(PLANNED, plan=b.planned("app", "db"))
     planned = replace(planned, approved={"app": pack_approval((install, install), (upgrade, upgrade))})
     site.deps.tool_settings.config = {"resource.exclusions": f"- kinds: [{kind}]"}
-    judgment: Any = await tool_checks.judge_before_start(site.deps, snapshot(revisions=revisions), planned, fresh=True)
+    judgment: Any = await tool_checks.judge_before_start(
+        site.deps, gate_input(revisions=revisions), planned, fresh=True
+    )
     assert any(f"leave out every {kind}" in each.message for each in judgment.flaws) == is_stopped

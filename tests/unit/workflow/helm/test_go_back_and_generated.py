@@ -108,7 +108,7 @@ EARLIER = {
 @pytest.mark.parametrize(("row", "expected"), EARLIER.values(), ids=EARLIER)
 async def test_a_rollback_to_a_rollback_also_names(row, expected):
     bench, rollback = returning(SMALL, LARGE, is_refused=True, **row)
-    await with_kept_fields(bench.run(snapshot=world()), APP, rollback)
+    await with_kept_fields(bench.run(gate_input=world()), APP, rollback)
     assert [*bench.stored_row().kept] == expected
 
 
@@ -119,7 +119,7 @@ async def test_a_revision_number_means_that_of_this_component_since_its_last_ins
     rows = own.with_fields(name="db", helm_release=DB, kept=(SIZE,)), own
     later = promotion("later", started=NOW)
     bench.deps.store.put(later.with_fields(status=later.status.with_fields(components=rows)))
-    await with_kept_fields(bench.run(snapshot=world()), APP, rollback)
+    await with_kept_fields(bench.run(gate_input=world()), APP, rollback)
     assert bench.stored_row().kept == (OTHER,)
 
 

@@ -121,7 +121,7 @@ def test_without_its_release_the_history_has_only_the_components_of_the_promotio
     del bench.rows[DB]
     assert bench.run().target_history.revisions == (app, db)
     assert bench.run(release=None).target_history.revisions == (app,)
-    assert bench.run(snapshot=world()).target_history.environment == "production"
+    assert bench.run(gate_input=world()).target_history.environment == "production"
 
 
 @pytest.mark.parametrize(("before", "after"), [("Argo CD", "Argo CD (argocd/payments)"), ("a step", "a step")])
@@ -160,13 +160,13 @@ async def test_nothing_is_pinned_or_applied_without_an_audit_record():
 
 @pytest.mark.parametrize(("before", "after"), [("a slot", "Helm"), ("cannot continue yet", "cannot continue yet")])
 async def test_the_approvals_are_sealed_before_the_deployment_that_they_permit(before, after):
-    bench, snapshot = Bench(), world()
+    bench, gate_input = Bench(), world()
     execution = bench.promotion.status.execution.with_fields(stuck=before == after or None)
     bench.promotion = bench.promotion.with_fields(
         status=bench.promotion.status.with_fields(waits_for=before, execution=execution)
     )
-    bench.cluster.put(snapshot.change)
-    await seal_intent(bench.run(), Gathered(snapshot), ())
+    bench.cluster.put(gate_input.change)
+    await seal_intent(bench.run(), Gathered(gate_input), ())
     subjects = [each.spec.subject.kind for each in bench.cluster.records()]
     assert (subjects[0], subjects[-1], stored(bench).status.waits_for) == ("ChangeRequest", "Promotion", after)
 

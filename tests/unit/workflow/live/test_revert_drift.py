@@ -296,13 +296,13 @@ async def test_a_reinstallation_needs_the_approved_plan_and_is_compared_with_all
     (target,) = world.current.targets
     read = await gather_fresh(world.deps, world.deps.store.promotion(target.promotion_uid))
 
-    def jobs(*others, planned=read.planned, release=read.snapshot.release):
-        given = replace(read, planned=planned, snapshot=replace(read.snapshot, release=release))
+    def jobs(*others, planned=read.planned, release=read.gate_input.release):
+        given = replace(read, planned=planned, gate_input=replace(read.gate_input, release=release))
         return _reinstall_jobs(given, target, [APP, *others])
 
     assert [each.approved.all_fields for each in jobs()] == [not has_secrets]
     assert "differs from the approved one" in jobs(planned=None)
     assert "differs from the approved one" in jobs(planned=replace(read.planned, charts={}))
     assert "differs from the approved one" in jobs(release=None)
-    assert "adopted release is never applied" in jobs(release=edited(read.snapshot.release, "spec", adopts="uat"))
+    assert "adopted release is never applied" in jobs(release=edited(read.gate_input.release, "spec", adopts="uat"))
     assert "not part of the current plan" in jobs("payments-worker")

@@ -150,7 +150,7 @@ class Site(MeasuredWorld):
 
     async def run(self, name: str = "new") -> Run:
         read = await gather_fresh(self.deps, await self.seen(name))
-        return _new_run(self.deps, read, read.snapshot.request.actual_promotion, RunningPromotion())
+        return _new_run(self.deps, read, read.gate_input.request.actual_promotion, RunningPromotion())
 
     def relabel(self, helm_release: str, **fields: Any) -> None:
         """Change the newest revision."""

@@ -124,7 +124,7 @@ async def test_only_the_leader_adds_a_revision(site):
 async def test_it_is_not_done_before_the_last_cluster(site):
     run = await site.run()
     run.status = run.status.with_fields(waves=waves(eu="Deploying", us="Pending"))
-    assert await adopt.adopt(run, Gathered(run.snapshot), resumed=False) is not None
+    assert await adopt.adopt(run, Gathered(run.gate_input), resumed=False) is not None
     assert (site.state.phase, site.state.verified_at) == (Phase.WAITING, None)
 
 

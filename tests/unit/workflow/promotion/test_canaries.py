@@ -371,14 +371,14 @@ async def test_canaries_are_written_first_and_without_a_verified_release_also_th
     site.cluster.pods = [pod("old", "here")]
     begun = canary(state=State.RUNNING, images_before=("in-the-cluster-before",))
     run.status = run.status.with_fields(canaries=(begun,))
-    await canaries.expect(run, run.snapshot, resumed=True)
+    await canaries.expect(run, run.gate_input, resumed=True)
     assert run.status.canaries == (begun,)
-    await canaries.expect(run, run.snapshot, resumed=False)
+    await canaries.expect(run, run.gate_input, resumed=False)
     images = ("here", "in-the-cluster-before") if is_empty else None
     assert [(each.state, each.images_before) for each in site.state.canaries] == [(State.PENDING, images)]
     run.status = run.status.with_fields(canaries=None)
     site.cluster.refused["get", "Rollout"] = RefusedError("forbidden")
-    await canaries.expect(run, run.snapshot, resumed=True)
+    await canaries.expect(run, run.gate_input, resumed=True)
     assert [each.name for each in run.status.canaries] == ["Rollout/web"]
 
 
@@ -386,14 +386,14 @@ async def test_an_analysis_that_an_earlier_promotion_left_skipped_is_switched_on
     site, run = await about_to_apply(deployment(), flagger_canary())
     skipped = flagger_canary() | {"metadata": {"name": "web", "annotations": {SKIPPED_ANNOTATION: "false"}}}
     site.cluster.lives = lambda _: {Ref("flagger.app/v1beta1", "Canary", "web"): skipped}
-    await canaries.expect(run, run.snapshot, resumed=False)
+    await canaries.expect(run, run.gate_input, resumed=False)
     assert [patch["spec"] for _, patch in site.cluster.patches] == [{"skipAnalysis": False}]
 
 
 async def test_a_release_without_canaries_lists_none_and_reads_no_pods():
     r = await rollouts(is_empty=True)
     r.site.cluster.refused["list", "Pod"] = UnreachableError("down")
-    await canaries.expect(r.run, r.run.snapshot, resumed=False)
+    await canaries.expect(r.run, r.run.gate_input, resumed=False)
     assert (r.site.state.canaries, await canaries.check_images(r.run)) == (None, None)
 
 
@@ -401,7 +401,7 @@ async def test_a_freeze_that_is_too_near_for_a_whole_deployment_holds_back_no_re
     r = await rollouts(web=PAUSED)
     r.site.set("old", execution=None)
     await r.site.freeze_all("Finish", "2026-12-01T10:00:01")
-    verdicts = {each.verdict.reason for each in canaries.evaluate_all((await r.site.run()).snapshot, NOW)}
+    verdicts = {each.verdict.reason for each in canaries.evaluate_all((await r.site.run()).gate_input, NOW)}
     assert (reasons.FREEZE_STARTS_TOO_SOON in verdicts, await canaries._calendar_is_closed(r.run)) == (True, "")
 
 
@@ -433,12 +433,12 @@ async def test_a_skip_that_comes_after_the_end_is_not_recorded_as_carried_out():
 async def test_the_images_that_ran_before_stay_unknown_if_pods_may_not_be_read():
     site, run = await about_to_apply({**rollout(), "metadata": {"name": "web"}}, is_empty=True)
     site.cluster.refused["list", "Pod"] = RefusedError("forbidden")
-    await canaries.expect(run, run.snapshot, resumed=False)
+    await canaries.expect(run, run.gate_input, resumed=False)
     assert [each.images_before for each in site.state.canaries] == [None]
 
 
 async def test_a_closed_gate_that_is_not_about_the_calendar_does_not_postpone_a_resume():
     r = await rollouts(web=PAUSED)
     r.site.peer("other", NOW, phase=Phase.DEPLOYING)
-    assert not all(each.verdict.open for each in canaries.evaluate_all((await r.site.run()).snapshot, NOW))
+    assert not all(each.verdict.open for each in canaries.evaluate_all((await r.site.run()).gate_input, NOW))
     assert await canaries._calendar_is_closed(r.run) == ""

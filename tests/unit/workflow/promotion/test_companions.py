@@ -27,13 +27,13 @@ async def test_those_that_wait_are_checked_and_before_the_first_start_with_fresh
         (ProgressInGroup.WAITING, None),
     )
     group = Companions(
-        others=tuple(Companion(release=read.snapshot.release, progress=a, promotion=b) for a, b in members)
+        others=tuple(Companion(release=read.gate_input.release, progress=a, promotion=b) for a, b in members)
     )
-    read = replace(read, snapshot=altered(read.snapshot, companions=group))
+    read = replace(read, gate_input=altered(read.gate_input, companions=group))
     site.freeze_before_watch()
-    checked = await check_companions(site.deps, read.snapshot)
+    checked = await check_companions(site.deps, read.gate_input)
     gates, *others = (
-        each.checked_gates for each in with_checked_gates(read, checked).snapshot.objects.companions.others
+        each.checked_gates for each in with_checked_gates(read, checked).gate_input.objects.companions.others
     )
     assert [bool(each.freezes) for each in gates if each.name == reasons.FREEZE] == [sees_freeze]
     assert others == [(), None, None]

@@ -217,9 +217,9 @@ async def test_results_of_others_are_about_all_clusters():
     eu, us = (each.with_fields(components=site.state.components) for each in waves(eu="Deployed", us="Deployed"))
     run = await site.run()
     await site.edit("Environment", "integration", target={"clusters": ["eu", "us"]})
-    snapshot = replace(run.snapshot, environment=await site.cluster.get("Environment", "payments", "integration"))
+    gate_input = replace(run.gate_input, environment=await site.cluster.get("Environment", "payments", "integration"))
     run.status, site.helm.reach = run.status.with_fields(waves=(eu, us)), lambda _: None
-    failure = await execute._run_stage(run, Gathered(snapshot), resumed=True)
+    failure = await execute._run_stage(run, Gathered(gate_input), resumed=True)
     assert f"replaced the release in eu/{TARGET}" in failure.message
 
 
@@ -248,14 +248,14 @@ async def test_only_the_leader_uninstalls_it():
     run = await site.run()
     site.lose_lease()
     with pytest.raises(NotLeaderError):
-        await execute._remove_what_is_gone(run, run.snapshot, run.release)
+        await execute._remove_what_is_gone(run, run.gate_input, run.release)
 
 
 async def test_it_is_uninstalled_in_each_cluster_before_the_next():
     site = await site_with(TESTED, "test", release=ONLY_API)
     run = await site.run()
     run.status = run.status.with_fields(waves=waves(eu="Deploying", us="Pending"))
-    await execute._finish(run, run.snapshot, run.release, run.effective)
+    await execute._finish(run, run.gate_input, run.release, run.effective)
     assert (site.state.phase, site.state.verified_at, await site.versions()) == (Phase.WAITING, None, {"api": "1.1.0"})
 
 
@@ -274,7 +274,7 @@ async def test_a_rollback_to_what_runs_only_removes_the_drift_of_an_adopted_rele
     site = await site_with(until=f"rollback {WEB}", spec=ROLLBACK)
     run = await site.run()
     run.release = run.release.with_fields(spec=run.release.spec.with_fields(adopts=adopts))
-    run.snapshot = altered(run.snapshot, drift=None if drift is None else Drift(digest=drift))
+    run.gate_input = altered(run.gate_input, drift=None if drift is None else Drift(digest=drift))
     targets = {name: site.helm.deployed(TARGET, name).revision for name in (API, WEB)}
     assert await execute._apply_components(run, targets, resumed=False) is None
     assert len(site.helm.calls) == 2 * is_applied
@@ -326,8 +326,8 @@ async def test_a_rollback_to_an_adopted_release_is_no_adoption():
     site = await site_with(until=f"rollback {WEB}", spec=ROLLBACK)
     run = await site.run()
     adopted = run.release.with_fields(spec=run.release.spec.with_fields(adopts="integration"))
-    assert status_with_gates(run.status, replace(run.snapshot, release=adopted), ()).adoption is None
-    await execute._complete(run, run.snapshot, adopted, run.effective)
+    assert status_with_gates(run.status, replace(run.gate_input, release=adopted), ()).adoption is None
+    await execute._complete(run, run.gate_input, adopted, run.effective)
     assert site.has_ended(Phase.SUCCEEDED, f"was deployed to {TARGET} as it ran")
 
 
@@ -339,7 +339,7 @@ async def test_fields_are_taken_back_from_others_unless_the_target_is_known_to_h
 ):
     site, reclaim = await site_with(until=FIRST), AsyncMock()
     run = await site.run()
-    gathered = Gathered(altered(run.snapshot, drift=drift), run.planned)
+    gathered = Gathered(altered(run.gate_input, drift=drift), run.planned)
     run = execute._new_run(site.deps, gathered, run.promotion, RunningPromotion())
     monkeypatch.setattr(execute, "reclaim_fields", reclaim)
     await execute._apply_component(run, run.planned.plan.components[0], {})
@@ -392,4 +392,4 @@ async def test_without_checks_there_is_no_verification_during_which_it_could_be_
     run = await site.run()
     site.helm.upgrade_by_hand(TARGET, API, replicaCount=7)
     run.status = run.status.with_fields(verification=())
-    assert await execute._check_that_it_ran(run, run.snapshot, [""]) is None
+    assert await execute._check_that_it_ran(run, run.gate_input, [""]) is None

@@ -85,7 +85,7 @@ async def test_a_canary_is_read_again_if_another_operator_has_led_meanwhile():
     rollouts = await Rollouts().begin(web=COMPLETE)
     site, run = rollouts.site, rollouts.run
     later = site.set_execution(attempt=2)
-    assert (await execute._continue(run, Gathered(run.snapshot), later), site.helm.calls) == (NOW, [])
+    assert (await execute._continue(run, Gathered(run.gate_input), later), site.helm.calls) == (NOW, [])
 
 
 async def test_the_canary_of_a_component_that_is_not_applied_yet_is_not_looked_at():
@@ -108,7 +108,7 @@ async def test_passed_checks_verify_no_canary_that_ran_another_image(monkeypatch
     await site.write_status("Promotion", "new", {"verification": [{"name": "smoke", "state": "Passed", **check}]})
     monkeypatch.setattr(execute.canaries, "check_images", AsyncMock(return_value=failure))
     run = await site.run()
-    assert await execute._run_stage(run, Gathered(run.snapshot), resumed=True) is failure
+    assert await execute._run_stage(run, Gathered(run.gate_input), resumed=True) is failure
     assert site.state.verified_at is None
 
 
@@ -117,4 +117,4 @@ async def test_a_canary_verifies_nothing_if_the_release_was_replaced_meanwhile()
     run = await site.run()
     site.helm.upgrade_by_hand(TARGET, API, replicaCount=7)
     run.status = run.status.with_fields(verification=(), canaries=(canary(),))
-    assert "replaced" in (await execute._check_that_it_ran(run, run.snapshot, [""])).message
+    assert "replaced" in (await execute._check_that_it_ran(run, run.gate_input, [""])).message

@@ -161,7 +161,7 @@ async def test_only_an_active_freeze_that_says_so_aborts_it(site, freeze, aborts
     await site.freeze_all(**freeze)
     assert (await metrics.keep_measuring(site.deps, await site.seen()) is None) is aborts
     run = await site.run()
-    result = metrics.measured_result(run, run.snapshot)
+    result = metrics.measured_result(run, run.gate_input)
     assert (result.aborted and "aborted by" in result.message) if aborts else result == Pause(NOW + SECOND)
 
 
@@ -170,14 +170,14 @@ async def test_an_abort_ends_the_measuring(site):
     assert await metrics.keep_measuring(site.deps, await site.seen()) is None
     run = await site.run()
     run.running.aborted.set()
-    assert metrics.measured_result(run, run.snapshot) == Failure("aborted", aborted=True)
+    assert metrics.measured_result(run, run.gate_input) == Failure("aborted", aborted=True)
 
 
 async def test_each_cluster_is_measured_by_itself(site):
     run = await site.run()
     run.promotion = site.set(waves=waves(eu="Deployed", us="Deploying"))
     run.namespace, run.status = "us/payments-integration", run.promotion.status
-    assert await metrics.begin_measuring(run, run.snapshot) == NOW
+    assert await metrics.begin_measuring(run, run.gate_input) == NOW
     assert site.state.verification[0].analysis.cluster == "us"
 
 

@@ -256,9 +256,9 @@ async def test_people_learn_of_a_rollback_that_is_denied_or_waits_for_two_minute
     site, decision, after, again, is_told
 ):
     unhealthy = site.set(watch=site.state.watch.with_fields(rollback="back"))
-    snapshot = asking(Request.of(site.peer("back", None, ROLLBACK)), other_promotions=(unhealthy,))
+    gate_input = asking(Request.of(site.peer("back", None, ROLLBACK)), other_promotions=(unhealthy,))
     site.clock.advance(after)
-    assert await monitor.report_blocked_rollback(site.deps, snapshot, decision) == again
+    assert await monitor.report_blocked_rollback(site.deps, gate_input, decision) == again
     assert bool(results(site)) is is_told
 
 
@@ -299,7 +299,7 @@ async def test_a_cluster_is_watched_alone_and_an_emergency_waits_for_no_long_ran
     run = await site.run()
     run.promotion = site.set(waves=waves(eu="Deploying", us="Pending"), authorization=permit)
     run.namespace, run.status = f"eu/{TARGET}", run.promotion.status
-    watch = monitor.begin_watch_of_cluster(run, run.snapshot, run.release, run.effective)
+    watch = monitor.begin_watch_of_cluster(run, run.gate_input, run.release, run.effective)
     assert (watch.cluster, [each.cluster for each in watch.analyses]) == ("eu", ["eu"])
     assert (watch.until == NOW + 3 * MINUTE) is is_short
 
@@ -309,7 +309,7 @@ async def test_only_deployments_are_watched(site, action):
     run = await site.run()
     run.promotion = site.peer("other", NOW, {"action": action}, plan=site.state.plan)
     for begin in (monitor.begin_watch, monitor.begin_watch_of_cluster):
-        assert begin(run, run.snapshot, run.release, run.effective) is None
+        assert begin(run, run.gate_input, run.release, run.effective) is None
 
 
 @pytest.fixture

@@ -127,8 +127,8 @@ async def test_long_verdicts_and_plans_fit_into_the_status():
     verdict = Verdict(Outcome.WAITING, "Why", "x" * 5000, freezes=names, evidence=names, polled=True)
     plan = run.planned.plan
     large = replace(plan.components[0], images=names, values_from=names)
-    snapshot = altered(run.snapshot, plan=replace(plan, components=(large,), secrets_digest=DIGEST))
-    status = phases.status_with_gates(PromotionStatus(), snapshot, (NamedVerdict("Gate", verdict),))
+    gate_input = altered(run.gate_input, plan=replace(plan, components=(large,), secrets_digest=DIGEST))
+    status = phases.status_with_gates(PromotionStatus(), gate_input, (NamedVerdict("Gate", verdict),))
     status = within_limits(status, PromotionStatus())
     assert status.unlisted == {"gates[0].freezes": 6}
     (gate,), (component,) = status.gates, status.plan.components
@@ -141,8 +141,8 @@ async def test_long_verdicts_and_plans_fit_into_the_status():
 @pytest.mark.parametrize("clusters", [(), BETWEEN])
 async def test_a_plan_that_is_no_longer_known_only_stays_between_two_clusters(clusters):
     run = await (await site_with(until=HALF)).run()
-    snapshot = altered(run.snapshot, plan=None, release=None)
-    assert bool(phases.status_with_gates(run.status.with_fields(waves=clusters), snapshot, ()).plan) is bool(clusters)
+    gate_input = altered(run.gate_input, plan=None, release=None)
+    assert bool(phases.status_with_gates(run.status.with_fields(waves=clusters), gate_input, ()).plan) is bool(clusters)
 
 
 @pytest.mark.parametrize(("watch", "skips_pause", "again"), [(None, False, 2), (None, True, 0), (WATCHING, False, 0)])
@@ -174,7 +174,7 @@ async def test_only_a_cluster_that_does_not_answer_interrupts_the_check_of_the_p
     site = await site_with(until=HALF)
     run = await site.run()
     problems = (PlanProblem(reason, "so") for reason in (reasons.REGISTRY_REFUSED, *CLUSTER_PROBLEMS))
-    reads = [Gathered(altered(run.snapshot, plan=each)) for each in problems]
+    reads = [Gathered(altered(run.gate_input, plan=each)) for each in problems]
     monkeypatch.setattr(phases.gatherer, "gather_fresh", AsyncMock(side_effect=reads))
     assert await phases.permission_revoked(site.deps, run.promotion) is None
     with pytest.raises(UnreachableError):
@@ -188,17 +188,19 @@ async def test_the_values_that_a_rollback_brings_back_are_noted_before_it_begins
     run = await (await site_with(until="rollback payments-web", spec=ROLLBACK)).run()
     values = ReturningValues(release="payments-1.0.0", pointers=("/api/color",), count=1)
     spec = run.promotion.spec.with_fields(current_values=case == "current values")
-    snapshot = altered(run.snapshot, returning_values=values, request=Request.of(run.promotion.with_fields(spec=spec)))
+    gate_input = altered(
+        run.gate_input, returning_values=values, request=Request.of(run.promotion.with_fields(spec=spec))
+    )
     if case == "next cluster":
-        snapshot = altered(snapshot, returning_values=None, other_clusters=(snapshot,))
-    status = phases.status_with_gates(run.status if case == "begun" else PromotionStatus(), snapshot, ())
+        gate_input = altered(gate_input, returning_values=None, other_clusters=(gate_input,))
+    status = phases.status_with_gates(run.status if case == "begun" else PromotionStatus(), gate_input, ())
     assert status.returning_values == (values if is_shown else None)
 
 
 async def test_the_deployment_of_a_release_that_adopts_is_an_adoption():
     run = await (await site_with(until=HALF)).run()
     adopted = run.release.with_fields(spec=run.release.spec.with_fields(adopts="integration"))
-    assert phases.status_with_gates(run.status, replace(run.snapshot, release=adopted), ()).adoption
+    assert phases.status_with_gates(run.status, replace(run.gate_input, release=adopted), ()).adoption
 
 
 @pytest.mark.parametrize(
@@ -207,7 +209,7 @@ async def test_the_deployment_of_a_release_that_adopts_is_an_adoption():
 async def test_a_gate_that_lacks_approvals_names_the_change_and_the_roles(reason, named):
     run = await (await site_with(until=HALF, place="production")).run()
     verdict = Verdict(Outcome.WAITING, reason, roles=("cab",))
-    (gate,) = phases.status_with_gates(run.status, run.snapshot, (NamedVerdict("Gate", verdict),)).gates
+    (gate,) = phases.status_with_gates(run.status, run.gate_input, (NamedVerdict("Gate", verdict),)).gates
     assert (gate.change, gate.roles or None) == (("chg", ("cab",)) if named else (None, None))
 
 
@@ -222,7 +224,7 @@ async def test_the_plan_of_a_removal_says_what_it_removes():
     known, unknown = phases.plan_status(plan).removes
     assert ({name: getattr(known, name) for name in facts}, known.gone) == (facts, True)
     assert unknown.dump() == {"helmRelease": "payments-web", "revision": 2}
-    components = phases.initial_components(run.snapshot, plan)
+    components = phases.initial_components(run.gate_input, plan)
     assert [(each.name, each.previous_revision) for each in components] == [("api", 3), ("web", 2)]
 
 

@@ -117,10 +117,10 @@ async def test_nothing_starts_on_a_decision_that_is_outdated(case):
 async def test_open_gates_start_nothing_without_a_plan_or_on_assumptions(problem):
     site = await site_with()
     read = await gather_fresh(site.deps, await site.seen())
-    assumed = replace(read.snapshot, assumed=Assumption.HEALTHY_SOAK)
+    assumed = replace(read.gate_input, assumed=Assumption.HEALTHY_SOAK)
     with pytest.raises(ValueError, match=problem):
         await module._start(
-            site.deps, replace(read, **{"planned": None} if "plan" in problem else {"snapshot": assumed}), ()
+            site.deps, replace(read, **{"planned": None} if "plan" in problem else {"gate_input": assumed}), ()
         )
 
 
@@ -152,10 +152,10 @@ async def test_drift_that_only_fresh_reads_show_is_compared_at_once():
     site = await site_with()
     requested = []
     site.deps.comparisons.request = requested.append
-    snapshot = (await gather_fresh(site.deps, await site.seen())).snapshot
+    gate_input = (await gather_fresh(site.deps, await site.seen())).gate_input
     for reason in (reasons.TARGET_BUSY, reasons.DRIFT_DETECTED, reasons.DRIFT_CHANGED):
         site.deps.store.put(site.set(gates=(*BUSY, BUSY[0].with_fields(reason=reason))))
-        module._have_new_drift_recorded(site.deps, snapshot)
+        module._have_new_drift_recorded(site.deps, gate_input)
     assert [each.name for each in requested] == [TARGET] * 2
 
 
@@ -335,9 +335,9 @@ async def test_the_end_of_a_promotion_is_recorded_after_a_crash():
 )
 async def test_an_end_between_two_clusters_only_advises_to_continue_where_that_is_right(phase, reason, may_continue):
     site = await site_with(until=HALF)
-    snapshot = (await site.run()).snapshot
-    snapshot = replace(snapshot, request=Request.of(site.set(waves=waves(eu="Deployed", us="Pending"))))
-    await module._end_without_deploying(site.deps, snapshot, (), Finish(phase, reason, "so"))
+    gate_input = (await site.run()).gate_input
+    gate_input = replace(gate_input, request=Request.of(site.set(waves=waves(eu="Deployed", us="Pending"))))
+    await module._end_without_deploying(site.deps, gate_input, (), Finish(phase, reason, "so"))
     assert ("to continue there" in site.outcome().message) is may_continue
     assert bool(site.state.execution.failure) is (phase is Phase.FAILED)
 
@@ -355,22 +355,22 @@ async def test_each_new_reason_to_wait_is_one_event_and_the_earliest_reminder_co
     site = await site_with()
     monkeypatch.setattr(module, "report_blocked_rollback", AsyncMock(return_value=NOW + SECOND))
     for reason in ("Frozen", "Frozen", "Held"):
-        snapshot = (await gather_fresh(site.deps, await site.seen())).snapshot
+        gate_input = (await gather_fresh(site.deps, await site.seen())).gate_input
         decision = Wait(Phase.WAITING, reason, "x" * 600, retry_at=NOW + HOUR)
-        assert await module._keep_waiting(site.deps, snapshot, (), decision) == NOW + SECOND
+        assert await module._keep_waiting(site.deps, gate_input, (), decision) == NOW + SECOND
     assert (site.events.reasons, len(site.state.waits_for)) == (["Frozen", "Held"], 512)
 
 
 async def test_the_target_is_known_as_far_as_its_objects_are():
-    snapshot = (await (await site_with(until=HALF)).run()).snapshot
+    gate_input = (await (await site_with(until=HALF)).run()).gate_input
     missing = ({"plan": None}, {"namespace": None}, {"plan": None, "namespace": None, "release": None})
-    assert [module._target(altered(snapshot, **each)) for each in missing] == [(TARGET, "payments")] * 2 + [("", "")]
+    assert [module._target(altered(gate_input, **each)) for each in missing] == [(TARGET, "payments")] * 2 + [("", "")]
 
 
 async def write_intent(site, *verdicts, **changed):
     read = await gather_fresh(site.deps, await site.seen())
-    snapshot = altered(read.snapshot, **changed)
-    await module._write_intent(site.deps, snapshot, read.planned.plan, verdicts, 1, Authorization())
+    gate_input = altered(read.gate_input, **changed)
+    await module._write_intent(site.deps, gate_input, read.planned.plan, verdicts, 1, Authorization())
 
 
 async def test_a_start_warns_of_what_the_gates_have_let_pass():
@@ -398,5 +398,5 @@ async def test_a_rollback_does_not_list_the_external_steps_of_its_release(spec, 
     site = await site_with(spec=spec)
     read = await gather_fresh(site.deps, await site.seen())
     plan = replace(read.planned.plan, steps=(PlannedStep("migrate", 0, "dba", "migrate the schema", HOUR),))
-    await module._write_intent(site.deps, read.snapshot, plan, (), 1, Authorization())
+    await module._write_intent(site.deps, read.gate_input, plan, (), 1, Authorization())
     assert [each.name for each in site.state.steps] == pending

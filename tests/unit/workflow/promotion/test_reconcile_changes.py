@@ -43,13 +43,13 @@ async def read(site, name="new"):
     return await gather_fresh(site.deps, await site.seen(name))
 
 
-def as_bulk(site, snapshot):
+def as_bulk(site, gate_input):
     """The same change, but for several stacks, as the gatherer presents it."""
-    whole = bulk_change(release=snapshot.release.metadata.name)
-    (plan,) = snapshot.change.status.plans
+    whole = bulk_change(release=gate_input.release.metadata.name)
+    (plan,) = gate_input.change.status.plans
     plans = [plan.with_fields(environment=f"{stack}/production") for stack in ("payments", "ledger")]
-    whole = site.cluster.put(whole.with_fields(status=snapshot.change.status.with_fields(plans=tuple(plans))))
-    return altered(snapshot, bulk_change=whole, changes=(part_for_stack(whole, "payments"),))
+    whole = site.cluster.put(whole.with_fields(status=gate_input.change.status.with_fields(plans=tuple(plans))))
+    return altered(gate_input, bulk_change=whole, changes=(part_for_stack(whole, "payments"),))
 
 
 async def _reading_is_requested():
@@ -78,8 +78,8 @@ async def test_when_the_ticket_is_read_again(case, verdicts, asks):
     connector = Connector(site)
     before = connector.status["changeSystem"]["readingRequestedAt"]
     site.clock.advance(2 * MINUTE)
-    snapshot = (await read(site, "p")).snapshot
-    change, promotion = snapshot.change, snapshot.request.actual_promotion
+    gate_input = (await read(site, "p")).gate_input
+    change, promotion = gate_input.change, gate_input.request.actual_promotion
     if case in ("answered", "reopened"):
         (ticket,) = change.status.tickets
         reading = ticket.reading.with_fields(answers=change.status.change_system.reading_requested_at)
@@ -91,7 +91,7 @@ async def test_when_the_ticket_is_read_again(case, verdicts, asks):
     elif case == "Rollback":
         promotion = with_spec(promotion, action=Action.ROLLBACK)
     await module._request_reading(
-        site.deps, altered(snapshot, changes=(change,), request=Request.of(promotion)), verdicts
+        site.deps, altered(gate_input, changes=(change,), request=Request.of(promotion)), verdicts
     )
     assert (connector.status["changeSystem"]["readingRequestedAt"] != before) is asks
 
@@ -99,21 +99,21 @@ async def test_when_the_ticket_is_read_again(case, verdicts, asks):
 async def test_the_request_goes_to_the_whole_bulk_change_and_overwrites_no_newer_status():
     site = await _once(_reading_is_requested)
     site.clock.advance(2 * MINUTE)
-    snapshot = (await read(site, "p")).snapshot
-    snapshot = as_bulk(
+    gate_input = (await read(site, "p")).gate_input
+    gate_input = as_bulk(
         site,
-        replace(snapshot, request=Request.of(with_spec(snapshot.request.actual_promotion, action=Action.ROLLBACK))),
+        replace(gate_input, request=Request.of(with_spec(gate_input.request.actual_promotion, action=Action.ROLLBACK))),
     )
-    await module._request_reading(site.deps, snapshot, (DUE,))
+    await module._request_reading(site.deps, gate_input, (DUE,))
     stored = site.deps.store.get(ChangeRequest, ROOT, "chg-all")
     assert (stored.spec, stored.status.plans) == (
-        snapshot.objects.bulk_change.spec,
-        snapshot.objects.bulk_change.status.plans,
+        gate_input.objects.bulk_change.spec,
+        gate_input.objects.bulk_change.status.plans,
     )
     assert stored.status.change_system.reading_requested_at == site.clock.now().replace(microsecond=0)
     site.clock.advance(MINUTE)
     with pytest.raises(ConflictError):
-        await module._request_reading(site.deps, snapshot, (DUE,))
+        await module._request_reading(site.deps, gate_input, (DUE,))
 
 
 EMERGENCIES = {"changeControl": {key: CONTROL[key] for key in ("normal", "emergency")}}
@@ -133,16 +133,18 @@ DEBTS = {
 @pytest.mark.parametrize(("given", "owed"), DEBTS.values(), ids=DEBTS)
 async def test_the_debts_of_an_emergency(given, owed):
     site = await site_with(given.get("rules", EMERGENCIES), place="production")
-    snapshot = (await read(site)).snapshot
-    snapshot = replace(snapshot, request=Request.of(site.set(waves=given.get("waves", ()))))
-    change = with_spec(snapshot.change, type=given.get("type", ChangeType.EMERGENCY))
+    gate_input = (await read(site)).gate_input
+    gate_input = replace(gate_input, request=Request.of(site.set(waves=given.get("waves", ()))))
+    change = with_spec(gate_input.change, type=given.get("type", ChangeType.EMERGENCY))
     verdicts = (SKIPS, given.get("verdict", passed(reasons.CHANGE_CONTROL)))
-    known = module._emergency_debts(altered(snapshot, changes=(change,)), verdicts, NOW)[: given.get("known", 0)]
+    known = module._emergency_debts(altered(gate_input, changes=(change,)), verdicts, NOW)[: given.get("known", 0)]
     change = change.with_fields(status=change.status.with_fields(debts=known))
-    assert [each.gate for each in module._emergency_debts(altered(snapshot, changes=(change,)), verdicts, NOW)] == owed
+    assert [
+        each.gate for each in module._emergency_debts(altered(gate_input, changes=(change,)), verdicts, NOW)
+    ] == owed
 
 
-async def start(site, gathered, snapshot, *verdicts):
+async def start(site, gathered, gate_input, *verdicts):
     """Until Helm would begin."""
 
     def die():
@@ -150,15 +152,15 @@ async def start(site, gathered, snapshot, *verdicts):
 
     site.before(f"upgrade {API}", die)
     with pytest.raises(Killed):
-        await module._start(site.deps, replace(gathered, snapshot=snapshot), verdicts)
+        await module._start(site.deps, replace(gathered, gate_input=gate_input), verdicts)
 
 
 @pytest.mark.parametrize(("reason", "uses"), [("Approved", ["chg"]), (reasons.BACK_OUT, [])])
 async def test_a_start_counts_as_a_use_of_the_standard_change_unless_it_backs_out(reason, uses):
     site = await site_with(place="production")
     gathered, standard = await read(site), site.cluster.put(standard_change())
-    snapshot = altered(gathered.snapshot, standard_change=standard)
-    await start(site, gathered, snapshot, passed(reasons.CHANGE_CONTROL, reason))
+    gate_input = altered(gathered.gate_input, standard_change=standard)
+    await start(site, gathered, gate_input, passed(reasons.CHANGE_CONTROL, reason))
     assert [
         each.change for each in (await site.cluster.get("StandardChange", "payments", "patches")).status.uses
     ] == uses
@@ -168,11 +170,11 @@ async def test_a_start_is_recorded_in_the_whole_bulk_change(monkeypatch):
     site = await site_with(place="production")
     gathered, seal = await read(site), AsyncMock()
     monkeypatch.setattr(module.trail, "seal_change", seal)
-    snapshot = as_bulk(site, gathered.snapshot)
-    async with module._sole_writer(site.deps, snapshot.request.actual_promotion, snapshot):
-        assert site.deps.change_writers.busy(key_of(snapshot.objects.bulk_change))
-        await start(site, gathered, snapshot, passed(reasons.CHANGE_CONTROL, approvals=(0,)))
-        assert not site.deps.change_writers.busy(key_of(snapshot.objects.bulk_change))
+    gate_input = as_bulk(site, gathered.gate_input)
+    async with module._sole_writer(site.deps, gate_input.request.actual_promotion, gate_input):
+        assert site.deps.change_writers.busy(key_of(gate_input.objects.bulk_change))
+        await start(site, gathered, gate_input, passed(reasons.CHANGE_CONTROL, approvals=(0,)))
+        assert not site.deps.change_writers.busy(key_of(gate_input.objects.bulk_change))
     (use,) = (await site.cluster.get("ChangeRequest", ROOT, "chg-all")).status.used_by
     assert (use.environment, use.approvals, site.state.change) == ("payments/production", (0,), f"{ROOT}/chg-all")
     assert seal.call_args.args[1].status.used_by == (use,)
@@ -182,10 +184,10 @@ async def test_no_approval_is_used_up_where_no_change_is_required():
     site = await site_with()
     await site.change("chg", "payments-1.1.0", environments=["integration"])
     gathered, change = await read(site), await site.cluster.get("ChangeRequest", "payments", "chg")
-    snapshot = altered(gathered.snapshot, changes=(change,))
-    async with module._sole_writer(site.deps, snapshot.request.actual_promotion, snapshot):
+    gate_input = altered(gathered.gate_input, changes=(change,))
+    async with module._sole_writer(site.deps, gate_input.request.actual_promotion, gate_input):
         assert not site.deps.change_writers.busy(key_of(change))
-    await start(site, gathered, snapshot)
+    await start(site, gathered, gate_input)
     assert not (await site.cluster.get("ChangeRequest", "payments", "chg")).status.used_by
 
 
@@ -201,8 +203,8 @@ async def test_no_approval_is_used_up_where_no_change_is_required():
 )
 async def test_who_queues_without_saying_so_and_who_starts_alone(monkeypatch, phase, given, quiet, alone):
     site = await site_with(place="production")
-    snapshot, slot = altered((await read(site)).snapshot, **given), Mock(side_effect=Killed)
-    monkeypatch.setattr(module, "expected_snapshot", lambda *_: snapshot)
+    gate_input, slot = altered((await read(site)).gate_input, **given), Mock(side_effect=Killed)
+    monkeypatch.setattr(module, "expected_input", lambda *_: gate_input)
     monkeypatch.setattr(module, "evaluate_all", lambda *_: (passed(reasons.FREEZE),))
     monkeypatch.setattr(module, "decide", lambda *_: Start())
     monkeypatch.setattr(site.deps.deployment_slots, "slot", slot)
@@ -218,6 +220,6 @@ async def test_an_overridden_freeze_is_recorded_but_backing_out_overrides_none(m
     await site.freeze()
     freeze = await site.cluster.get("FreezeWindow", "payments", "stop")
     monkeypatch.setattr(module, "overridden_freezes", lambda *_: (freeze,))
-    await start(site, gathered, gathered.snapshot, passed(reasons.CHANGE_CONTROL, reason))
+    await start(site, gathered, gathered.gate_input, passed(reasons.CHANGE_CONTROL, reason))
     (use,) = await site.uses("chg")
     assert (len(use.get("freezes", ())), len(site.sealed(AuditAction.OVERRIDDEN, "stop"))) == (overrides, overrides)

@@ -401,9 +401,9 @@ async def test_what_is_recorded_as_left(site, planned, handed_over, left):
     if handed_over:
         kept = [{"helmRelease": name, "revision": 1} for name in handed_over]
         removed = {"application": "payments", "namespace": TARGET, "removedAt": NOW, "promotionUID": "u"}
-        environment = run.snapshot.environment
+        environment = run.gate_input.environment
         status = environment.status.with_fields(removed_targets=(RemovedTarget(**removed, keptRunning=kept),))
-        run.snapshot = replace(run.snapshot, environment=environment.with_fields(status=status))
+        run.gate_input = replace(run.gate_input, environment=environment.with_fields(status=status))
     rows = tuple(each for each in run.status.components if each.helm_release in planned)
     run.status = run.status.with_fields(components=rows)
     assert [each.helm_release for each in await module._read_what_is_left(run)] == left

@@ -56,8 +56,8 @@ def to_sign_off(train: Train, answers: Answers) -> Iterator[Item]:
 
 def _sign_off(member: Member, promotion: Promotion, item: Item, decider: Decider, role: str) -> Item:
     """Raises CliError and InputError if the person's sign-off would not count."""
-    matter = decider.matter(promotion, SIGN_OFFS, member.release)
-    own, environment = matter.own_decision(decider.name), promotion.spec.environment_ref.name
+    to_decide = decider.to_decide(promotion, SIGN_OFFS, member.release)
+    own, environment = to_decide.own_decision(decider.name), promotion.spec.environment_ref.name
     if own is not None and own.choice == APPROVED:
         return replace(item, text=f"you have signed off as {own.role}", is_done=True)
     if promotion.status.phase is Phase.SUCCEEDED:
@@ -66,8 +66,8 @@ def _sign_off(member: Member, promotion: Promotion, item: Item, decider: Decider
             return replace(item, text=f"its sign-off was withdrawn, so it has to pass again: {again}", is_done=True)
         text = "you have rejected it" if own is not None and own.choice == REJECTED else "others have signed off"
         return replace(item, text=text, is_done=True)
-    vote, digest = decider.check(matter, Vote(APPROVED, role)), matter.digest or ""
-    if refusal := foreseen_refusal(matter, decider.name):
+    vote, digest = decider.check(to_decide, Vote(APPROVED, role)), to_decide.digest or ""
+    if refusal := foreseen_refusal(to_decide, decider.name):
         raise CliError(refusal)
 
     def act(answers: Answers, _chosen: Sequence[Item]) -> str:
@@ -114,13 +114,13 @@ def _review(member: Member, change: ChangeRequest, item: Item, decider: Decider,
     """Raises CliError and InputError if the person's review would not count."""
     if change.status.phase is ChangePhase.CLOSED:
         return replace(item, text=f"is closed as {change.status.outcome}", is_done=True)
-    matter, passenger = decider.matter(change, REVIEW, member.release), member.passenger
+    to_decide, passenger = decider.to_decide(change, REVIEW, member.release), member.passenger
     outdated = max(use.earlier_reviews or 0 for use in change.status.used_by)
-    if (index := matter.last_index(decider.name)) is not None and index >= outdated:
+    if (index := to_decide.last_index(decider.name)) is not None and index >= outdated:
         return replace(item, text="you have reviewed it", is_done=True)
     outcome = offered_outcomes(change, [passenger.outcome] if passenger.outcome else [])[0]
-    role = decider.check(matter, Vote(APPROVED, role)).role
-    if refusal := foreseen_refusal(matter, decider.name):
+    role = decider.check(to_decide, Vote(APPROVED, role)).role
+    if refusal := foreseen_refusal(to_decide, decider.name):
         raise CliError(refusal)
 
     def act(answers: Answers, _chosen: Sequence[Item]) -> str:

@@ -198,12 +198,12 @@ def to_roll_back(train: Train, _answers: Answers) -> Iterator[Item]:
         for promotion in member.promotions
         if promotion.status.execution is not None and promotion.spec.environment_ref.name in member.production
     ]
-    # A passage outlasts its promotion.
+    # A deployment record outlasts its promotion.
     deployed += [
-        (passage.promoted_at, member, passage.name)
+        (deployment_record.promoted_at, member, deployment_record.name)
         for member in on_board(train)
-        for passage in member.release.status.environments
-        if passage.name in member.production
+        for deployment_record in member.release.status.environments
+        if deployment_record.name in member.production
     ]
     deployed.sort(key=lambda each: each[0], reverse=True)
     targets = {(member.app.namespace, member.name, environment): member for _, member, environment in deployed}

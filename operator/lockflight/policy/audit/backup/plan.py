@@ -16,7 +16,7 @@ from lockflight.api.environment import Environment, UnknownTarget
 from lockflight.api.governance import LONGEST
 from lockflight.api.models import Living
 from lockflight.api.promotion import Action, Phase, Promotion
-from lockflight.api.release import Passage, Release
+from lockflight.api.release import DeploymentRecord, Release
 from lockflight.api.restored import Origin
 from lockflight.policy.audit.backup.debts import (
     LaterChange,
@@ -364,7 +364,7 @@ class _Planner:
         _, stack, name = key
         unsettled = {place[2]: reason for place, reason in self._unsettled.items() if place[:2] == (stack, name)}
 
-        def limited(row: Passage) -> Passage:
+        def limited(row: DeploymentRecord) -> DeploymentRecord:
             if row.name in unsettled:
                 return row.with_fields(verified_at=None, signed_off_at=None, running_since=None, longest_soak="0s")
             is_untracked = (stack, row.name, release.spec.application) in self._untracked
@@ -373,7 +373,7 @@ class _Planner:
         rows = tuple(map(limited, release.status.environments))
         if rows != release.status.environments:
             manifest["status"]["environments"] = [row.dump() for row in rows]
-        if not all(self._trail.proves(each.as_passage()) for each in release.status.earlier_passages or ()):
+        if not all(self._trail.proves(each.as_deployment_record()) for each in release.status.earlier_passages or ()):
             del manifest["status"]["earlierPassages"]
         for environment, reason in sorted(unsettled.items()):
             self._note(key, f"is on hold, and does not count as having passed {environment}: {reason}")

@@ -3,7 +3,8 @@
 Records up to the ends that the backup names are covered by its signature: only they can prove a decision. Later records
 are not signed, so they can only take something away.
 
-Records from after the backup are not signed, so they prove no passage, and no rollback leads to such a release.
+Records from after the backup are not signed, so they prove no deployment record, and no rollback leads to such a
+release.
 Otherwise, whoever writes to the archive could mark a release as verified. Helm's labels are no proof either: whoever
 can write Secrets in the target can set them.
 """
@@ -21,7 +22,7 @@ from lockflight.api.common import ChangeType, Manifest
 from lockflight.api.in_force import InForce
 from lockflight.api.models import AnyObject, Living, Rule
 from lockflight.api.promotion import Phase, Promotion
-from lockflight.api.release import Passage, Release
+from lockflight.api.release import DeploymentRecord, Release
 from lockflight.policy.audit.archive import link_of
 from lockflight.policy.audit.backup.format import Backup, BackupError
 from lockflight.policy.audit.backup.objects import parse
@@ -147,13 +148,16 @@ class Trail:
             return "its deployment has no audit record"
         return None
 
-    def proves(self, passage: Passage) -> bool:
-        """Whether this release was deployed to this environment, and passed it if the passage says so."""
-        applied = self.applied(passage.promotion_uid)
-        if applied is None or (applied.environment, applied.release_digest) != (passage.name, passage.digest):
+    def proves(self, deployment_record: DeploymentRecord) -> bool:
+        """Whether this release was deployed to this environment, and passed it if the deployment record says so."""
+        applied = self.applied(deployment_record.promotion_uid)
+        if applied is None or (applied.environment, applied.release_digest) != (
+            deployment_record.name,
+            deployment_record.digest,
+        ):
             return False
-        is_signed = passage.with_fields(unhealthy=None, needs_check=None).signed
-        return not is_signed or (applied.record.stack, passage.name, passage.digest) in self.passed
+        is_signed = deployment_record.with_fields(unhealthy=None, needs_check=None).signed
+        return not is_signed or (applied.record.stack, deployment_record.name, deployment_record.digest) in self.passed
 
     def applied(self, uid: str) -> Applied | None:
         """The signed record of a promotion's first Helm action."""
@@ -242,8 +246,11 @@ def _references(manifest: Manifest) -> Iterator[str | bytes]:
     if obj is not None:
         yield from (entry.id for entry in _decisions(obj))
     if isinstance(obj, Release):
-        for passage in (*obj.status.environments, *(each.as_passage() for each in obj.status.earlier_passages or ())):
-            yield from (passage.promotion_uid, passage.digest)
+        for deployment_record in (
+            *obj.status.environments,
+            *(each.as_deployment_record() for each in obj.status.earlier_passages or ()),
+        ):
+            yield from (deployment_record.promotion_uid, deployment_record.digest)
 
 
 def _as_proof(spec: AuditRecordSpec) -> AuditRecordSpec:

@@ -58,7 +58,7 @@ class RuleEnd(_Stored):
     fix: str
 
 
-class Outlook(_Stored):
+class LimitsReport(_Stored):
     """The measurements, and what follows from them."""
 
     samples: tuple[Sample, ...] = ()
@@ -68,9 +68,9 @@ class Outlook(_Stored):
     """Those that end first."""
 
 
-def parse_outlook(text: str) -> Outlook:
+def parse_limits_report(text: str) -> LimitsReport:
     """An empty one if there is none, or it cannot be read: measuring then begins again."""
     try:
-        return Outlook.model_validate_json(text)
+        return LimitsReport.model_validate_json(text)
     except ValidationError:
-        return Outlook()
+        return LimitsReport()

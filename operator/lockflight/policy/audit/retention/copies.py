@@ -8,7 +8,7 @@ from hashlib import sha256
 from typing import Final
 
 from lockflight.api.changerequest import ChangePhase, ChangeRequest
-from lockflight.api.release import Passage, Release
+from lockflight.api.release import DeploymentRecord, Release
 from lockflight.policy.audit.retention.archived import digest_of_path, release_folder
 from lockflight.policy.audit.retention.descriptions import state_of
 from lockflight.policy.changes.debts import open_debts
@@ -36,14 +36,17 @@ def needs_copy(change: ChangeRequest) -> bool:
     return phase is not None and (phase.ended or phase is ChangePhase.REVIEW or bool(open_debts(change)))
 
 
-def passages_of(change: ChangeRequest, release: Release | None) -> list[Passage]:
+def deployment_records_of(change: ChangeRequest, release: Release | None) -> list[DeploymentRecord]:
     """What has become of its release in its environments."""
     return [each for each in release.status.environments if each.name in change.spec.environments] if release else []
 
 
 def state_of_copy(change: ChangeRequest, release: Release | None) -> str:
     """A digest of all that calls for another copy: a new state of the change, or a new outcome of its release."""
-    outcomes = [(each.name, bool(each.replaced_at), bool(each.rolled_back_at)) for each in passages_of(change, release)]
+    outcomes = [
+        (each.name, bool(each.replaced_at), bool(each.rolled_back_at))
+        for each in deployment_records_of(change, release)
+    ]
     return sha256(f"{change.metadata.uid} {state_of(change)} {outcomes}".encode()).hexdigest()[:16]
 
 

@@ -10,8 +10,8 @@ from datetime import datetime
 
 from lockflight.api.environment import Environment, TargetStatus
 from lockflight.api.promotion import Promotion, PromotionStatus
-from lockflight.api.release import Passage, Release
-from lockflight.policy.history.passed_environments import updated_passages
+from lockflight.api.release import DeploymentRecord, Release
+from lockflight.policy.history.passed_environments import updated_deployment_records
 from lockflight.policy.promotions.analysis.watch import is_watching
 from lockflight.policy.promotions.progress import execution_start
 from lockflight.policy.promotions.waves import targets_and_copies
@@ -64,19 +64,21 @@ def is_listed_by_releases(
     def is_affected(release: Release) -> bool:
         if release.metadata.name == promotion.spec.release_ref.name:
             return True
-        passages = (each for each in release.status.environments if each.name == name)
-        return any(each.running_since or (each.replaced_at and each.replaced_at >= start) for each in passages)
+        deployment_records = (each for each in release.status.environments if each.name == name)
+        return any(
+            each.running_since or (each.replaced_at and each.replaced_at >= start) for each in deployment_records
+        )
 
-    def facts(passages: Iterable[Passage]) -> list[object]:
+    def facts(deployment_records: Iterable[DeploymentRecord]) -> list[object]:
         return [
             (each.promotion_uid, each.verified_at, each.signed_off_at, each.running_since, each.replaced_at)
-            for each in passages
+            for each in deployment_records
             if each.name == name
         ]
 
     for release in filter(is_affected, releases):
         stored = release.status.environments
-        latest = updated_passages(stored, release, history.promotions_for(release), {name: environment}, now)
+        latest = updated_deployment_records(stored, release, history.promotions_for(release), {name: environment}, now)
         if facts(latest) != facts(stored):
             return False
     return True

@@ -17,7 +17,7 @@ from lockflight.api.environment import Environment
 from lockflight.api.promotion import Promotion
 from lockflight.api.release import Release
 from lockflight.policy.changes.debts import is_open_or_owes
-from lockflight.policy.releases.base_release import all_passages
+from lockflight.policy.releases.base_release import all_deployment_records
 from lockflight.policy.releases.lasting_record import names_with_hold
 from lockflight.policy.releases.routes.status import held_candidates
 from lockflight.policy.releases.versions import version_order
@@ -129,7 +129,7 @@ def mark_after_use(release: Release, objects: StackObjects) -> str | None:
 
 def _is_ordinary_build(release: Release, objects: StackObjects) -> bool:
     name = release.metadata.name
-    tiers = (objects.tiers.get(each.name) for each in all_passages(release))
+    tiers = (objects.tiers.get(each.name) for each in all_deployment_records(release))
     has_reached_uat = any(tier and tier.rank >= Tier.UAT.rank for tier in tiers)
     has_change = release.status.bulk_changes or any(each.spec.release == name for each in objects.changes)
     is_base = any(name in built_on(each) for each in objects.releases.values())
@@ -164,10 +164,11 @@ def rollback_releases(releases: Iterable[Release]) -> frozenset[str]:
     """The names of the releases that were verified last in each environment, apart from what runs there."""
     last_verified: dict[str, tuple[datetime, str]] = {}
     for release in releases:
-        for passage in release.status.environments:
-            if passage.verified_at is not None and passage.running_since is None:
-                last_verified[passage.name] = max(
-                    last_verified.get(passage.name, _NONE), (passage.verified_at, release.metadata.name)
+        for deployment_record in release.status.environments:
+            if deployment_record.verified_at is not None and deployment_record.running_since is None:
+                last_verified[deployment_record.name] = max(
+                    last_verified.get(deployment_record.name, _NONE),
+                    (deployment_record.verified_at, release.metadata.name),
                 )
     return frozenset(name for _, name in last_verified.values())
 
@@ -210,10 +211,10 @@ def _ways_back(objects: StackObjects, environment: Environment) -> Iterator[str]
     targets = (each for each in environment.status.targets if each.application in objects.by_application)
     for application, version in {(each.application, each.version) for each in targets}:
         arrivals = [
-            (passage.deployed_at, version_order(release.spec.version), release.metadata.name)
+            (deployment_record.deployed_at, version_order(release.spec.version), release.metadata.name)
             for release in objects.by_application[application]
-            for passage in all_passages(release)
-            if passage.verified_at and passage.environment_uid == environment.metadata.uid
+            for deployment_record in all_deployment_records(release)
+            if deployment_record.verified_at and deployment_record.environment_uid == environment.metadata.uid
             if version_order(release.spec.version) < version_order(version)
         ]
         if arrivals:

@@ -139,5 +139,5 @@ def _times(objects: ArchivedObjects) -> Iterator[datetime]:
     yield from filter(None, (ended_at(each) for each in objects.objects if not isinstance(each, Release)))
     drafts = (each for each in objects.changes if ended_at(each) is None)
     yield from (condition.last_transition_time for each in drafts for condition in each.status.conditions)
-    for passage in objects.release.status.environments if objects.release else ():
-        yield from filter(None, (passage.deployed_at, passage.replaced_at))
+    for deployment_record in objects.release.status.environments if objects.release else ():
+        yield from filter(None, (deployment_record.deployed_at, deployment_record.replaced_at))

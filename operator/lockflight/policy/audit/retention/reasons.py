@@ -217,7 +217,12 @@ def _for_application(stack: Stack, application: str, releases: Sequence[Release]
     promotions = (each for name in by_name for each in stack.promotions_of.get(name, ()))
     # Without these, a lower version would be promoted automatically, or get a draft.
     highest = (releases[-1], *ApplicationHistory(promotions, by_name).highest_releases)
-    passed = {passage.name: each for each in releases for passage in each.status.environments if passage.signed}
+    passed = {
+        deployment_record.name: each
+        for each in releases
+        for deployment_record in each.status.environments
+        if deployment_record.signed
+    }
     yield from ((each.metadata.name, Need.HIGHEST) for each in (*highest, *passed.values()))
     records = (each for environment in stack.environments for each in environment.status.fixes or ())
     for record in (each for each in records if each.application == application):
@@ -298,7 +303,12 @@ def _witnesses(releases: Sequence[Release], staying: Collection[str]) -> Iterato
     """Those that show how old the content of the ``staying`` is, where it was built, and what was wrong with it."""
     kept = [each for each in releases if each.metadata.name in staying]
     contents = {each.status.digest for each in kept} - {None}
-    commits = {commit for each in kept for passage in each.status.environments for commit in passage.commits or ()}
+    commits = {
+        commit
+        for each in kept
+        for deployment_record in each.status.environments
+        for commit in deployment_record.commits or ()
+    }
     commits -= {each.spec.source.revision for each in kept if each.spec.source}
     images = {digest for each in kept for digest in _image_digests(each)}
     first_with: dict[str | None, tuple[datetime, str]] = {}
@@ -323,7 +333,7 @@ def _witnesses(releases: Sequence[Release], staying: Collection[str]) -> Iterato
 
 def _image_digests(release: Release) -> Iterator[str]:
     status = release.status
-    deployed = (image for passage in status.environments for image in passage.images)
+    deployed = (image for deployment_record in status.environments for image in deployment_record.images)
     for image in (*deployed, *(each.reference for each in status.images)):
         digest = image.partition("@")[2]
         yield from (digest, *(platform_digests(release, digest) or ()))

@@ -149,7 +149,9 @@ class BackgroundIndex:
         if release is not None and release.hold is not None:
             yield hold_event(release, release.hold)
         environments = [each.spec.environment_ref.name for each in promotions]
-        environments += (passage.name for passage in (release.status.environments if release else ()))
+        environments += (
+            deployment_record.name for deployment_record in (release.status.environments if release else ())
+        )
         for environment in dict.fromkeys(environments):
             yield from self._rollbacks(name, environment)
 

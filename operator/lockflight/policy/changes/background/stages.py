@@ -13,7 +13,7 @@ from lockflight.api.analysis import AnalysisState
 from lockflight.api.changerequest import ChangeRequest
 from lockflight.api.history import MAX_CHECKS, MAX_STAGES, CheckResult, StageResult
 from lockflight.api.promotion import Action, Attestation, Phase, Promotion, VerificationStatus
-from lockflight.api.release import Passage, Release
+from lockflight.api.release import DeploymentRecord, Release
 from lockflight.policy.promotions.progress import failed_watch
 from lockflight.policy.releases.failed_evidence import failed_evidence
 
@@ -71,16 +71,16 @@ def _of_release(
     stages = {each.promotion_uid: each for each in stored if has_same_content(each.release_digest)}
     if release is not None and not change.spec.removes:
         stages[None] = _with_times(_build(change, release, promotions), stages.get(None), now)
-        for passage in release.status.environments:
-            if has_same_content(passage.digest):
-                stages.setdefault(passage.promotion_uid, _from_passage(release, passage))
+        for deployment_record in release.status.environments:
+            if has_same_content(deployment_record.digest):
+                stages.setdefault(deployment_record.promotion_uid, _from_deployment_record(release, deployment_record))
     for promotion in promotions:
         status, uid = promotion.status, promotion.metadata.uid
         is_test = promotion.spec.action is Action.DEPLOY and not change.spec.removes
         if status.execution is not None and (uid in uses or (is_test and has_same_content(status.release_digest))):
             stages[uid] = _deployment(promotion, release)
         elif uid in stages and stages[uid].promotion is None:
-            # A rollback to the release has a passage, too, but tests nothing.
+            # A rollback to the release has a deployment record, too, but tests nothing.
             del stages[uid]
     return sorted(stages.values(), key=lambda each: (each.environment is not None, each.at or _LONG_AGO))
 
@@ -174,17 +174,17 @@ def _evidence(change: ChangeRequest, release: Release, promotions: Sequence[Prom
 # Deployments
 
 
-def _from_passage(release: Release, passage: Passage) -> StageResult:
+def _from_deployment_record(release: Release, deployment_record: DeploymentRecord) -> StageResult:
     """What the release itself knows of a deployment. Its checks were in the promotion."""
     return StageResult(
         stack=release.metadata.namespace,
         release=release.metadata.name,
-        release_digest=passage.digest,
-        environment=passage.name,
-        promotion_uid=passage.promotion_uid,
-        at=passage.deployed_at,
-        result="Adopted" if release.spec.adopts else PASSED if passage.signed else "NotPassed",
-        finished_at=passage.signed_off_at,
+        release_digest=deployment_record.digest,
+        environment=deployment_record.name,
+        promotion_uid=deployment_record.promotion_uid,
+        at=deployment_record.deployed_at,
+        result="Adopted" if release.spec.adopts else PASSED if deployment_record.signed else "NotPassed",
+        finished_at=deployment_record.signed_off_at,
     )
 
 
@@ -210,10 +210,10 @@ def _deployment(promotion: Promotion, release: Release | None) -> StageResult:
 
 
 def _result(promotion: Promotion, release: Release | None) -> Literal["Passed", "Pending", "NotPassed", "Adopted"]:
-    phase, passages = promotion.status.phase, release.status.environments if release else ()
+    phase, deployment_records = promotion.status.phase, release.status.environments if release else ()
     if phase is None or not phase.final:
         return PENDING
-    own = (each for each in passages if each.promotion_uid == promotion.metadata.uid)
+    own = (each for each in deployment_records if each.promotion_uid == promotion.metadata.uid)
     if (
         phase is not Phase.SUCCEEDED
         or any(each.withdrawn or each.needs_check for each in own)

@@ -1,4 +1,4 @@
-"""What would change if people acted now: a copy of the snapshot with their part done, in all clusters.
+"""What would change if people acted now: a copy of the input with their part done, in all clusters.
 
 The forecast evaluates the real gates with these copies. They are never used for decisions.
 """
@@ -19,7 +19,7 @@ from lockflight.policy.promotions.gate_input import PartialInput, with_objects
 
 
 def assume_resolved(gate: str, s: PartialInput, verdict: Verdict, at: datetime, now: datetime) -> PartialInput | None:
-    """Return the snapshot after people did at ``at`` what ``gate`` is waiting for at ``now``; None if they cannot."""
+    """Return the input after people did at ``at`` what ``gate`` is waiting for at ``now``; None if they cannot."""
     assumption = GATES[gate].assume_done
     if assumption is None:
         return None
@@ -28,7 +28,7 @@ def assume_resolved(gate: str, s: PartialInput, verdict: Verdict, at: datetime, 
 
 
 def without_change(s: PartialInput) -> PartialInput:
-    """Return the snapshot without its change, as if somebody were about to create a new one."""
+    """Return the input without its change, as if somebody were about to create a new one."""
 
     def renewed(each: PartialInput) -> PartialInput:
         request = each.request
@@ -43,14 +43,14 @@ def without_change(s: PartialInput) -> PartialInput:
 
 
 def with_revived_change(s: PartialInput, last: ChangeRequest | None) -> PartialInput | None:
-    """Return the snapshot as if the release's ``last`` change had lost its schedule; None unless that revives it."""
+    """Return the input as if the release's ``last`` change had lost its schedule; None unless that revives it."""
     if s.objects.changes or last is None or not has_outlived_its_schedule(last):
         return None
     return _with_edit(s, last, schedule=None)
 
 
 def with_normal_change(s: PartialInput) -> PartialInput | None:
-    """Return the snapshot with a normal change instead of a standard one beyond its pattern; None for other changes."""
+    """Return the input with a normal change instead of a standard one beyond its pattern; None for other changes."""
     if (change := s.change) is None or not is_beyond_its_pattern(change, s.request.status.gates):
         return None
     if not can_become_normal(change):
@@ -66,7 +66,7 @@ def _with_edit(s: PartialInput, change: ChangeRequest, **fields: object) -> Part
 
 
 def with_lasting_approvals(s: PartialInput) -> PartialInput | None:
-    """Return the snapshot as if a schedule kept the approvals of its change; None if it cannot get a first one."""
+    """Return the input as if a schedule kept the approvals of its change; None if it cannot get a first one."""
     change = s.change
     if change is None or s.objects.bulk_change is not None or change.spec.type is not ChangeType.NORMAL:
         return None
@@ -80,5 +80,5 @@ def with_lasting_approvals(s: PartialInput) -> PartialInput | None:
 
 
 def _in_all_clusters(s: PartialInput, change: Callable[[PartialInput], PartialInput]) -> PartialInput:
-    """Return the snapshot with ``change`` applied to that of each cluster."""
+    """Return the input with ``change`` applied to that of each cluster."""
     return replace(change(s), other_clusters=tuple(map(change, s.other_clusters)))

@@ -73,7 +73,7 @@ class StartForecast:
 
     start: datetime | None
     assumed: PartialInput
-    """The snapshot after people have done what is assumed."""
+    """The input after people have done what is assumed."""
     resolved_gates: frozenset[str] = frozenset()
     """Gates that are simply assumed to open."""
     steps: tuple[NextStep, ...] = ()

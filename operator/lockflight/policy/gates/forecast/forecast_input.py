@@ -1,7 +1,7 @@
 """Lets `lockflight plan` evaluate the gates without the operator's rights.
 
 What the person cannot read, such as access and the admission policies, comes from the status that the operator wrote.
-The rest is assumed to be fine and listed in ``Outlook.not_checked``. This is never used for decisions.
+The rest is assumed to be fine and listed in ``ForecastInput.not_checked``. This is never used for decisions.
 """
 
 from collections.abc import Mapping, Sequence
@@ -65,10 +65,10 @@ class ReadableTarget:
 
 
 @dataclass(frozen=True, slots=True)
-class Outlook:
-    """A snapshot, and what in it was not checked."""
+class ForecastInput:
+    """An input, and what in it was not checked."""
 
-    snapshot: PartialInput
+    gate_input: PartialInput
     not_checked: Mapping[str, str] = field(default_factory=dict)
     """What was assumed to be fine, by gate. The verdicts of an open promotion take precedence."""
 
@@ -77,7 +77,7 @@ class Outlook:
 
         ``evaluated`` is the result of ``evaluate_all``, if that is known already.
         """
-        return tuple(self._verdict(row) for row in evaluated or evaluate_all(self.snapshot, at))
+        return tuple(self._verdict(row) for row in evaluated or evaluate_all(self.gate_input, at))
 
     @property
     def not_evaluated(self) -> frozenset[str]:
@@ -88,7 +88,7 @@ class Outlook:
         """Return the operator's own verdict on such a gate, from the open promotion or the release's obstacles."""
         if gate not in self.not_evaluated:
             return None
-        request, release = self.snapshot.request, self.snapshot.release
+        request, release = self.gate_input.request, self.gate_input.release
         for row in request.status.gates:
             if row.name == gate:
                 reason = meaning_of(row.reason, row.meaning)
@@ -109,10 +109,12 @@ class Outlook:
         if (
             missing is not None
             and row.verdict.reason == reasons.NO_RUNNING_RELEASE
-            and self.snapshot.observed.revisions
+            and self.gate_input.observed.revisions
         ):
             # Something runs, but only the operator can compare the release with it.
-            return NamedVerdict(row.gate, _exceeded_pattern(self.snapshot.change) or passed(f"not checked: {missing}"))
+            return NamedVerdict(
+                row.gate, _exceeded_pattern(self.gate_input.change) or passed(f"not checked: {missing}")
+            )
         if missing is None or row.verdict.outcome is not Outcome.PASSED:
             return row
         message = f"{row.verdict.message}; not checked: {missing}"
@@ -142,15 +144,15 @@ class ReadableStack(Protocol):
     def release_of(self, name: StepObject) -> Release | None:
         """Return the release of this stack with that name, or that of the promotion with that name."""
 
-    def outlook(self, release: Release, environment: str, request: Request | None = None) -> Outlook:
+    def forecast_input(self, release: Release, environment: str, request: Request | None = None) -> ForecastInput:
         """Return the input for the gates. ``release`` may carry assumed proofs of passing."""
 
 
-def outlook(s: PartialInput, target: ReadableTarget) -> Outlook:
+def forecast_input(s: PartialInput, target: ReadableTarget) -> ForecastInput:
     """Complete ``s`` with what could be read about the target and what the operator wrote to status."""
     release, environment, effective = s.release, s.environment, s.effective
     if release is None or environment is None or effective is None:
-        return Outlook(s)
+        return ForecastInput(s)
     name, namespace = effective.name, environment.target_namespace(release.spec.application)
     unbound = f"{target.unread[reasons.BINDING]}; " if reasons.BINDING in target.unread else ""
     not_checked = {
@@ -198,20 +200,20 @@ def outlook(s: PartialInput, target: ReadableTarget) -> Outlook:
         ladder=ladder or Ladder(()),
         signatures=_unverified(release, effective),
     )
-    return Outlook(s, not_checked)
+    return ForecastInput(s, not_checked)
 
 
-def join_clusters(outlooks: Sequence[Outlook]) -> Outlook:
-    """Return the outlook for all clusters of an environment, given that of each."""
-    first, *others = outlooks
+def join_clusters(forecast_inputs: Sequence[ForecastInput]) -> ForecastInput:
+    """Return the forecast's input for all clusters of an environment, given that of each."""
+    first, *others = forecast_inputs
     if not others:
         return first
     missing: dict[str, dict[str, None]] = {}
-    for each in outlooks:
+    for each in forecast_inputs:
         for gate, text in each.not_checked.items():
             missing.setdefault(gate, {})[text] = None
-    snapshot = replace(first.snapshot, other_clusters=tuple(each.snapshot for each in others))
-    return Outlook(snapshot, {gate: "; ".join(texts) for gate, texts in missing.items()})
+    gate_input = replace(first.gate_input, other_clusters=tuple(each.gate_input for each in others))
+    return ForecastInput(gate_input, {gate: "; ".join(texts) for gate, texts in missing.items()})
 
 
 def expected_namespace(environment: Environment, application: str) -> TargetNamespace:

@@ -16,7 +16,7 @@ from lockflight.api.promotion import (
     ChangeRef,
     Promotion,
 )
-from lockflight.api.release import Passage, Release
+from lockflight.api.release import DeploymentRecord, Release
 from lockflight.api.releasecalendar import ReleaseCalendar
 from lockflight.api.routes import RouteKind
 from lockflight.policy.approvals.train_window import DEFAULT_VALID_FOR, train_window_of_target
@@ -43,8 +43,8 @@ from lockflight.policy.gates.forecast.forecast import (
     steps_of,
     unique_steps,
 )
-from lockflight.policy.gates.forecast.forecast_input import Outlook, ReadableStack
-from lockflight.policy.history.passed_environments import find_passage, with_passage
+from lockflight.policy.gates.forecast.forecast_input import ForecastInput, ReadableStack
+from lockflight.policy.history.passed_environments import find_deployment_record, with_deployment_record
 from lockflight.policy.history.soak_time import soaked_time
 from lockflight.policy.promotions.gate_input import (
     EffectiveEnvironment,
@@ -157,7 +157,7 @@ class PathStage:
     start: datetime | None = None
     end: datetime | None = None
     duration: ExpectedDuration | None = None
-    passed: Passage | None = None
+    passed: DeploymentRecord | None = None
     """The proof, if the release has already passed this environment."""
     promotion: Promotion | None = None
     """The open promotion, if there is one."""
@@ -166,7 +166,7 @@ class PathStage:
     delays: tuple[Delay, ...] = ()
     gates: tuple[NamedVerdict, ...] = ()
     """The verdicts at the time ``reached``, without assumptions."""
-    outlook: Outlook | None = None
+    forecast_input: ForecastInput | None = None
     """The input of these verdicts."""
     notes: tuple[Note, ...] = ()
     blocked: NamedVerdict | None = None
@@ -255,15 +255,19 @@ class _Forecaster:
         self.effective_environments, self.open_promotion = objects.effective_environments, objects.open_promotion
         self.release_of, self._objects, self._now = objects.release_of, objects, now
         self.changes_of = objects.changes_of
-        self._outlooks: dict[tuple[str, str], tuple[Release, Request | None, Outlook]] = {}
+        self._forecast_inputs: dict[tuple[str, str], tuple[Release, Request | None, ForecastInput]] = {}
         self._followed: dict[tuple[str, str], PathStage] = {}
         self._following: list[str] = []
 
-    def outlook(self, release: Release, environment: str, request: Request | None = None) -> Outlook:
-        """A path asks for most outlooks three times."""
-        known = self._outlooks.get(key := (release.metadata.name, environment))
+    def forecast_input(self, release: Release, environment: str, request: Request | None = None) -> ForecastInput:
+        """A path asks for most inputs three times."""
+        known = self._forecast_inputs.get(key := (release.metadata.name, environment))
         if known is None or known[0] is not release or known[1] is not request:
-            known = self._outlooks[key] = release, request, self._objects.outlook(release, environment, request)
+            known = self._forecast_inputs[key] = (
+                release,
+                request,
+                self._objects.forecast_input(release, environment, request),
+            )
         return known[2]
 
     def stages(self, release: Release, target: str) -> tuple[PathStage, ...]:
@@ -298,9 +302,9 @@ def forecast_path(objects: ReadableStack, release: Release, target: str, now: da
 
 def forecast_return(objects: ReadableStack, release: Release, target: str, now: datetime) -> ReleasePath | None:
     """Forecast new values or a rollback in an environment that the release has passed; None if nobody asks for one."""
-    s = objects.outlook(release, target).snapshot
-    passage = find_passage(s, target)
-    if passage is None or not (passage.signed or release.spec.adopts):
+    s = objects.forecast_input(release, target).gate_input
+    deployment_record = find_deployment_record(s, target)
+    if deployment_record is None or not (deployment_record.signed or release.spec.adopts):
         return None
     own = (each for each in s.objects.upstream_promotions if each.spec.environment_ref.name == target)
     waiting = next((each for each in own if _waits_to_deploy(each)), None)
@@ -308,7 +312,7 @@ def forecast_return(objects: ReadableStack, release: Release, target: str, now: 
     if request is None:
         return None
     stage, _ = _coming_stage(
-        _Forecaster(objects, now), objects.outlook(release, target, request), release, waiting, now, now
+        _Forecaster(objects, now), objects.forecast_input(release, target, request), release, waiting, now, now
     )
     return ReleasePath(release.metadata.name, now, (stage,))
 
@@ -346,7 +350,7 @@ def _order(objects: ReadableStack, release: Release, target: str, now: datetime)
 
 def _before(objects: ReadableStack, release: Release, name: str, now: datetime) -> Sequence[str]:
     """Return the environments that must be passed directly before ``name``. Its route may skip some."""
-    s = objects.outlook(release, name).snapshot
+    s = objects.forecast_input(release, name).gate_input
     if not is_complete(s) or release.spec.adopts is not None:
         return ()
     return expected_path(s, now).names
@@ -356,10 +360,10 @@ def _stage(
     objects: _Forecaster, release: Release, name: str, stages: dict[str, PathStage], now: datetime
 ) -> tuple[PathStage, Release]:
     """Return the leg, and the release as it will be after passing it."""
-    outlook = objects.outlook(release, name)
-    s = outlook.snapshot
+    forecast_input = objects.forecast_input(release, name)
+    s = forecast_input.gate_input
     effective, tier = objects.effective_environments[name], objects.effective_environments[name].spec.tier.value
-    row = find_passage(s, name)
+    row = find_deployment_record(s, name)
     if row is not None and release.spec.adopts is not None:
         return PathStage(name, tier, row.deployed_at, row.deployed_at, row.deployed_at, passed=row), release
     if row is not None and row.signed_off_at is not None and row.signed:
@@ -376,36 +380,41 @@ def _stage(
     reached = max(reached, pause) if pause is not None else reached
     if open_ is not None and open_.status.execution is not None and not is_between_clusters(open_):
         return _running_stage(s, name, tier, open_, takes, now, release)
-    return _coming_stage(objects, outlook, release, open_, reached, now)
+    return _coming_stage(objects, forecast_input, release, open_, reached, now)
 
 
 def _coming_stage(
-    objects: _Forecaster, outlook: Outlook, release: Release, open_: Promotion | None, reached: datetime, now: datetime
+    objects: _Forecaster,
+    forecast_input: ForecastInput,
+    release: Release,
+    open_: Promotion | None,
+    reached: datetime,
+    now: datetime,
 ) -> tuple[PathStage, Release]:
     """Return the leg of a promotion that has yet to start, or to be created."""
-    s = outlook.snapshot
+    s = forecast_input.gate_input
     name, takes = s.request.environment, expected_duration(s)
     if not is_complete(s):
         return PathStage(name, ""), release
     effective = s.effective
     evaluated = evaluate_all(s, reached)
-    tier, gates = effective.spec.tier.value, outlook.verdicts(reached, evaluated)
+    tier, gates = effective.spec.tier.value, forecast_input.verdicts(reached, evaluated)
     follow = partial(objects.follow, s)
     revived = with_revived_change(s, last_change(objects.changes_of(release), name))
     known = None if revived else evaluated
     forecast = forecast_start(
-        revived or s, reached, given_at=now, resolved_gates=outlook.not_evaluated, verdicts=known, follow=follow
+        revived or s, reached, given_at=now, resolved_gates=forecast_input.not_evaluated, verdicts=known, follow=follow
     )
     # What a gate waits for today in front of other objects says nothing about the time when this one is reached.
     closed = (each for each in gates if not each.verdict.open and not each.verdict.is_behind_blockers)
-    uncertain = [each for each in closed if each.gate in outlook.not_evaluated]
+    uncertain = [each for each in closed if each.gate in forecast_input.not_evaluated]
     final = next((each for each in uncertain if is_final(each.verdict)), None)
     start, blocked = forecast.start if final is None else None, final or forecast.blocked
     own = [*uncertain, blocked] if blocked and not blocked.verdict.is_behind_blockers else uncertain
     steps = unique_steps(each for each in (*forecast.steps, *steps_of(own)) if each.action.needs_people)
     stage = PathStage(
         name, tier, reached, start, duration=takes, promotion=open_, steps=steps, delays=forecast.delays, gates=gates,
-        outlook=outlook, blocked=blocked, forecast=forecast,
+        forecast_input=forecast_input, blocked=blocked, forecast=forecast,
     )  # fmt: skip
     if start is None:
         return stage, release
@@ -413,7 +422,9 @@ def _coming_stage(
     follows = tuple(Note(at, f"cluster {cluster} follows") for cluster, at in further.starts)
     notes = (*waypoints(s, forecast, reached, start, now), *follows)
     stage = replace(stage, end=further.end, notes=notes, blocked=further.blocked)
-    return stage, with_passage(release, _passage(s, name, further.end, now)) if further.end is not None else release
+    return stage, with_deployment_record(
+        release, _deployment_record(s, name, further.end, now)
+    ) if further.end is not None else release
 
 
 def _reached(
@@ -442,19 +453,21 @@ def _running_stage(  # noqa: PLR0913
     end = max(now, started_at + takes.duration) if status.phase and status.phase.executing else now
     end += min(len(clusters_after(promotion)) * (time_between_clusters(s) + takes.duration), MAX_DURATION)
     stage = PathStage(name, tier, started_at, started_at, end, takes, promotion=promotion)
-    row = find_passage(s, name)
-    passage = _passage(s, name, end, now)
+    row = find_deployment_record(s, name)
+    deployment_record = _deployment_record(s, name, end, now)
     if row is not None and row.running_since is not None:
-        passage = passage.with_fields(running_since=row.running_since, interruptions=row.interruptions)
-    return stage, with_passage(release, passage)
+        deployment_record = deployment_record.with_fields(
+            running_since=row.running_since, interruptions=row.interruptions
+        )
+    return stage, with_deployment_record(release, deployment_record)
 
 
-def _passage(s: PartialInput, name: str, end: datetime, now: datetime) -> Passage:
+def _deployment_record(s: PartialInput, name: str, end: datetime, now: datetime) -> DeploymentRecord:
     """The proof of a promotion that ends at ``end``. What the release has soaked there until ``now`` still counts."""
-    soaked = soaked_time(row, now) if (row := find_passage(s, name)) else timedelta()
+    soaked = soaked_time(row, now) if (row := find_deployment_record(s, name)) else timedelta()
     digest = s.release.status.digest if s.release else None
     uid = s.objects.environment_uids.get(name, "")
-    return Passage(
+    return DeploymentRecord(
         name=name, environment_uid=uid, digest=digest or "", deployed_at=end, verified_at=end, signed_off_at=end,
         running_since=end, longest_soak=duration_field(soaked),
     )  # fmt: skip
@@ -468,7 +481,7 @@ class GatesAtTime:
     """The gates of one environment at a given time."""
 
     at: datetime
-    outlook: Outlook
+    forecast_input: ForecastInput
     gates: tuple[NamedVerdict, ...]
     """The verdicts without assumptions."""
     closed_anyway: tuple[NamedVerdict, ...]
@@ -484,15 +497,15 @@ def gates_at_time(
     objects: ReadableStack, release: Release, name: str, at: datetime, stage: PathStage | None = None
 ) -> GatesAtTime:
     """Return whether the release could start in ``name`` at ``at``. ``stage`` is an existing forecast to reuse."""
-    outlook = objects.outlook(release, name)
+    forecast_input = objects.forecast_input(release, name)
     if stage is not None and stage.forecast is not None:
         rows = evaluate_all(stage.forecast.assumed, at)
         resolved_gates = stage.forecast.resolved_gates
     else:
-        start = forecast_start(outlook.snapshot, at, resolved_gates=outlook.not_evaluated)
+        start = forecast_start(forecast_input.gate_input, at, resolved_gates=forecast_input.not_evaluated)
         rows, resolved_gates = evaluate_all(start.assumed, at), start.resolved_gates
     closed_anyway = tuple(row for row in rows if not row.verdict.open and row.gate not in resolved_gates)
-    return GatesAtTime(at, outlook, outlook.verdicts(at), closed_anyway)
+    return GatesAtTime(at, forecast_input, forecast_input.verdicts(at), closed_anyway)
 
 
 # Forecasts the further clusters of an environment, to which a promotion deploys after the first one.

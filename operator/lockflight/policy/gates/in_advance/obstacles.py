@@ -81,7 +81,7 @@ def find_obstacles(
             # It may be due to the values of this environment, so it says nothing about the others.
             problems.append((reasons.BINDING, Foreseen(plan.message, waits=not plan.final)))
         inputs = with_observed(
-            snapshot_ahead(release, environments[name], effective_environments[name], plan), rights=rights
+            input_ahead(release, environments[name], effective_environments[name], plan), rights=rights
         )
         problems += [(gate.name, each) for gate in GATES.values() for each in gate.foresees(inputs, now)]
         for gate, each in problems:
@@ -116,7 +116,7 @@ def provenance_obstacles(s: PartialInput, now: datetime) -> tuple[Obstacle, ...]
     return (Obstacle(environments=environments, gate=reasons.PROVENANCE, message=message, waits=not is_denied or None),)
 
 
-def snapshot_ahead(
+def input_ahead(
     release: Release, environment: Environment, effective: EffectiveEnvironment, plan: Plan | PlanProblem | None
 ) -> GateInput:
     """Return the input of the gates for a promotion that does not exist yet."""
@@ -147,7 +147,7 @@ def check_authorized(
 ) -> Verdict:
     """Return whether the change may be carried out now: it is approved, its gates are open, and no promotion waits.
 
-    ``targets`` has a snapshot with this change for each of its environments. ``gates`` are the gates to evaluate.
+    ``targets`` has an input with this change for each of its environments. ``gates`` are the gates to evaluate.
     """
     approved = find(status.conditions, reasons.APPROVED)
     if status.phase not in _CARRIED_OUT or approved is None or approved.status != "True":

@@ -29,7 +29,7 @@ from lockflight.policy.common.verdicts import NamedVerdict, Verdict
 from lockflight.policy.gates import evaluate, evaluate_one, gates_where
 from lockflight.policy.gates.change_control import not_covered
 from lockflight.policy.gates.gate import Cause
-from lockflight.policy.gates.in_advance.obstacles import snapshot_ahead
+from lockflight.policy.gates.in_advance.obstacles import input_ahead
 from lockflight.policy.gates.plan_problems import denied_by, step_to_resolve
 from lockflight.policy.gates.rejections import standing_rejection, with_ways_on
 from lockflight.policy.plans.difference import PlanDifference, VersionChange, running_version, version_step
@@ -62,7 +62,7 @@ _AT_REST: Final = (Phase.AWAITING_VERIFICATION, Phase.AWAITING_SIGN_OFF)
 
 
 def release_refusal(s: PartialInput, now: datetime) -> NamedVerdict | None:
-    """Why the promotion would be rejected under any change. ``s`` is the snapshot of an ``Outlook``."""
+    """Why the promotion would be rejected under any change. ``s`` is taken from a ``ForecastInput``."""
     return next((refusal for each in s.in_each_cluster for refusal in _release_refusals(each, now)), None)
 
 
@@ -105,12 +105,12 @@ def content_refusal(
     release: Release, environment: Environment, effective: EffectiveEnvironment, now: datetime
 ) -> NamedVerdict | None:
     """Why these rules reject every deployment of the release, whatever else happens in the stack."""
-    s = snapshot_ahead(release, environment, effective, None)
+    s = input_ahead(release, environment, effective, None)
     return _without_overlay(release, effective) or next(_denials(_OF_CONTENT, s, now), None)
 
 
 def change_refusal(s: PartialInput, now: datetime) -> NamedVerdict | None:
-    """Why the promotion would never start under the change of ``s``, the snapshot of an ``Outlook``."""
+    """Why the promotion would never start under the change of ``s``, taken from a ``ForecastInput``."""
     if s.change is None:
         return None
     if (cover := back_out(s, now)) is not None:

@@ -365,7 +365,10 @@ def losses_shown(
     if record is None:
         # The status has no record yet, so the releases tell what runs.
         for each in releases.values():
-            if any(passage.name == name and passage.running_since for passage in each.status.environments):
+            if any(
+                deployment_record.name == name and deployment_record.running_since
+                for deployment_record in each.status.environments
+            ):
                 record = production.with_running(record, each.metadata.name, each.spec.version)
     is_new = coming is not None and all(each.name != name for each in coming.status.environments)
     if coming and is_new and (record is None or version_order(coming.spec.version) > version_order(record.version)):

@@ -234,11 +234,13 @@ def _running_before(release: Release, releases: Mapping[str, Release], environme
     own, application = version_order(release.spec.version), release.spec.application
     until = next((each.deployed_at for each in release.status.environments if each.name == environment), None)
     arrivals = [
-        (passage.deployed_at, version_order(other.spec.version), other)
+        (deployment_record.deployed_at, version_order(other.spec.version), other)
         for other in releases.values()
         if other.spec.application == application and version_order(other.spec.version) < own
-        for passage in other.status.environments
-        if passage.name == environment and passage.verified_at and (until is None or passage.deployed_at <= until)
+        for deployment_record in other.status.environments
+        if deployment_record.name == environment
+        and deployment_record.verified_at
+        and (until is None or deployment_record.deployed_at <= until)
     ]
     return max(arrivals, key=lambda each: each[:2])[2] if arrivals else None
 

@@ -17,7 +17,7 @@ from lockflight.policy.history.helm import redeploys_current_release, target_his
 from lockflight.policy.promotions.gate_input import Destination, EffectiveEnvironment, PartialInput
 from lockflight.policy.promotions.urgency import is_emergency
 from lockflight.policy.releases.base_release import (
-    all_passages,
+    all_deployment_records,
     is_behind_production,
     runs_in_any_cluster,
     wrong_base,
@@ -151,7 +151,7 @@ def goes_back(s: PartialInput, release: Release) -> bool:
     """
     is_rollback = s.request.action is Action.ROLLBACK
     was_live = any(
-        each.verified_at and each.name in s.objects.production_environments for each in all_passages(release)
+        each.verified_at and each.name in s.objects.production_environments for each in all_deployment_records(release)
     )
     if not is_rollback and not (is_production(s) and was_live):
         return False
@@ -162,9 +162,13 @@ def goes_back(s: PartialInput, release: Release) -> bool:
 
 
 def _runs_here(s: PartialInput, release: Release) -> bool:
-    passages = (each for each in target_history(s).passages(release) if each.digest == release.status.digest)
+    deployment_records = (
+        each for each in target_history(s).deployment_records(release) if each.digest == release.status.digest
+    )
     # Between two clusters, the release's own status does not show it as running.
-    is_shown = any(each.signed and (each.running_since or runs_in_any_cluster(s, [release])) for each in passages)
+    is_shown = any(
+        each.signed and (each.running_since or runs_in_any_cluster(s, [release])) for each in deployment_records
+    )
     # Nothing starts without a plan, and with a plan, Helm's storage was read.
     return is_shown and s.request.action is Action.DEPLOY and (s.observed.plan is None or redeploys_current_release(s))
 

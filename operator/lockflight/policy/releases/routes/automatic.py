@@ -22,13 +22,13 @@ from lockflight.policy.common.object_names import numbered, promotion_name
 from lockflight.policy.promotions.automatic import AutomaticPromotion, moves_by_itself
 from lockflight.policy.promotions.gate_input import EffectiveEnvironment
 from lockflight.policy.promotions.urgency import is_emergency
-from lockflight.policy.releases.base_release import all_passages
+from lockflight.policy.releases.base_release import all_deployment_records
 from lockflight.policy.releases.versions import version_order
 from lockflight.policy.targets.absence import why_it_stays_away
 
 
 @dataclass(frozen=True, slots=True)
-class Follower:
+class ReleaseInStack:
     """A release in its stack, with its own promotions and the changes that name it."""
 
     release: Release
@@ -57,38 +57,38 @@ def followed_destination(name: str, environments: Mapping[str, EffectiveEnvironm
     return next((each.name for each in destinations if name in leading_to(each, environments)), None)
 
 
-def missing_change(follower: Follower, name: str) -> str | None:
+def missing_change(in_stack: ReleaseInStack, name: str) -> str | None:
     """The production environment for which people only have to raise a change to get the release into this one."""
-    production = followed_destination(name, follower.environments)
-    if production is None or follower.release.spec.adopts is not None or not _may_enter(follower, name):
+    production = followed_destination(name, in_stack.environments)
+    if production is None or in_stack.release.spec.adopts is not None or not _may_enter(in_stack, name):
         return None
-    has_change = any(_is_open(each) and production in each.spec.environments for each in follower.changes)
-    return production if not has_change and _is_ahead_of(follower, follower.environments[production]) else None
+    has_change = any(_is_open(each) and production in each.spec.environments for each in in_stack.changes)
+    return production if not has_change and _is_ahead_of(in_stack, in_stack.environments[production]) else None
 
 
-def followed_changes(follower: Follower) -> tuple[Followed, ...]:
+def followed_changes(in_stack: ReleaseInStack) -> tuple[Followed, ...]:
     """Where each open change has had its promotion. That outlasts the promotion, which may be deleted."""
-    open_changes = {each.metadata.uid: each for each in follower.changes if _is_open(each)}
-    rows = [each for each in follower.release.status.followed or () if each.change_uid in open_changes]
+    open_changes = {each.metadata.uid: each for each in in_stack.changes if _is_open(each)}
+    rows = [each for each in in_stack.release.status.followed or () if each.change_uid in open_changes]
     rows += [
         Followed(environment=promotion.spec.environment_ref.name, change_uid=uid)
         for uid, change in open_changes.items()
-        for promotion in follower.promotions
+        for promotion in in_stack.promotions
         if _serves(promotion, change)
     ]
     return tuple(sorted(set(rows), key=lambda each: (each.environment, each.change_uid)))[:MAX_FOLLOWED]
 
 
-def following_promotions(follower: Follower) -> Iterator[AutomaticPromotion]:
+def following_promotions(in_stack: ReleaseInStack) -> Iterator[AutomaticPromotion]:
     """The promotions to create now. They pass every gate, and most of them wait for days."""
-    release, followed = follower.release, followed_changes(follower)
+    release, followed = in_stack.release, followed_changes(in_stack)
     # With a full list, an abort might be forgotten.
     if not moves_by_itself(release) or len(followed) >= MAX_FOLLOWED:
         return
-    stack, taken = release.metadata.namespace, {each.metadata.name for each in follower.promotions}
-    for name, change in _environments_on_its_way(follower).items():
+    stack, taken = release.metadata.namespace, {each.metadata.name for each in in_stack.promotions}
+    for name, change in _environments_on_its_way(in_stack).items():
         has_had_one = Followed(environment=name, change_uid=change.metadata.uid) in followed
-        if has_had_one or not _may_enter(follower, name, change):
+        if has_had_one or not _may_enter(in_stack, name, change):
             continue
         meta = change.metadata
         reference = ChangeRef(name=meta.name, namespace=meta.namespace if meta.namespace != stack else None)
@@ -100,45 +100,45 @@ def following_promotions(follower: Follower) -> Iterator[AutomaticPromotion]:
         )
 
 
-def _environments_on_its_way(follower: Follower) -> dict[str, ChangeRequest]:
+def _environments_on_its_way(in_stack: ReleaseInStack) -> dict[str, ChangeRequest]:
     """Each with the change that takes the release there. One that is for the environment itself has priority."""
     environments: dict[str, ChangeRequest] = {}
-    for production in filter(is_followed_to, follower.environments.values()):
-        change = _only_change(follower, production.name)
-        if change is not None and _is_ahead_of(follower, production):
-            environments = dict.fromkeys(_route(follower, production, change), change) | environments
+    for production in filter(is_followed_to, in_stack.environments.values()):
+        change = _only_change(in_stack, production.name)
+        if change is not None and _is_ahead_of(in_stack, production):
+            environments = dict.fromkeys(_route(in_stack, production, change), change) | environments
             if production.name in environments:
                 environments[production.name] = change
     return environments
 
 
-def _only_change(follower: Follower, environment: str) -> ChangeRequest | None:
+def _only_change(in_stack: ReleaseInStack, environment: str) -> ChangeRequest | None:
     """Among several, people choose. An emergency is ordered together with its promotions."""
-    changes = [each for each in follower.changes if _is_open(each) and environment in each.spec.environments]
+    changes = [each for each in in_stack.changes if _is_open(each) and environment in each.spec.environments]
     changes = [each for each in changes if not is_unfit(each)] or changes
     if len(changes) != 1:
         return None
     (change,) = changes
-    is_raised = change.metadata.creator is not None and not lacks_submission(change, follower.persons)
+    is_raised = change.metadata.creator is not None and not lacks_submission(change, in_stack.persons)
     is_used = any(each.environment == environment for each in change.status.used_by)
     can_bar_everybody = len(_raisers(change)) <= MAX_RAISERS
     is_excluded = is_used or change.spec.hold or is_emergency(change)
     return change if is_raised and can_bar_everybody and not is_excluded else None
 
 
-def _is_ahead_of(follower: Follower, production: EffectiveEnvironment) -> bool:
+def _is_ahead_of(in_stack: ReleaseInStack, production: EffectiveEnvironment) -> bool:
     """Otherwise, the change is for a rollback, for new values, or for a second attempt."""
-    spec = follower.release.spec
+    spec = in_stack.release.spec
     running = production.environment.targets_of(spec.application) if production.environment else ()
     is_newer = all(version_order(each.version) < version_order(spec.version) for each in running)
-    return is_newer and not _has_been_in(follower, production.name)
+    return is_newer and not _has_been_in(in_stack, production.name)
 
 
-def _route(follower: Follower, production: EffectiveEnvironment, change: ChangeRequest) -> Iterator[str]:
+def _route(in_stack: ReleaseInStack, production: EffectiveEnvironment, change: ChangeRequest) -> Iterator[str]:
     """The environments of the route that the release does not enter by ``autoPromote``."""
-    is_hotfix = change.spec.hotfix is not None and follower.release.spec.type is ReleaseType.HOTFIX
-    rule = follower.hotfix_rules.get(production.name) if is_hotfix else None
-    way = leading_to(production, follower.environments)
+    is_hotfix = change.spec.hotfix is not None and in_stack.release.spec.type is ReleaseType.HOTFIX
+    rule = in_stack.hotfix_rules.get(production.name) if is_hotfix else None
+    way = leading_to(production, in_stack.environments)
     skipped = {
         name for name, each in way.items() if rule and each is not production and each.spec.tier not in rule.tiers
     }
@@ -163,24 +163,24 @@ def leading_to(
     return way
 
 
-def _may_enter(follower: Follower, name: str, change: ChangeRequest | None = None) -> bool:
-    release, effective = follower.release, follower.environments[name]
+def _may_enter(in_stack: ReleaseInStack, name: str, change: ChangeRequest | None = None) -> bool:
+    release, effective = in_stack.release, in_stack.environments[name]
     is_closed = effective.spec.retired or effective.problems or release.status.refusal_by(name)
-    still_open = (each for each in _into(follower, name) if not (each.status.phase and each.status.phase.final))
-    is_under_way = any(change is None or not _is_stranded(follower, each, change) for each in still_open)
-    if is_closed or is_under_way or _is_manual(effective) or name in follower.restricted:
+    still_open = (each for each in _into(in_stack, name) if not (each.status.phase and each.status.phase.final))
+    is_under_way = any(change is None or not _is_stranded(in_stack, each, change) for each in still_open)
+    if is_closed or is_under_way or _is_manual(effective) or name in in_stack.restricted:
         return False
-    return not _has_been_in(follower, name) and not why_it_stays_away(
-        release, effective, follower.environments.values()
+    return not _has_been_in(in_stack, name) and not why_it_stays_away(
+        release, effective, in_stack.environments.values()
     )
 
 
-def _is_stranded(follower: Follower, promotion: Promotion, change: ChangeRequest) -> bool:
+def _is_stranded(in_stack: ReleaseInStack, promotion: Promotion, change: ChangeRequest) -> bool:
     """Whether it waits under a deleted or unfit change, so that the promotion of ``change`` supersedes it."""
     spec, stack = promotion.spec, promotion.metadata.namespace
     if spec.follows is None or spec.change_request_ref is None or promotion.status.execution or is_unfit(change):
         return False
-    followed = (each for each in follower.changes if change_name_in_stack(each, stack) == spec.follows.change)
+    followed = (each for each in in_stack.changes if change_name_in_stack(each, stack) == spec.follows.change)
     return all(map(is_unfit, followed))
 
 
@@ -190,13 +190,13 @@ def _is_manual(effective: EffectiveEnvironment) -> bool:
     return next((each for each in written if each is not None), None) is False
 
 
-def _has_been_in(follower: Follower, name: str) -> bool:
-    has_passage = any(each.name == name for each in all_passages(follower.release))
-    return has_passage or any(each.status.execution is not None for each in _into(follower, name))
+def _has_been_in(in_stack: ReleaseInStack, name: str) -> bool:
+    has_deployment_record = any(each.name == name for each in all_deployment_records(in_stack.release))
+    return has_deployment_record or any(each.status.execution is not None for each in _into(in_stack, name))
 
 
-def _into(follower: Follower, name: str) -> Iterator[Promotion]:
-    return (each for each in follower.promotions if each.spec.environment_ref.name == name)
+def _into(in_stack: ReleaseInStack, name: str) -> Iterator[Promotion]:
+    return (each for each in in_stack.promotions if each.spec.environment_ref.name == name)
 
 
 def _is_open(change: ChangeRequest) -> bool:

@@ -53,7 +53,7 @@ def expected_change(
 
 
 def with_expected_route[Input: PartialInput](s: Input, now: datetime) -> Input:
-    """Return the snapshot in which the change that asks for a route is raised, and gets its approvals."""
+    """Return the input in which the change that asks for a route is raised, and gets its approvals."""
     changes = tuple(_as_assessed(each, now) for each in s.objects.route_changes)
     others = tuple(with_expected_route(each, now) for each in s.other_clusters)
     s = with_objects(replace(s.assuming(Assumption.ROUTE), other_clusters=others), route_changes=changes)

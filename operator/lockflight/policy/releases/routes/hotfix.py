@@ -79,17 +79,25 @@ def back_merge(
 
 def _is_backed_out(hotfix: Release, production: Collection[str], releases: Mapping[str, Release]) -> bool:
     """Whether production went back to a lower version wherever it had the hotfix, and has not got it again."""
-    passages = [each for each in hotfix.status.environments if each.name in production]
-    if any(each.running_since is not None for each in passages):
+    deployment_records = [each for each in hotfix.status.environments if each.name in production]
+    if any(each.running_since is not None for each in deployment_records):
         return False
     if hotfix.status.back_merge is not None and hotfix.status.back_merge.backed_out:
         return True
     own = version_order(hotfix.spec.version)
     lower = [each for each in releases.values() if version_order(each.spec.version) < own]
-    arrivals = [passage for each in lower for passage in each.status.environments if passage.running_since]
-    return bool(passages) and all(
-        any(each.name == passage.name and each.deployed_at >= passage.deployed_at for each in arrivals)
-        for passage in passages
+    arrivals = [
+        deployment_record
+        for each in lower
+        for deployment_record in each.status.environments
+        if deployment_record.running_since
+    ]
+    return bool(deployment_records) and all(
+        any(
+            each.name == deployment_record.name and each.deployed_at >= deployment_record.deployed_at
+            for each in arrivals
+        )
+        for deployment_record in deployment_records
     )
 
 

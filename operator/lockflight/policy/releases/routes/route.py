@@ -1,6 +1,6 @@
 """The route of a release to production: which one it takes, on whose authority, and what that exempts it from.
 
-Gates, the queue, forecasts, and advice all read this one answer. It is worked out anew for each snapshot and time, so a
+Gates, the queue, forecasts, and advice all read this one answer. It is worked out anew for each input and time, so a
 route ends with its authority. See docs/routes.md and ADR 0258.
 """
 
@@ -21,7 +21,7 @@ from lockflight.policy.approvals.required import lacks_submission, merge_role_co
 from lockflight.policy.calendar.boarding import board_late
 from lockflight.policy.common.digests import change_digest
 from lockflight.policy.history.helm import target_history
-from lockflight.policy.promotions.gate_input import Assumption, EffectiveEnvironment, PartialInput, once_per_snapshot
+from lockflight.policy.promotions.gate_input import Assumption, EffectiveEnvironment, PartialInput, once_per_input
 from lockflight.policy.promotions.urgency import is_emergency
 from lockflight.policy.releases.base_release import wrong_base
 from lockflight.policy.releases.routes.asked import AskedRoute, goes_back, has_only_new_values, is_production
@@ -111,7 +111,7 @@ class Route:
         )
 
 
-@once_per_snapshot
+@once_per_input
 def route_of(s: PartialInput, now: datetime, *, for_gates: bool = True) -> Route:
     """Return the route of the promotion's release.
 

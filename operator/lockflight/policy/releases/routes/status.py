@@ -170,11 +170,11 @@ def route_warnings(release: Release | None, promotion: Promotion | None = None) 
 def way_warnings(release: Release | None, promotion: Promotion | None = None) -> tuple[str, ...]:
     """Where the release crashes, and why its tests say less about production than usual. Each names its environment."""
     route = promotion.status.route if promotion is not None else None
-    passages = release.status.environments if release is not None else ()
+    deployment_records = release.status.environments if release is not None else ()
     lists = [
-        *map(health_warnings, passages),
-        [describe_missing_check(each) for each in passages if each.needs_check],
+        *map(health_warnings, deployment_records),
+        [describe_missing_check(each) for each in deployment_records if each.needs_check],
         route.warnings if route is not None else None,
-        *(each.warnings for each in passages),
+        *(each.warnings for each in deployment_records),
     ]
     return tuple(dict.fromkeys(warning for warnings in lists for warning in warnings or ()))

@@ -54,7 +54,7 @@ def later_migrations(s: GateInput) -> tuple[str, ...]:
     if not _deploys_for_test(s):
         return ()
     history, own = target_history(s), version_order(s.release.spec.version)
-    earlier = {each.spec.version for each in history.releases.irreversible if any(history.passages(each))}
+    earlier = {each.spec.version for each in history.releases.irreversible if any(history.deployment_records(each))}
     in_place = {version for version, certain in history.irreversible_versions().items() if certain}
     return tuple(sorted((each for each in earlier | in_place if version_order(each) > own), key=version_order))
 

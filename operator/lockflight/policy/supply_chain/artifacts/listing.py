@@ -20,7 +20,7 @@ def plan_artifacts(release: Release, *plans: Plan) -> tuple[Artifact, ...]:
     return tuple(dict.fromkeys(artifact for plan in plans for artifact in _artifacts(release, plan)))
 
 
-def snapshot_artifacts(s: PartialInput) -> tuple[Artifact, ...]:
+def planned_artifacts(s: PartialInput) -> tuple[Artifact, ...]:
     """Return the charts and images for all clusters whose plan is known."""
     plans = (each.observed.plan for each in s.in_each_cluster if isinstance(each.observed.plan, Plan))
     return plan_artifacts(s.release, *plans) if s.release is not None else ()
@@ -36,7 +36,7 @@ def artifacts_of_start(s: PartialInput) -> tuple[CheckedArtifact, ...]:
 
 
 def started_here(s: PartialInput) -> tuple[Promotion, ...]:
-    """Return the promotions of the release to the snapshot's environment that have recorded their artifacts."""
+    """Return the promotions of the release to the input's environment that have recorded their artifacts."""
     here = (each for each in s.objects.upstream_promotions if each.spec.environment_ref.name == s.request.environment)
     return tuple(each for each in here if each.status.artifacts)
 

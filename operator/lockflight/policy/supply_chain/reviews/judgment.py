@@ -35,7 +35,7 @@ from lockflight.policy.supply_chain.reviews.origin import (
 
 def reviews_of(s: PartialInput) -> tuple[ReviewedRange, ...]:
     """What gate Evidence judges. Empty without ``entry.reviews``, and if the release names no repository or commit."""
-    return tuple(judged for judged, _ in _judge_snapshot(s))
+    return tuple(judged for judged, _ in _judge_input(s))
 
 
 def judge_reviews(
@@ -178,7 +178,7 @@ def _covered_by(waiver: EvidenceWord, history: CommitHistory, judged: Mapping[st
     ]
 
 
-def _judge_snapshot(s: PartialInput) -> Iterator[tuple[ReviewedRange, Sequence[SourceReading]]]:
+def _judge_input(s: PartialInput) -> Iterator[tuple[ReviewedRange, Sequence[SourceReading]]]:
     if s.release is None or s.effective is None or not (s.effective.spec.entry and s.effective.spec.entry.reviews):
         return
     if s.request.action is not Action.DEPLOY or s.effective.spec.tier is Tier.LOCAL:
@@ -196,13 +196,13 @@ def recorded_reviews(s: PartialInput) -> tuple[ReviewedRange, ...]:
     """``reviews_of`` for the record of a deployment, with the digests of the readings that it rests on."""
     return tuple(
         judged.with_fields(readings=tuple(canonical_digest(_lasting(each).dump()) for each in readings))
-        for judged, readings in _judge_snapshot(s)
+        for judged, readings in _judge_input(s)
     )
 
 
 def joined_entries(s: PartialInput) -> Iterator[AuditEntry]:
     """The audit entries of the readings that a deployment rests on."""
-    joined = {id(reading) for _, readings in _judge_snapshot(s) for reading in readings}
+    joined = {id(reading) for _, readings in _judge_input(s) for reading in readings}
     for release in (*filter(None, [s.release]), *s.objects.releases_by_name.values()) if joined else ():
         if release.status.source is not None and id(release.status.source) in joined:
             yield reading_entry(release, release.status.source)

@@ -61,9 +61,13 @@ def _deployed_commit(release: Release, releases: Releases, environment: str) -> 
     """None if it was created again since it passed there: the same content may name any commit."""
     times = (each.metadata.creation_timestamp for each in (release, origin_of(release, releases)) if each)
     created_at = max(filter(None, times), default=None)
-    for passage in release.status.environments:
+    for deployment_record in release.status.environments:
         # A rollback renews deployedAt, and no gate judges its source.
-        if passage.name == environment and created_at and (passage.signed_off_at or passage.deployed_at) < created_at:
+        if (
+            deployment_record.name == environment
+            and created_at
+            and (deployment_record.signed_off_at or deployment_record.deployed_at) < created_at
+        ):
             return None
     return commit_of(release, releases)
 
@@ -98,7 +102,7 @@ def _detours(effective: EffectiveEnvironment, release: Release, releases: Releas
     """
 
     def commit_here(each: Release) -> str | None:
-        was_here = any(passage.name == effective.name for passage in each.status.environments)
+        was_here = any(deployment_record.name == effective.name for deployment_record in each.status.environments)
         return _deployed_commit(each, releases, effective.name) if was_here else None
 
     def bases(each: Release) -> list[str | None]:

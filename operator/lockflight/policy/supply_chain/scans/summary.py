@@ -21,10 +21,12 @@ def running_images(environment: str, revisions: Iterable[Revision], siblings: Ma
     """The images of the releases that are deployed according to ``revisions``; None if some are unknown."""
     images: set[str] = set()
     for release in map(ApplicationReleases.of(siblings).behind, running_revisions(revisions)):
-        passages = [each for each in release.status.environments if each.name == environment] if release else []
-        if not passages or passages[0].verified_at is None:
+        deployment_records = (
+            [each for each in release.status.environments if each.name == environment] if release else []
+        )
+        if not deployment_records or deployment_records[0].verified_at is None:
             return None
-        images.update(passages[0].images)
+        images.update(deployment_records[0].images)
     return images
 
 

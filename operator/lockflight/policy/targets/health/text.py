@@ -10,7 +10,7 @@ from lockflight.api.promotion import Promotion
 
 if TYPE_CHECKING:
     from lockflight.api.environment import Environment
-    from lockflight.api.release import Passage
+    from lockflight.api.release import DeploymentRecord
 
 TROUBLE: Final = (HealthState.GONE, HealthState.CRASHING, HealthState.DEGRADED)
 _STATES: Final = {
@@ -80,11 +80,11 @@ def health_of_promotion(promotion: Promotion, environment: Environment | None) -
         yield from health_lines(environment, own.digest, own.application)
 
 
-def health_warnings(passage: Passage) -> Iterator[str]:
+def health_warnings(deployment_record: DeploymentRecord) -> Iterator[str]:
     """What those who decide have to know. It has no numbers, because tickets get a comment whenever it changes."""
     for cause in _NOW:
-        found = [each for each in passage.interruptions or () if each.cause is cause]
+        found = [each for each in deployment_record.interruptions or () if each.cause is cause]
         if any(each.until is None for each in found):
-            yield f"this version {_NOW[cause]} {passage.name}"
+            yield f"this version {_NOW[cause]} {deployment_record.name}"
         elif found:
-            yield f"this version {_EARLIER[cause]} {passage.name} for a while"
+            yield f"this version {_EARLIER[cause]} {deployment_record.name} for a while"

@@ -21,8 +21,8 @@ from lockflight.policy.audit.retention.copies import (
     copies_among,
     copies_folder,
     copy_name,
+    deployment_records_of,
     needs_copy,
-    passages_of,
     state_of_copy,
 )
 from lockflight.policy.releases.groups import ended_at
@@ -154,9 +154,9 @@ class ChangeCopier:
             *store.by_index(Promotion, Index.PROMOTIONS_OF_RELEASE, stack, change.spec.release),
             *store.by_index(Promotion, Index.PROMOTIONS_UNDER, stack, change.metadata.name),
         ]
-        for passage in passages_of(change, release):
-            target = target_value(release.spec.application if release else "", passage.name)
-            for at in filter(None, (passage.replaced_at, passage.rolled_back_at)):
+        for deployment_record in deployment_records_of(change, release):
+            target = target_value(release.spec.application if release else "", deployment_record.name)
+            for at in filter(None, (deployment_record.replaced_at, deployment_record.rolled_back_at)):
                 there = store.by_index(Promotion, Index.PROMOTIONS_INTO_TARGET, stack, target)
                 promotions += (each for each in there if _was_running(each, at))
         distinct = tuple({each.metadata.uid: each for each in promotions}.values())

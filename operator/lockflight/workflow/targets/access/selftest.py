@@ -62,9 +62,9 @@ def guard_forgeries(deps: Deps, stack: str) -> tuple[Forgery, ...]:
     return tuple(_forgery(name) for name in sorted(names))
 
 
-def target_forgeries(deps: Deps, snapshot: PartialInput) -> tuple[Forgery, ...]:
+def target_forgeries(deps: Deps, gate_input: PartialInput) -> tuple[Forgery, ...]:
     """The forgery for the target namespace of a promotion, if that is guarded."""
-    effective, namespace = snapshot.effective, snapshot.observed.namespace
+    effective, namespace = gate_input.effective, gate_input.observed.namespace
     if (
         effective is None
         or namespace is None
@@ -149,13 +149,13 @@ async def last_or_first_result(deps: Deps, stack: str) -> AdmissionStatus:
     return result
 
 
-async def check_promotion(deps: Deps, snapshot: PartialInput) -> AdmissionStatus:
+async def check_promotion(deps: Deps, gate_input: PartialInput) -> AdmissionStatus:
     """Test now, with forged approvals of this promotion and its change. Never raises PortError."""
     comparing = asyncio.ensure_future(deps.shared_reads.share(_compare, partial(_compare, deps, fresh=True)))
     _, approvals, guards = await asyncio.gather(
         comparing,
-        asyncio.gather(*(_probe_or_reuse(deps, forgery, comparing) for forgery in forgeries(snapshot))),
-        _run_probes(deps, target_forgeries(deps, snapshot)),
+        asyncio.gather(*(_probe_or_reuse(deps, forgery, comparing) for forgery in forgeries(gate_input))),
+        _run_probes(deps, target_forgeries(deps, gate_input)),
     )
     return _combine(deps.self_test, _joined((*approvals, guards)))
 
@@ -169,10 +169,10 @@ async def check_change(deps: Deps, change: ChangeRequest) -> AdmissionStatus:
     return _combine(deps.self_test, probed)
 
 
-def forgeries(snapshot: PartialInput) -> Iterable[Forgery]:
+def forgeries(gate_input: PartialInput) -> Iterable[Forgery]:
     """A forged approval of the change and a forged sign-off of the promotion."""
-    promotion, change = snapshot.request.actual_promotion, snapshot.change
-    forged_object = {"namespace": snapshot.stack, "kind": "Promotion", "name": promotion.metadata.name}
+    promotion, change = gate_input.request.actual_promotion, gate_input.change
+    forged_object = {"namespace": gate_input.stack, "kind": "Promotion", "name": promotion.metadata.name}
     yield Forgery(policy=SIGN_OFFS, body={"signOffs": [_forged_entry()]}, **forged_object)
     if change is not None:
         forged_object |= {"kind": "ChangeRequest", "namespace": change.metadata.namespace, "name": change.metadata.name}

@@ -116,7 +116,7 @@ async def _retain_data(run: Run, objects: Objects) -> list[KeptValue]:
 
 def _kept_before(run: Run, helm_release: str, revision: int) -> tuple[KeptField, ...]:
     """What the revision has kept itself, if an earlier rollback made it."""
-    environment = run.snapshot.environment if run.snapshot is not None else None
+    environment = run.gate_input.environment if run.gate_input is not None else None
     if environment is None:
         return ()
     meta = environment.metadata

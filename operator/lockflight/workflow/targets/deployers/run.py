@@ -86,7 +86,7 @@ class Run:
     release: Release | None
     effective: EffectiveEnvironment | None
     change: ChangeRequest | None
-    snapshot: PartialInput | None = None
+    gate_input: PartialInput | None = None
     """What was read when this process began or resumed the execution."""
     log_of_job: ContainerLog | None = None
     """Of a Job or a hook that failed or hung during the last action. Its pods may be gone when the action ends."""
@@ -101,7 +101,9 @@ class Run:
             environment = self.promotion.spec.environment_ref.name
             revisions = own_revisions(self.deps, self.release, environment, self.namespace, self.revisions)
         return target_history(
-            with_observed(self.snapshot or GateInput(Request.of(self.promotion), None, None, None), revisions=revisions)
+            with_observed(
+                self.gate_input or GateInput(Request.of(self.promotion), None, None, None), revisions=revisions
+            )
         )
 
     async def save(self, status: PromotionStatus) -> None:
@@ -366,7 +368,7 @@ def waits_for_deployer(
 async def seal_intent(run: Run, gathered: Gathered, removes: Sequence[str]) -> None:
     """Write the audit record of what is about to be done. Raises PortError if that fails: nothing may be applied
     then."""
-    s = gathered.snapshot
+    s = gathered.gate_input
     entry = applied_entry(replace(s, request=Request.of(run.promotion)), gathered.rules, removes)
     try:
         await seal_metrics_servers(run.deps)

@@ -122,19 +122,19 @@ async def _revert_if_allowed(  # noqa: PLR0913
         deleted_message = f"promotion {target.promotion} was deleted: {redeploy_command(target, environment)}"
         return await _report_not_reverted(deps, environment, row, target, deleted_message)
     read = await gatherer.gather_fresh(deps, promotion, cluster_of(target.namespace))
-    closed = closed_gates(read.snapshot, deps.clock.now())
+    closed = closed_gates(read.gate_input, deps.clock.now())
     if closed:
         return await _report_not_reverted(
             deps, environment, row, target, f"these gates are closed: {'; '.join(closed)}"
         )
-    current_drift = read.snapshot.observed.drift
+    current_drift = read.gate_input.observed.drift
     if not isinstance(current_drift, Drift) or current_drift.digest != drift.digest:
         # The drift has changed meanwhile. The next round checks again.
         return environment
-    if unverified := why_not_restorable(read.snapshot, target, current_drift):
+    if unverified := why_not_restorable(read.gate_input, target, current_drift):
         message = f"{unverified}: {redeploy_command(target, environment)}"
         return await _report_not_reverted(deps, environment, row, target, message)
-    revisions = read.snapshot.observed.revisions
+    revisions = read.gate_input.observed.revisions
     repairs = await _plan_repairs(deps, environment, effective, target, current_drift, revisions)
     if isinstance(repairs, str):
         return await _report_not_reverted(deps, environment, row, target, repairs)
@@ -249,7 +249,7 @@ def _reinstall_jobs(
     approved."""
     if not helm_releases:
         return ()
-    names, planned, release = ", ".join(helm_releases), read.planned, read.snapshot.release
+    names, planned, release = ", ".join(helm_releases), read.planned, read.gate_input.release
     if release is not None and release.spec.adopts is not None:
         return f"{names} was uninstalled, and the chart of an adopted release is never applied"
     if planned is None or release is None or planned.plan.digest != target.plan_digest or not planned.charts:
@@ -257,14 +257,14 @@ def _reinstall_jobs(
     components = {c.helm_release: c for c in planned.plan.components if c.name in planned.charts}
     if not set(helm_releases) <= components.keys():
         return f"{names} was uninstalled and is not part of the current plan"
-    revisions, jobs = read.snapshot.observed.revisions, []
+    revisions, jobs = read.gate_input.observed.revisions, []
     for name in helm_releases:
         component, revision = components[name], revision_for_charts(revisions, name)
         approved = planned.approved[component.name].of(revision)
         if planned.stand_ins:
             # The plan has no secret values to compare with.
             approved = replace(approved, all_fields=False)
-        promotion = read.snapshot.request.actual_promotion
+        promotion = read.gate_input.request.actual_promotion
         jobs.append(helm_job(planned, component, release, promotion, timedelta(), revision=revision, approved=approved))
     return jobs
 
