@@ -888,6 +888,11 @@ class ChangeRequestStatus(Schema):
         """The index of the approval that has confirmed a condition which this status does not list."""
         return statuses.confirming_entry(self, index)
 
+    @property
+    def has_ended(self) -> bool:
+        """Whether no promotion can start under the change anymore."""
+        return self.phase is not None and self.phase.ended
+
 
 class ChangeRequest(Restorable):
     """Permission to change an environment: standard, normal or emergency."""
@@ -980,3 +985,13 @@ class ChangeRequest(Restorable):
     def stored_digest(self, environment: str) -> StoredDigest | None:
         """The digest to keep for its plan of an environment; None if there is none."""
         return statuses.digest_in_change(self, environment)
+
+    @property
+    def is_open(self) -> bool:
+        """Whether it has neither ended nor been canceled."""
+        return self.spec.cancel is None and not self.status.has_ended
+
+    @property
+    def is_emergency(self) -> bool:
+        """Whether it is an emergency change, as opposed to the record of an unauthorized change."""
+        return self.spec.type is ChangeType.EMERGENCY and self.spec.unauthorized is None

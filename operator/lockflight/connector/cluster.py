@@ -81,7 +81,7 @@ class Cluster:
             self.systems[name[1]] = obj
         elif isinstance(obj, ChangeRequest) and _is_newer(obj, self.changes.get(name)):
             status, records = obj.status, obj.status.tickets or ()
-            is_open = status.change_system is not None and not (status.phase and status.phase.ended)
+            is_open = status.change_system is not None and not status.has_ended
             if is_open or any(FINISHED not in record.reported for record in records):
                 # The plans can be large. Whoever needs them reads the change again.
                 self.changes[name] = obj.with_fields(status=status.with_fields(plans=(), covers=()))

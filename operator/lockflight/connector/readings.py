@@ -28,7 +28,6 @@ from lockflight.policy.approvals.persons import BUILT_IN
 from lockflight.policy.approvals.required import is_among
 from lockflight.policy.changes.emergency import emergency_approvers
 from lockflight.policy.changes.ticket_roles import roles_of
-from lockflight.policy.promotions.urgency import is_emergency
 from lockflight.ports.tickets import Reading, Vote
 
 MAX_NAME: Final = 253
@@ -232,7 +231,7 @@ class _Comparison:
         spec, change = self.spec, self.change
         (basis, group), cause = role_basis(spec, vote, role), why_not_held(spec, vote, role)
         # While one of these counts, nothing passes gate Ticket. An emergency must be able to start without them.
-        may_skip_gate = is_emergency(change) and not change.status.used_by
+        may_skip_gate = change.is_emergency and not change.status.used_by
         if basis is RoleBasis.UNPROVABLE and is_relayed and not may_skip_gate:
             basis, cause = RoleBasis.UNCHECKED, None
         elif cause is None and not is_relayed and self._was_refused(vote, role):
@@ -308,7 +307,7 @@ def needed_roles(change: ChangeRequest) -> set[str]:
     status = change.status
     needs = (*(status.required_approvals or ()), *(status.missing_approvals or ()))
     roles = {need.role for need in needs} | {entry.role for entry in status.approvals if entry.ticket}
-    return set() if is_emergency(change) else roles
+    return set() if change.is_emergency else roles
 
 
 def _roles_to_relay(change: ChangeRequest, person: str, roles: Sequence[str], relayed: Sequence[str]) -> Sequence[str]:
@@ -316,7 +315,7 @@ def _roles_to_relay(change: ChangeRequest, person: str, roles: Sequence[str], re
     status = change.status
     required = {need.role for need in status.required_approvals or ()}
     missing = {need.role for need in status.missing_approvals or ()}
-    if not (is_emergency(change) and status.used_by):
+    if not (change.is_emergency and status.used_by):
         return [each for each in roles if each in required | missing or each in relayed] or roles[:1]
     # A vote after the deployment ratifies the emergency, unless another start lacks approvals. It never does both.
     if approving := roles_for_next_start(change).intersection(roles):

@@ -108,7 +108,7 @@ def tasks(change: ChangeRequest, system: str, deployments: Mapping[str, Deployme
     use, current = status.change_system, current_ticket(change)
     found: list[Task] = []
     is_known = status.observed_generation == change.metadata.generation
-    needed = use is not None and use.name == system and use.needs_ticket and is_known and not _has_ended(change)
+    needed = use is not None and use.name == system and use.needs_ticket and is_known and not change.status.has_ended
     # A plan can come back after its ticket was canceled.
     if needed and (current is None or current is not records[-1] or FINISHED in current.reported):
         found.append(Open())
@@ -128,11 +128,7 @@ def tasks(change: ChangeRequest, system: str, deployments: Mapping[str, Deployme
 
 def is_over(change: ChangeRequest, record: TicketRecord) -> bool:
     """Whether nothing will rest on this ticket anymore."""
-    return _has_ended(change) or _is_superseded(change, record)
-
-
-def _has_ended(change: ChangeRequest) -> bool:
-    return change.status.phase is not None and change.status.phase.ended
+    return change.status.has_ended or _is_superseded(change, record)
 
 
 def _is_superseded(change: ChangeRequest, record: TicketRecord) -> bool:
@@ -194,7 +190,7 @@ def _is_between_approvals(change: ChangeRequest, record: TicketRecord) -> bool:
 
 def _refusal_reports(change: ChangeRequest, record: TicketRecord) -> Iterator[Report]:
     """Tells people that an approval which the ticket shows does not count, as long as that matters."""
-    is_decided = _has_ended(change) or (
+    is_decided = change.status.has_ended or (
         change.status.phase is ChangePhase.REVIEW and not change.status.missing_approvals
     )
     if is_decided or record.reading is None:
@@ -209,7 +205,7 @@ def _refusal_reports(change: ChangeRequest, record: TicketRecord) -> Iterator[Re
 def _history_reports(change: ChangeRequest, record: TicketRecord) -> Iterator[Report]:
     """A comment voids no approval. Once the change is used, the ticket is told about its deployments instead."""
     has_room = sum(name.startswith(HISTORY) for name in record.reported) < MAX_REPORTED_HISTORIES
-    if has_room and not change.status.used_by and not _has_ended(change) and (name := history_name(change)):
+    if has_room and not change.status.used_by and not change.status.has_ended and (name := history_name(change)):
         yield Report(record.key, name, history_comment(change), for_approvers=True)
 
 

@@ -50,7 +50,6 @@ from lockflight.workflow.runtime import internal_errors, unreadable
 from lockflight.workflow.runtime.deps import Deps
 from lockflight.workflow.runtime.keys import NAMESPACE, NEXT_STEPS, Key, key_of, version_in_force
 from lockflight.workflow.runtime.status import read_again
-from lockflight.workflow.runtime.store import is_open
 from lockflight.workflow.steps import refresh as steps
 from lockflight.workflow.targets.access import closings, deleted_namespaces, routine, unauthorized
 from lockflight.workflow.targets.clusters import reconcile as cluster
@@ -286,9 +285,9 @@ def _is_marked(obj: AnyObject) -> bool:
 def _finished(obj: AnyObject) -> bool:
     match obj:
         case Promotion():
-            return not (is_open(obj) or is_monitored(obj) or obj.status.in_use)
+            return not (not obj.status.has_ended or is_monitored(obj) or obj.status.in_use)
         case ChangeRequest():
-            return obj.status.phase is not None and obj.status.phase.ended
+            return obj.status.has_ended
         case FreezeWindow():
             return obj.status.phase in (FreezePhase.ENDED, FreezePhase.LIFTED)
         case Delegation():
@@ -446,7 +445,7 @@ async def reconcile(deps: Deps, key: Key) -> datetime | None:
 async def _check_names(deps: Deps, key: Key) -> None:
     obj = deps.store.find(key)
     if obj is not None and not isinstance(obj, AuditRecord):
-        has_ended = not is_open(obj) if isinstance(obj, Promotion) else _finished(obj)
+        has_ended = obj.status.has_ended if isinstance(obj, Promotion) else _finished(obj)
         await warn_of_unknown_names(deps, obj, has_ended=has_ended)
 
 

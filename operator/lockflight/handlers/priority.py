@@ -13,7 +13,6 @@ from lockflight.api.release import Release
 from lockflight.policy.changes.covered_rollback import asks_for_back_out
 from lockflight.policy.common.internal_errors import internal_error_of
 from lockflight.policy.common.request import Request
-from lockflight.policy.promotions.urgency import is_emergency
 from lockflight.policy.releases.at_rest import is_at_rest, seems_at_rest
 from lockflight.work_queue import URGENT
 from lockflight.workflow.gates.precedence import needed_by_emergencies
@@ -21,7 +20,7 @@ from lockflight.workflow.gates.stored_input import effective_environment
 from lockflight.workflow.history.passed_environments import application_history
 from lockflight.workflow.runtime.deps import Deps
 from lockflight.workflow.runtime.keys import NAMESPACE, NEXT_STEPS, Index, Key
-from lockflight.workflow.runtime.store import Store, is_open
+from lockflight.workflow.runtime.store import Store
 
 log = structlog.get_logger()
 
@@ -63,7 +62,7 @@ def urgency(store: Store, key: Key) -> int:
     obj = store.find(key)
     if not isinstance(obj, Promotion):
         return _USUAL
-    if obj.status.phase is not None and obj.status.phase.executing:
+    if obj.status.is_executing:
         return _FIRST
     is_approved = any(gate.name == reasons.CHANGE_CONTROL and gate.outcome in _OPEN for gate in obj.status.gates)
     return _APPROVED if is_approved else _USUAL
@@ -106,7 +105,7 @@ def _is_urgent(deps: Deps, obj: AnyObject | None) -> bool:
             return True
         case ChangeRequest():
             name = obj.spec.release
-        case Promotion() if is_open(obj):
+        case Promotion() if not obj.status.has_ended:
             name = obj.spec.release_ref.name
         case Release():
             name = obj.metadata.name
@@ -117,14 +116,14 @@ def _is_urgent(deps: Deps, obj: AnyObject | None) -> bool:
     changes = _changes_of(deps, stack, name)
     has_rollback = any(
         each.rolls_back or any(asks_for_back_out(Request.of(each), change) for change in changes)
-        for each in filter(is_open, promotions)
+        for each in (each for each in promotions if not each.status.has_ended)
     )
     return has_rollback or any(map(_is_pending_emergency, changes)) or name in needed_by_emergencies(deps.store, stack)
 
 
 def _is_pending_emergency(change: ChangeRequest) -> bool:
     phase = change.status.phase
-    return is_emergency(change) and (phase is None or not (phase.ended or phase is ChangePhase.REVIEW))
+    return change.is_emergency and (phase is None or not (phase.ended or phase is ChangePhase.REVIEW))
 
 
 def _changes_of(deps: Deps, stack: str, release: str) -> tuple[ChangeRequest, ...]:

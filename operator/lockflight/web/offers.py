@@ -375,4 +375,4 @@ def _is_newer(release: Release, running: Sequence[TargetStatus]) -> bool:
 
 
 def _is_open(promotion: Promotion) -> bool:
-    return not promotion.spec.abort and not (promotion.status.phase and promotion.status.phase.final)
+    return not promotion.spec.abort and not promotion.status.has_ended

@@ -35,7 +35,7 @@ def pipeline_of(visit: Visit, objects: ReadableObjects, name: str) -> Pipeline |
         e.metadata.name: [*declared, *(_critical_dates(objects, e, now) if has_dates else ())]
         for e in stack.environments
     }
-    changes = [c for c in objects.all(ChangeRequest, namespaces) if not (c.status.phase and c.status.phase.ended)]
+    changes = [c for c in objects.all(ChangeRequest, namespaces) if not c.status.has_ended]
     return Pipeline(stack.with_drops(calendars, windows, now), now, visit.zone, changes, freezes)
 
 

@@ -22,7 +22,6 @@ from lockflight.policy.approvals.persons import Persons
 from lockflight.policy.calendar.windows import calendars_for_tier
 from lockflight.policy.history.outcomes import Outcomes
 from lockflight.policy.promotions.gate_input import EffectiveEnvironment
-from lockflight.policy.releases.groups import has_ended, is_open
 from lockflight.policy.rules.baselines import baseline_for_tier
 from lockflight.policy.rules.effective import merge_baseline
 from lockflight.policy.steps.changes import steps_to_authorize
@@ -133,7 +132,7 @@ class ReadableObjects:
 
     def steps_of(self, obj: ChangeRequest | Promotion | Release, now: datetime) -> tuple[NextStep, ...]:
         """The next steps in its status. Where those do not do, they are worked out from what the person may read."""
-        if isinstance(obj, Release) or (has_ended(obj) if isinstance(obj, Promotion) else not is_open(obj)):
+        if isinstance(obj, Release) or (obj.status.has_ended if isinstance(obj, Promotion) else not obj.is_open):
             return obj.status.next_steps or ()
         if isinstance(obj, ChangeRequest):
             return stored_steps(obj) or self._with_own_steps(obj, now)

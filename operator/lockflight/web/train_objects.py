@@ -48,7 +48,6 @@ from lockflight.policy.releases.versions import version_order
 from lockflight.web.details import with_details
 from lockflight.web.readable import ReadableObjects
 from lockflight.web.visit import Visit
-from lockflight.workflow.runtime.store import is_open
 
 _STACKS_AT_ONCE: Final = 2
 _REUSED_FOR: Final = 300
@@ -245,8 +244,8 @@ def _without_ordinary(
 def _current(content: StackContent, changes: Iterable[ChangeRequest]) -> set[str]:
     """The releases that run, are being promoted, or are named by an open change."""
     names = {row.release for each in content.environments for row in each.status.targets}
-    names.update(each.spec.release_ref.name for each in content.promotions if is_open(each))
-    for spec in (each.spec for each in changes if not (each.status.phase and each.status.phase.ended)):
+    names.update(each.spec.release_ref.name for each in content.promotions if not each.status.has_ended)
+    for spec in (each.spec for each in changes if not each.status.has_ended):
         names.update(
             filter(None, (spec.release, spec.replaces.release if spec.replaces else None)), spec.together or ()
         )

@@ -12,7 +12,6 @@ from lockflight.api.models import AnyObject
 from lockflight.api.promotion import Action, ComponentStatus, Phase, Promotion
 from lockflight.api.release import BackMerge, Release
 from lockflight.api.routine import Opening
-from lockflight.policy.releases.groups import is_open
 from lockflight.workflow.runtime.keys import Index, key_of, target_value
 from lockflight.workflow.runtime.store import Store
 from tests.unit.policy.builders import NOW, change, promotion, release
@@ -202,7 +201,7 @@ def test_an_index_finds_the_same_as_a_full_search(steps: list[tuple[bool, AnyObj
             ("payments", "payments/1.0.0"),
             lambda c, _: c.spec.releases is not None,
         ),
-        Index.CHANGES_REPLACING: (ChangeRequest, ("",), lambda c, _: c.spec.replaces is not None and is_open(c)),
+        Index.CHANGES_REPLACING: (ChangeRequest, ("",), lambda c, _: c.spec.replaces is not None and c.is_open),
         Index.EMERGENCIES_FOR: (
             ChangeRequest,
             ENVIRONMENTS,

@@ -13,7 +13,7 @@ from lockflight.api.release import Release
 from lockflight.policy.targets.access.guard import TargetNamespace
 from lockflight.workflow.runtime import store as store_module
 from lockflight.workflow.runtime.keys import Index, Key, key_of
-from lockflight.workflow.runtime.store import LiveStore, Store, UnreadableStatus, are_identical, is_open, newer
+from lockflight.workflow.runtime.store import LiveStore, Store, UnreadableStatus, are_identical, newer
 from tests.unit.policy.builders import STACK, change, environment, promotion, release
 from tests.unit.workflow.target import with_status
 
@@ -288,7 +288,11 @@ def test_only_an_ended_change_loses_its_full_list_of_changes(phase: ChangePhase,
 
 
 def test_a_promotion_is_open_until_it_has_ended() -> None:
-    assert [is_open(promotion(phase=each)) for each in (None, Phase.WAITING, Phase.FAILED)] == [True, True, False]
+    assert [not promotion(phase=each).status.has_ended for each in (None, Phase.WAITING, Phase.FAILED)] == [
+        True,
+        True,
+        False,
+    ]
 
 
 def test_a_late_event_does_not_bring_back_what_the_api_server_no_longer_has() -> None:

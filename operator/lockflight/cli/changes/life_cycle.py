@@ -46,7 +46,6 @@ from lockflight.policy.approvals.answers import inherited_holds
 from lockflight.policy.changes.debts import SETTLED_BY_REVIEW, acceptance, open_debts
 from lockflight.policy.common.steps import add_command
 from lockflight.policy.promotions.attesting import results_to_report
-from lockflight.policy.releases.groups import has_ended
 from lockflight.writers.notes import note
 lazy from lockflight.cli.promotions.waits import wait_for_sign_off, wait_for_step
 
@@ -192,7 +191,7 @@ def _note_what_goes_on(app: App, name: str) -> None:
         promotions += list_present(app, Promotion, app.namespace)
     for each in promotions:
         is_same = each.spec.release_ref.name == spec.release and each.spec.environment_ref.name in spec.environments
-        is_stopped = has_ended(each) or any(gate.reason in _PAUSED for gate in each.status.gates)
+        is_stopped = each.status.has_ended or any(gate.reason in _PAUSED for gate in each.status.gates)
         other = change_of_promotion(each)
         has_other_change = other not in (None, name, f"{app.namespace}/{name}")
         if is_same and each.spec.action is Action.DEPLOY and has_other_change and not is_stopped:

@@ -29,7 +29,6 @@ from lockflight.operations.promotions.promoting import abort_promotion, change_o
 from lockflight.operations.releases.builds import promotions_of
 from lockflight.policy.changes.account.consequences import Order
 from lockflight.policy.promotions.progress import DEPLOYED_AND_WAITING
-from lockflight.policy.releases.groups import has_ended
 from lockflight.writers.notes import Progress, note
 
 _STARTED = (Phase.DEPLOYING, Phase.VERIFYING)
@@ -87,7 +86,7 @@ def promote(
         if deployed.status.phase in (Phase.SUCCEEDED, *DEPLOYED_AND_WAITING):
             name = _repeat_if_changed(app, deployed, change)
     _wait_until(app, name, deadline - app.now(), lambda phase: phase.final)
-    _show_result(app, name, is_old=has_ended(promotion))
+    _show_result(app, name, is_old=promotion.status.has_ended)
 
 
 def note_consequences(app: App, order: Order) -> bool:
@@ -225,7 +224,7 @@ def rerun(app: App, *, promotion: str) -> None:
         raise CliError(msg)
     release, environment = previous.spec.release_ref.name, previous.spec.environment_ref.name
     same_request = [p for p in promotions_of(app, release) if p.spec.environment_ref.name == environment]
-    under_way = next((p for p in same_request if p.metadata.name != promotion and not has_ended(p)), None)
+    under_way = next((p for p in same_request if p.metadata.name != promotion and not p.status.has_ended), None)
     if under_way is not None:
         msg = f"promotion {under_way.metadata.name} is already promoting {release} to {environment}"
         raise CliError(msg)

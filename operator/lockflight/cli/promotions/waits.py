@@ -18,7 +18,6 @@ from lockflight.operations.common.reading import releases_behind
 from lockflight.operations.promotions.next_steps import Standstills
 from lockflight.operations.releases.builds import list_for_application
 from lockflight.policy.common.object_names import promotion_name
-from lockflight.policy.releases.groups import has_ended
 from lockflight.policy.releases.routes.expected import may_take_a_route
 from lockflight.writers.notes import Progress
 
@@ -39,9 +38,9 @@ def is_step_open(promotion: Promotion, step: str) -> bool:
         return True
     if external is not None and external.state != "Pending":
         state = f"verification {step} is {external.state}"
-    elif row is not None and (has_ended(promotion) or row.state in ("Done", "Failed")):
+    elif row is not None and (promotion.status.has_ended or row.state in ("Done", "Failed")):
         state = f"step {step} is {row.state}"
-    elif has_ended(promotion) or (row is None and status.phase is Phase.AWAITING_SIGN_OFF):
+    elif promotion.status.has_ended or (row is None and status.phase is Phase.AWAITING_SIGN_OFF):
         state = _result(promotion) if status.execution is None and _result(promotion) else f"it has no step {step}"
     else:
         return False
@@ -53,7 +52,7 @@ def wait_for_sign_off(app: App, name: str, timeout: timedelta) -> Promotion:
     """The promotion, once it can be signed off or has succeeded. Raises CliError."""
 
     def is_reached(promotion: Promotion) -> bool:
-        if has_ended(promotion) and promotion.status.phase is not Phase.SUCCEEDED:
+        if promotion.status.has_ended and promotion.status.phase is not Phase.SUCCEEDED:
             msg = f"promotion {name} is {promotion.status.phase}: {_result(promotion)}"
             raise CliError(msg)
         return promotion.status.phase in (Phase.AWAITING_SIGN_OFF, Phase.SUCCEEDED)
@@ -71,7 +70,8 @@ def wait_until_running(app: App, name: str, environment: str, timeout: timedelta
         if any(each.name == environment and not each.running_since for each in release.status.environments):
             again = app.command(f"promote {name} --env {environment}")
             is_coming_back = any(
-                each.spec.release_ref.name == name and not has_ended(each) for each in _into(app, release, environment)
+                each.spec.release_ref.name == name and not each.status.has_ended
+                for each in _into(app, release, environment)
             )
             if not is_coming_back:
                 msg = f"{name} no longer runs in {environment}: to test it there, run {again}"
@@ -89,7 +89,7 @@ def wait_until_running(app: App, name: str, environment: str, timeout: timedelta
 def deployments_so_far(app: App, release: Release, environment: str) -> frozenset[str] | None:
     """The UIDs of its application's promotions that have begun there; None unless the release runs there, verified."""
     begun = [each for each in _into(app, release, environment) if each.status.execution is not None]
-    is_changing = any(each.status.phase is not None and each.status.phase.executing for each in begun)
+    is_changing = any(each.status.is_executing for each in begun)
     deployment_records = (each for each in release.status.environments if each.digest == release.status.digest)
     runs = any(each.name == environment and each.running_since and each.verified_at for each in deployment_records)
     return frozenset(each.metadata.uid for each in begun) if runs and not is_changing else None

@@ -43,7 +43,6 @@ from lockflight.policy.common.internal_errors import internal_error_of
 from lockflight.policy.common.object_names import promotion_name
 from lockflight.policy.history.migration_text import describe_failure, way_on
 from lockflight.policy.history.outcomes import Outcomes
-from lockflight.policy.releases.groups import has_ended
 from lockflight.policy.releases.routes.status import route_lines, route_warnings
 from lockflight.policy.targets.health.text import health_lines
 from lockflight.writers.notes import note
@@ -72,21 +71,21 @@ def explain_in_detail(app: App, name: str, root: str, *, everything: bool) -> No
             raise NotFoundError(msg, advice=advice) from error
         raise NotFoundError(error.problem, advice=if_archived(app, name)) from error
     errors = _internal_errors(app, current.spec.release_ref.name, [current])
-    failed = _failed_migrations(app, current.spec.release_ref.name) if has_ended(current) else {}
+    failed = _failed_migrations(app, current.spec.release_ref.name) if current.status.has_ended else {}
     if app.as_data:
         more = _dump_migrations(failed) | ({"internalErrors": errors} if errors else {})
         output.show_data(app, _dump(app, current, _outcomes_around(app, current)) | more)
     else:
         release = readable_release(app, current.spec.release_ref.name)
         # What comes after a promotion that has ended is a matter of its release.
-        subject = release if has_ended(current) else current
+        subject = release if current.status.has_ended else current
         steps = _steps_of(app, subject, root) if subject is not None else ()
-        show_steps(_how_it_ended(app, current, steps) if has_ended(current) else name, steps, app.now())
+        show_steps(_how_it_ended(app, current, steps) if current.status.has_ended else name, steps, app.now())
         _show_migrations(failed)
         if is_at_rest(current) and not everything:
             show_state(current, steps, route_lines(release, current))
             note_missing_operator(app, root)
-        elif _leads_on(steps) and has_ended(current) and current.status.execution is None and not everything:
+        elif _leads_on(steps) and current.status.has_ended and current.status.execution is None and not everything:
             # A rejection still holds. The messages of the other gates advise what was right at the time.
             rejections = (each for each in current.status.gates if each.reason == CHANGE_REJECTED)
             _show_section("Why it has ended", list(dict.fromkeys(each.message for each in rejections)))
@@ -211,7 +210,7 @@ def _explain_release(app: App, release: str, root: str, *, everything: bool) -> 
     """
     promotions = promotions_of(app, release)
     promotions.sort(key=lambda p: (str(p.metadata.creation_timestamp), str(p.status.finished_at)))
-    open_promotions = [p for p in promotions if not (p.status.phase and p.status.phase.final)]
+    open_promotions = [p for p in promotions if not p.status.has_ended]
     shown = open_promotions or promotions[-1:]
     stored, errors = get(app, Release, release), _internal_errors(app, release, shown)
     route, steps = stored.status.route, _steps_of(app, stored, root, promotions)
@@ -368,12 +367,12 @@ def _explain(app: App, current: Promotion, root: str, *, everything: bool) -> No
         _show_section(f"Metrics: {series.title}", measurements.details(series, zone, last=None if everything else 10))
     # Once a promotion has ended, its gates are only of interest if one of them has denied it.
     is_denied = any(each.gate.outcome is Outcome.DENIED for each in gates)
-    if everything or not has_ended(current) or is_denied:
+    if everything or not current.status.has_ended or is_denied:
         _show_gates(
-            "Closed when it ended" if has_ended(current) else "Closed",
+            "Closed when it ended" if current.status.has_ended else "Closed",
             [g for g in gates if g.closed],
             # The steps of an open promotion are printed at the top already.
-            with_steps=everything or has_ended(current),
+            with_steps=everything or current.status.has_ended,
         )
     # An outage of the cluster closes many gates for one cause, so they are only listed by name.
     if not everything and (unjudged := promotion_view.waiting_for_cluster(current)):
@@ -386,7 +385,7 @@ def _explain(app: App, current: Promotion, root: str, *, everything: bool) -> No
     if release is not None:
         _show_path_ahead(current, release)
     # Without an operator, an open promotion would never go on, whatever its gates say.
-    if not (current.status.phase and current.status.phase.final):
+    if not current.status.has_ended:
         note_missing_operator(app, root)
 
 

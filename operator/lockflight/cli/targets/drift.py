@@ -225,7 +225,7 @@ def _record(app: App, environment: Environment, application: str) -> str | None:
     ]
 
     def age(change: ChangeRequest) -> tuple[bool, datetime]:
-        ended = change.status.phase is not None and change.status.phase.ended
+        ended = change.status.has_ended
         return not ended, change.metadata.creation_timestamp or _NEVER
 
     return max(records, key=age).metadata.name if records else None

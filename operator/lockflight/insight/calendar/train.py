@@ -65,7 +65,7 @@ from lockflight.policy.history.outcome import Outcome, State
 from lockflight.policy.history.outcomes import Outcomes
 from lockflight.policy.releases.fixes.acceptance import undone_fixes
 from lockflight.policy.releases.fixes.undone_text import describe_undone
-from lockflight.policy.releases.groups import group_of, has_ended
+from lockflight.policy.releases.groups import group_of
 from lockflight.policy.releases.routes.status import successor_of, takes_train
 from lockflight.policy.releases.services import service_of
 from lockflight.policy.releases.versions import version_order
@@ -899,7 +899,7 @@ def _overtaken_by(content: StackContent, release: Release, environment: str) -> 
         for other in others
         if version_order(other.spec.version) < own
         and any(
-            each.status.execution is None and not has_ended(each)
+            each.status.execution is None and not each.status.has_ended
             for each in _into(content, other.metadata.name, [environment])
         )
     )
@@ -930,7 +930,9 @@ def _way(
         environments=environments,
         production=environment,
         now=place.now,
-        promotions=[each for each in _into(content, release.metadata.name, [*environments]) if not has_ended(each)],
+        promotions=[
+            each for each in _into(content, release.metadata.name, [*environments]) if not each.status.has_ended
+        ],
         changes=changes,
     )
 
@@ -1085,10 +1087,12 @@ def _decisive_deployment(
     """The decisive promotion and its status. If that was deleted, the deployment record tells that it had succeeded."""
     if outcome is not None and _simply_runs(outcome):
         # What waits to deploy it again, such as with new values, does not change that it is live.
-        promotions = [each for each in promotions if has_ended(each) or each.status.execution]
+        promotions = [each for each in promotions if each.status.has_ended or each.status.execution]
     last, known = _decisive_promotion(promotions, outcome), {each.metadata.uid for each in promotions}
     is_last_word = last is not None and (
-        not has_ended(last) or last.status.phase in _DEPLOYED or (outcome is not None and outcome.promotion is last)
+        not last.status.has_ended
+        or last.status.phase in _DEPLOYED
+        or (outcome is not None and outcome.promotion is last)
     )
     for deployment_record in () if is_last_word else release.status.environments:
         if (
@@ -1103,7 +1107,7 @@ def _decisive_deployment(
 def _decisive_promotion(promotions: Sequence[Promotion], outcome: Outcome | None) -> Promotion | None:
     """The last one, unless that has ended without changing what became of an earlier one that went live."""
     last = promotions[-1] if promotions else None
-    if last is None or outcome is None or not (last.status.phase and last.status.phase.final):
+    if last is None or outcome is None or not last.status.has_ended:
         return last
     if outcome.state is State.BACKED_OUT or (outcome.runs and outcome.promotion is last):
         return last
@@ -1115,7 +1119,7 @@ def _simply_runs(outcome: Outcome) -> bool:
 
 
 def _covers(change: ChangeRequest, release: Release, environment: str) -> bool:
-    ended = change.status.phase is not None and change.status.phase.ended
+    ended = change.status.has_ended
     return change.spec.release == release.metadata.name and environment in change.spec.environments and not ended
 
 

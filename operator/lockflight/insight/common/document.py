@@ -447,7 +447,7 @@ def verification(promotions: Iterable[Promotion], empty: str | None = None) -> B
 
 def _result(promotion: Promotion, state: str) -> str:
     """Its state; older promotions kept Running for verifications that never ran."""
-    has_ended = promotion.status.phase is not None and promotion.status.phase.final
+    has_ended = promotion.status.has_ended
     return "Canceled" if has_ended and state in ("Pending", "Running") else state
 
 

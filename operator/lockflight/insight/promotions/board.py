@@ -313,7 +313,7 @@ def _stack(
     return Stack(
         name,
         environments,
-        tuple(each for each in overviews if not (each.promotion.status.phase and each.promotion.status.phase.final)),
+        tuple(each for each in overviews if not each.promotion.status.has_ended),
         _unsuccessful(overviews),
         tuple(by_name.values()),
         tuple(each for each in overviews if _is_rollback(each.promotion)),

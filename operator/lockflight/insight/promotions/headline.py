@@ -239,7 +239,7 @@ def change_waited_for(promotion: Promotion, changes: Iterable[ChangeRequest]) ->
         for change in changes
         if (change.metadata.namespace, change.spec.release) == (stack, promotion.spec.release_ref.name)
         and promotion.spec.environment_ref.name in change.spec.environments
-        and not (change.status.phase and change.status.phase.ended)
+        and not change.status.has_ended
     ]
     return matching[0] if len(matching) == 1 else None
 

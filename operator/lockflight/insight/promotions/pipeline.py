@@ -184,7 +184,7 @@ class Pipeline:
 
     def headline(self, promotion: Promotion) -> Headline:
         """The one thing to know about a promotion. While it deploys, only its environment knows of an outage."""
-        if promotion.status.phase is not None and promotion.status.phase.executing:
+        if promotion.status.is_executing:
             name = promotion.spec.environment_ref.name
             lost = (
                 c.name
@@ -194,7 +194,7 @@ class Pipeline:
             )
             if current_cluster(promotion) in lost:
                 return reason_headline(reasons.CLUSTER_NOT_READY)
-        has_ended = promotion.status.phase is not None and promotion.status.phase.final
+        has_ended = promotion.status.has_ended
         outcome = self.stack.outcomes.of_promotion(promotion) if has_ended else None
         return headline(promotion, self.now, self.zone, self.changes, outcome)
 

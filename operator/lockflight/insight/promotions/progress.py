@@ -71,7 +71,7 @@ def steps(promotion: Promotion, headline: Headline, *, needs_sign_off: bool = Fa
     """The steps from the request to the result. ``headline`` is shown at the one where it waits, or has stopped."""
     status = promotion.status
     way = list(_way(promotion, needs_sign_off=needs_sign_off))
-    has_ended = status.phase is not None and status.phase.final
+    has_ended = status.has_ended
     for position, step in enumerate(way):
         if step.state is None:
             way[position] = replace(step, state=headline, at=status.finished_at, is_current=not has_ended)

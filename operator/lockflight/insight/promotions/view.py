@@ -24,7 +24,6 @@ from lockflight.policy.history.outcome import Outcome as DeploymentOutcome
 from lockflight.policy.promotions.progress import authorized_step, failed_watch
 from lockflight.policy.promotions.replaced_results import describe_replacement, replaced_results
 from lockflight.policy.promotions.status_text import describe_analysis, describe_canary, describe_versions
-from lockflight.policy.releases.groups import has_ended
 from lockflight.policy.targets.clusters.outage import gates_waiting_for_cluster
 from lockflight.policy.targets.health.text import health_of_promotion
 from lockflight.policy.targets.places import describe_left_behind
@@ -43,7 +42,7 @@ def next_step(gate: GateStatus, promotion: Promotion) -> str:
         shared = (each for each in stored if each.action is StepAction.EDIT_CHANGE and each.object.name in edits)
         return next(map(instruction, (*(each for each in stored if each.gate == gate.name), *shared)), "")
     step = gate.steps[0]
-    if has_ended(promotion) and step.action is StepAction.RAISE_CHANGE and promotion.spec.action is Action.DEPLOY:
+    if promotion.status.has_ended and step.action is StepAction.RAISE_CHANGE and promotion.spec.action is Action.DEPLOY:
         # Only its release knows whether it has got one since, and which options keep it on its route.
         return f"see how it goes on: lockflight -n {promotion.metadata.namespace} why {promotion.spec.release_ref.name}"
     return instruction(step)
@@ -51,7 +50,7 @@ def next_step(gate: GateStatus, promotion: Promotion) -> str:
 
 def _is_outdated(gate: GateStatus, promotion: Promotion) -> bool:
     """Whether the promotion has ended for another reason, so that the gate is no longer evaluated."""
-    return has_ended(promotion) and gate.outcome is not Outcome.DENIED
+    return promotion.status.has_ended and gate.outcome is not Outcome.DENIED
 
 
 def current_result(promotion: Promotion) -> str:
@@ -107,7 +106,7 @@ def title(promotion: Promotion, outcome: DeploymentOutcome | None = None) -> str
 def runs_instead(promotion: Promotion, environment: Environment | None) -> str | None:
     """What runs now, if what the promotion has deployed was replaced or removed since; else None."""
     status = promotion.status
-    has_ended = status.phase is not None and status.phase.final and status.finished_at is not None
+    has_ended = status.has_ended and status.finished_at is not None
     if environment is None or not has_ended or status.execution is None or promotion.spec.action is Action.REMOVE:
         return None
     name = environment.metadata.name

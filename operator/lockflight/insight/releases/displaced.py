@@ -115,7 +115,7 @@ class _Place:
         absent.sort(key=lambda each: version_order(each.spec.version))
         # A lower version goes to production first, so it finishes its test first.
         release = next(filter(self._is_unfinished, absent), absent[-1])
-        still_open = (each for each in self.promotions if not (each.status.phase and each.status.phase.final))
+        still_open = (each for each in self.promotions if not each.status.has_ended)
         is_promoted = any(each.spec.release_ref.name == release.metadata.name for each in still_open)
         return Displaced(self.environment.metadata.name, release, fix, self._obstacle(fix), is_promoted)
 
@@ -159,7 +159,7 @@ class _Place:
 
     def _obstacle(self, fix: Release) -> str | None:
         for each in self.promotions:
-            if each.status.phase is not None and each.status.phase.executing:
+            if each.status.is_executing:
                 return f"{each.spec.release_ref.name} is being deployed there"
         need = self._need_of(fix)
         return f"{fix.metadata.name} still needs its {need} there" if need else None

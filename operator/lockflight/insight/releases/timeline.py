@@ -27,7 +27,6 @@ from lockflight.policy.gates import GATES
 from lockflight.policy.gates.forecast.path import PathStage, forecast_path
 from lockflight.policy.history.outcome import Outcome, State
 from lockflight.policy.promotions.progress import failed_watch
-from lockflight.policy.releases.groups import has_ended
 
 
 @dataclass(frozen=True, slots=True)
@@ -152,7 +151,7 @@ class _Stay:
     @property
     def setback(self) -> Outcome | None:
         """That it was taken back, unless it is on its way again."""
-        is_on_its_way = self.promotion is not None and not has_ended(self.promotion)
+        is_on_its_way = self.promotion is not None and not self.promotion.status.has_ended
         return self.outcome if self.outcome is not None and self.outcome.is_taken_back and not is_on_its_way else None
 
 
@@ -175,13 +174,15 @@ def _is_on_the_way(environment: Environment) -> bool:
 
 def _latest(promotions: Iterable[Promotion]) -> Promotion | None:
     deployments = (each for each in promotions if each.spec.action is Action.DEPLOY)
-    return max(deployments, key=lambda p: (not has_ended(p), str(p.metadata.creation_timestamp or "")), default=None)
+    return max(
+        deployments, key=lambda p: (not p.status.has_ended, str(p.metadata.creation_timestamp or "")), default=None
+    )
 
 
 def _state(pipeline: Pipeline, stay: _Stay) -> Headline | None:
     deployment_record, promotion, outcome = stay.deployment_record, stay.promotion, stay.outcome
     if outcome is not None and outcome.is_taken_back:
-        if promotion is not None and not has_ended(promotion):
+        if promotion is not None and not promotion.status.has_ended:
             return pipeline.headline(promotion)
         # A deployment that has backed out by itself says what failed.
         if (
@@ -211,7 +212,7 @@ def _step(pipeline: Pipeline, stay: _Stay, reached: datetime | None, stage: Path
     status = promotion.status if promotion is not None else None
     requested = reached or (promotion.metadata.creation_timestamp if promotion is not None else None)
     started = _started_at(promotion, deployment_record)
-    if state is not None and (state.tone is Tone.GOOD or promotion is None or has_ended(promotion)):
+    if state is not None and (state.tone is Tone.GOOD or promotion is None or promotion.status.has_ended):
         ended = _ended_at(stay, promotion) or started
         return TimelineStep(name, state, ended, promotion=promotion, bars=_past(requested, started, ended))
     bars = _past(requested, started, now)

@@ -166,7 +166,7 @@ class StackObjects:
     def open_promotion(self, release: str, environment: str) -> Promotion | None:
         """The promotion of the release to the environment that has not ended."""
         deployments = (p for p in self.promotions(release, environment) if p.spec.action is Action.DEPLOY)
-        return next((p for p in deployments if not (p.status.phase and p.status.phase.final)), None)
+        return next((p for p in deployments if not p.status.has_ended), None)
 
     def changes_of(self, release: Release) -> Sequence[ChangeRequest]:
         """The changes that bring the release, in any phase."""

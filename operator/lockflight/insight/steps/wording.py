@@ -35,7 +35,7 @@ def steps_in_date(steps: Sequence[NextStep] | None, promotions: Sequence[Promoti
     That shows in a step on a promotion that has ended, or in a step for a gate although no promotion waits at one.
     """
     # The module of has_ended loads three more kinds, which would slow down the short answer of `why`.
-    ended = [each for each in promotions if each.status.phase is not None and each.status.phase.final]
+    ended = [each for each in promotions if each.status.has_ended]
     waits_at_gate = any(each.status.phase in (Phase.WAITING, Phase.ON_HOLD) for each in promotions)
     is_behind = any(
         (step.gate and not waits_at_gate) or any(step.is_on(each.kind, each.metadata) for each in ended)

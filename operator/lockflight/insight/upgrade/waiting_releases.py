@@ -31,7 +31,6 @@ from lockflight.policy.releases.base_release import bases_brought
 from lockflight.policy.releases.failed_evidence import failed_evidence
 from lockflight.policy.releases.fixes.acceptance import undone_fixes
 from lockflight.policy.releases.fixes.undone_text import ways_on_from
-from lockflight.policy.releases.groups import is_open
 from lockflight.policy.releases.services import service_of
 from lockflight.policy.targets.access.guard import TargetNamespace
 from lockflight.workflow.plans.value_layers import layers_of
@@ -64,7 +63,7 @@ def _standard_changes(stack: StackObjects) -> Iterator[WiderStop]:
     """The open standard changes that would bring failed evidence to production."""
     productions = {name for name, each in stack.effective_environments.items() if each.spec.tier is Tier.PRODUCTION}
     for change in stack.store.list(ChangeRequest, stack.stack):
-        if change.spec.type is not ChangeType.STANDARD or not is_open(change) or is_unfit(change):
+        if change.spec.type is not ChangeType.STANDARD or not change.is_open or is_unfit(change):
             continue
         release = stack.store.get(Release, stack.stack, change.spec.release)
         ahead = productions.intersection(change.spec.environments).difference(used_environments(change))

@@ -14,7 +14,6 @@ from lockflight.operations.common.session import Session
 from lockflight.operations.releases.builds import list_present
 from lockflight.policy.calendar.windows import Target, freeze_selects
 from lockflight.policy.promotions.progress import DEPLOYED_AND_WAITING, clusters_with_release
-from lockflight.policy.releases.groups import has_ended
 
 _BY_PEOPLE = (Strategy.MANUAL, Strategy.RESTORE, Strategy.ROLL_FORWARD)
 
@@ -85,6 +84,6 @@ def _begun(app: Session, *, in_all_stacks: bool) -> Iterator[Promotion]:
     # The stop itself has been written, so no failure to read may make it look as if it had not.
     with suppress(CliError):
         for each in list_present(app, Promotion, None if in_all_stacks else app.namespace):
-            is_open = not (has_ended(each) or each.spec.abort)
+            is_open = not (each.status.has_ended or each.spec.abort)
             if is_open and each.spec.action is Action.DEPLOY and each.status.execution is not None:
                 yield each

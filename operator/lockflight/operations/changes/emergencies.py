@@ -147,7 +147,7 @@ def free_change_name(app: Session, incident: str, release: str, environment: str
     That of an open one stays, so that a second attempt raises no second change.
     """
     changes = list_all(app, ChangeRequest, app.namespace)
-    over = (c for c in changes if c.spec.cancel or c.status.used_by or (c.status.phase and c.status.phase.ended))
+    over = (c for c in changes if c.spec.cancel or c.status.used_by or c.status.has_ended)
     return numbered(_name(incident, release, environment, action), {change.metadata.name for change in over})
 
 
@@ -183,7 +183,7 @@ def _ensure_change(app: Session, name: str, spec: ChangeRequestSpec, action: Act
         ignored["rollback_plan"] = None
     is_unchanged = existing.spec.with_fields(**ignored) == spec.with_fields(**ignored)
     number = existing.spec.incident.id if existing.spec.incident else None
-    ended = existing.status.phase is not None and existing.status.phase.ended
+    ended = existing.status.has_ended
     if not is_unchanged or ended or spec.incident is None or number != spec.incident.id:
         reason = "has ended" if ended else "has other content"
         msg = f"change {name} already exists and {reason}"

@@ -21,7 +21,6 @@ from lockflight.operations.common.objects import get, missing_operator, wait_for
 from lockflight.operations.common.session import Session
 from lockflight.policy.promotions.analysis.watch import is_watched
 from lockflight.policy.promotions.progress import failed_watch, has_left_changes
-from lockflight.policy.releases.groups import has_ended
 
 _STATUS_FOLLOWS: Final = timedelta(minutes=1)
 """Time after which the environment's status reflects a promotion."""
@@ -101,7 +100,9 @@ def why_deploy_again(
 
 def why_test_again(promotion: Promotion, peers: Sequence[Promotion]) -> str | None:
     """Why a later environment waits for another promotion here; None if none does."""
-    waiting = (each for each in peers if each.spec.release_ref == promotion.spec.release_ref and not has_ended(each))
+    waiting = (
+        each for each in peers if each.spec.release_ref == promotion.spec.release_ref and not each.status.has_ended
+    )
     gates = (gate for each in waiting for gate in each.status.gates if gate.reason == reasons.IMAGE_NOT_TESTED_UPSTREAM)
     is_asked = any(step.action is StepAction.PROMOTE for gate in gates for step in gate.steps or ())
     components = promotion.status.plan.components if promotion.status.plan else ()

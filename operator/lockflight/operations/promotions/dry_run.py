@@ -90,7 +90,7 @@ class DryRun:
         for found in s.objects.changes:
             name = change_name_in_stack(found, s.stack)
             # One that has ended only concerns the promotions that name it, or that have waited for it.
-            if change is not None or not (found.status.phase and found.status.phase.ended):
+            if change is not None or not found.status.has_ended:
                 verdicts[name] = change_refusal(s if change else self._gate_input(name) or s, now)
         return DryRunResult(
             release_refusal(s, now),

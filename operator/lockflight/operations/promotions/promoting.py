@@ -21,7 +21,6 @@ from lockflight.operations.releases.builds import list_for_application
 from lockflight.policy.common.object_names import numbered, promotion_name
 from lockflight.policy.history.way_back import changed_only_values
 from lockflight.policy.promotions.progress import DEPLOYED_AND_WAITING
-from lockflight.policy.releases.groups import has_ended
 
 TRIES = 3
 """Number of attempts if others create promotions with the same name at the same time."""
@@ -120,10 +119,9 @@ def _change_reference(change: str | None) -> dict[str, object]:
 def _note_missing_change(app: Session, release: str, environment: str) -> None:
     """Say how to get a change for deploying a release again, unless an unused one is open."""
     for change in list_all(app, ChangeRequest, app.namespace):
-        phase = change.status.phase
         is_used = any(use.finished and use.environment == environment for use in change.status.used_by)
         is_for_it = change.spec.release == release and environment in change.spec.environments
-        if is_for_it and not is_used and not (phase and phase.ended):
+        if is_for_it and not is_used and not change.status.has_ended:
             return
     command = app.command(
         f"change new --release {release} --env {environment} --assessment RISK --security-impact IMPACT"
@@ -184,7 +182,7 @@ def _existing_promotion(  # noqa: PLR0913
         == (release.metadata.name, environment.metadata.name, action)
         and p.spec.left_in == (removal.left_in if removal else None)
     ]
-    still_open = [p for p in same_request if not has_ended(p) and not p.spec.abort]
+    still_open = [p for p in same_request if not p.status.has_ended and not p.spec.abort]
     under_way = next((p for p in still_open if p.status.phase not in DEPLOYED_AND_WAITING), None)
     if under_way is not None and under_way.spec.removal != removal:
         msg = f"promotion {under_way.metadata.name} is open, and removes {release.metadata.name} with other options"
@@ -232,14 +230,16 @@ def check_same_values(app: Session, existing: Promotion, *, current_values: bool
     """Raise CliError if a rollback is open, or has been done, with other values than those that are asked for."""
     name, spec = existing.metadata.name, existing.spec
     asked = (current_values, earlier_secrets)
-    if (bool(spec.current_values), bool(spec.earlier_secrets)) == asked or (has_ended(existing) and not any(asked)):
+    if (bool(spec.current_values), bool(spec.earlier_secrets)) == asked or (
+        existing.status.has_ended and not any(asked)
+    ):
         return
     way = existing.status.plan.rollback if existing.status.plan is not None else None
-    if earlier_secrets and has_ended(existing) and way is not None and way.drops_secrets:
+    if earlier_secrets and existing.status.has_ended and way is not None and way.drops_secrets:
         return
     secrets = "values and secret" if spec.earlier_secrets else "values, but not the earlier secret" * earlier_secrets
     values = "today's" if spec.current_values else f"the earlier {secrets}".strip()
-    if has_ended(existing):
+    if existing.status.has_ended:
         again = app.command(f"promote {spec.release_ref.name} --env {spec.environment_ref.name}")
         msg = f"promotion {name} has rolled back already, with {values} values"
         wanted = "put the earlier ones into the Secret, and" if earlier_secrets else "to deploy today's,"
@@ -251,9 +251,9 @@ def check_same_values(app: Session, existing: Promotion, *, current_values: bool
 def _check_same_change(existing: Promotion, change: str | None) -> None:
     current_change = change_of(existing)
     # A removal that was written as YAML without a change finds the one that the command has just raised.
-    finds_it = existing.spec.action is Action.REMOVE and current_change is None and not has_ended(existing)
+    finds_it = existing.spec.action is Action.REMOVE and current_change is None and not existing.status.has_ended
     if change and change != current_change and not finds_it:
-        if has_ended(existing):
+        if existing.status.has_ended:
             environment, release = existing.spec.environment_ref.name, existing.spec.release_ref.name
             change_text = f" under change {current_change}" if current_change else ""
             msg = (

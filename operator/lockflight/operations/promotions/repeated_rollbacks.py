@@ -17,7 +17,6 @@ from lockflight.operations.releases.builds import list_for_application
 from lockflight.policy.changes.account.statements import moment
 from lockflight.policy.history.helm import HelmHistory
 from lockflight.policy.promotions.progress import execution_start, is_in_all_clusters
-from lockflight.policy.releases.groups import has_ended
 
 
 @dataclass(frozen=True, slots=True)
@@ -36,7 +35,7 @@ class EarlierOrder:
     @property
     def has_failed(self) -> bool:
         """Whether it was applied, and did not pass its checks."""
-        return has_ended(self.promotion) and self.promotion.status.phase is not Phase.SUCCEEDED
+        return self.promotion.status.has_ended and self.promotion.status.phase is not Phase.SUCCEEDED
 
     def describe(self, zone: tzinfo | None = UTC) -> str:
         """Who has rolled what back, and when."""
@@ -50,7 +49,7 @@ class EarlierOrder:
         order = f"{self.by} on {moment(self.at, zone)}" if self.at else self.by
         order += f" ({spec.reason})" if spec.reason else ""
         place = f"in {spec.environment_ref.name}{way}"
-        if has_ended(self.promotion):
+        if self.promotion.status.has_ended:
             failure = f", but promotion {name} ended {status.phase}" if self.has_failed else ""
             return f"{subject} was already rolled back {place}, {order}{failure}"
         state = "has not started yet" if status.execution is None else f"is {status.phase}"
@@ -101,7 +100,7 @@ def rolled_back_already(
         return None
     status, is_complete = last.status, running is not None and running.components is None
     # A rollback that has failed or is being aborted may be ordered again.
-    if status.phase is not Phase.SUCCEEDED and (has_ended(last) or last.spec.abort):
+    if status.phase is not Phase.SUCCEEDED and (last.status.has_ended or last.spec.abort):
         # One that has only failed its checks has left nothing to roll back.
         is_applied = running is not None and running.promotion_uid == last.metadata.uid and is_in_all_clusters(status)
         if to is not None or not (is_applied and is_complete and last.spec.action is Action.ROLLBACK):
@@ -118,7 +117,7 @@ def waiting_rollback(app: Session, target: Environment, release: Release, action
     wanted, application = (release.metadata.name, target.metadata.name, action), release.spec.application
     for each in list_for_application(app, Promotion, application):
         is_same = (each.spec.release_ref.name, each.spec.environment_ref.name, each.spec.action) == wanted
-        is_open = not (has_ended(each) or each.spec.abort or each.spec.removal)
+        is_open = not (each.status.has_ended or each.spec.abort or each.spec.removal)
         if is_same and is_open and each.status.execution is None:
             return describe_order(app, target, application, each)
     return None

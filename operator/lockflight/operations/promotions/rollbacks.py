@@ -354,7 +354,7 @@ def _last_change(app: Session, history: HelmHistory, running: TargetStatus) -> t
 
 def _still_covers(app: Session, change: ChangeRequest) -> bool:
     # Right after a deployment, the change has the use, but may not have the phase Implement yet.
-    is_open, until = change.status.phase is None or not change.status.phase.ended, back_out_until(change)
+    is_open, until = not change.status.has_ended, back_out_until(change)
     return is_open and (until is None or app.now() < until)
 
 

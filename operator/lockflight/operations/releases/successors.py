@@ -16,7 +16,6 @@ from lockflight.policy.common.steps import name_of
 from lockflight.policy.gates.hold import inherited_hold
 from lockflight.policy.promotions.gate_input import ApplicationReleases, with_objects
 from lockflight.policy.releases.fixes.undoing import stands_in_for
-from lockflight.policy.releases.groups import has_ended, is_open
 from lockflight.policy.releases.routes.two_lines import is_on_its_way
 
 
@@ -53,8 +52,8 @@ def _successors(objects: StackObjects, release: Release) -> Iterator[str]:
 
 def _waiting_releases(objects: StackObjects) -> set[str]:
     """Those with an open deployment or change."""
-    promotions = (each for each in objects.store.list(Promotion, objects.stack) if not has_ended(each))
-    changes = filter(is_open, objects.store.list(ChangeRequest, objects.stack))
+    promotions = (each for each in objects.store.list(Promotion, objects.stack) if not each.status.has_ended)
+    changes = (each for each in objects.store.list(ChangeRequest, objects.stack) if each.is_open)
     return {
         *(each.spec.release_ref.name for each in promotions if each.spec.action is Action.DEPLOY),
         *(each.spec.release for each in changes if not each.spec.removes),

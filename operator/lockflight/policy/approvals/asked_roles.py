@@ -12,7 +12,6 @@ from lockflight.policy.approvals.persons import Persons
 from lockflight.policy.approvals.required import is_among, why_barred
 from lockflight.policy.changes.emergency import owes_ratification
 from lockflight.policy.releases.fixes.undone_text import awaiting_acceptance
-from lockflight.policy.releases.groups import is_open
 from lockflight.policy.releases.routes.status import has_own_route
 
 
@@ -40,7 +39,7 @@ def roles_to_accept_rejections(change: ChangeRequest) -> list[str]:
     sign-off of that release."""
     spec = change.spec
     deploys_one = spec.release and not spec.removes and not spec.releases
-    is_normal = spec.type is ChangeType.NORMAL and is_open(change)
+    is_normal = spec.type is ChangeType.NORMAL and change.is_open
     return [need.role for need in change.status.roles_required] if deploys_one and is_normal else []
 
 

@@ -58,7 +58,7 @@ def known_failures(
     ]
     own = {name.rpartition("/")[2] for name in change.spec.environments}
     for promotion in promotions:
-        has_ended = promotion.status.phase is not None and promotion.status.phase.final
+        has_ended = promotion.status.has_ended
         has_failed = any(entry.result == "Failed" for entry in promotion.status.attestations)
         is_failure = (has_ended and has_failed) or failed_watch(promotion) is not None
         if is_failure and promotion.spec.environment_ref.name not in own:

@@ -28,7 +28,6 @@ from lockflight.policy.common.kubectl import append_command
 from lockflight.policy.common.steps import name_of, patch_spec, step
 from lockflight.policy.common.verdicts import Verdict, waiting
 from lockflight.policy.releases.builds import config_bases
-from lockflight.policy.releases.groups import has_ended
 from lockflight.policy.releases.routes.status import earlier_candidates
 
 PAUSES: Final = (EventType.HELD, EventType.CONDITION, EventType.DEFERRED)
@@ -111,7 +110,7 @@ def _ended_by(change: ChangeRequest, pause: InheritedPause) -> str | None:
 
 def _ended_at(change: ChangeRequest) -> datetime | None:
     """The latest time at which its pauses can have been set, if an earlier version has not recorded that."""
-    has_ended = change.status.phase is not None and change.status.phase.ended
+    has_ended = change.status.has_ended
     return max((each.last_transition_time for each in change.status.conditions if has_ended), default=None)
 
 
@@ -231,7 +230,7 @@ def _rolls_back_under(promotion: Promotion, change: ChangeRequest) -> bool:
     """A change does not say that it is for a rollback. The promotion that waits for it does."""
     spec, ref = promotion.spec, promotion.spec.change_request_ref
     is_under = ref.name == change.metadata.name if ref else spec.environment_ref.name in change.spec.environments
-    return spec.action is Action.ROLLBACK and is_under and not has_ended(promotion)
+    return spec.action is Action.ROLLBACK and is_under and not promotion.status.has_ended
 
 
 def as_it_stops(change: ChangeRequest, stack: str, environment: str, events: Sequence[AdverseEvent]) -> ChangeRequest:

@@ -357,7 +357,7 @@ def expected_change_entries(change: ChangeRequest) -> Iterator[tuple[AuditAction
     if activity_was_started(change):
         yield AuditAction.STARTED, ""
     yield from ((AuditAction.REVIEWED, f"review/{index}") for index in range(len(status.review)))
-    if status.phase is not None and status.phase.ended:
+    if status.has_ended:
         yield AuditAction.FINISHED, _end(change)
 
 

@@ -27,7 +27,6 @@ from lockflight.policy.promotions.status_text import join_names
 from lockflight.policy.releases.base_release import bases_brought
 from lockflight.policy.releases.builds import build_of, is_other_build
 from lockflight.policy.releases.failed_evidence import failed_evidence
-from lockflight.policy.releases.groups import has_ended
 from lockflight.policy.releases.lasting_record import digest_subject
 
 _FAILURES: Final = (EventType.FAILED, EventType.BACKED_OUT)
@@ -89,7 +88,7 @@ def events_in_objects(
         yield from pause_events(change, release, adverse)
     for promotion in promotions:
         # A promotion gets its digest when it starts, and people can reject it before that.
-        is_waiting = promotion.status.release_digest is None and not has_ended(promotion)
+        is_waiting = promotion.status.release_digest is None and not promotion.status.has_ended
         is_of_digest = is_waiting or promotion.status.release_digest == digest
         is_deployment = promotion.spec.action is Action.DEPLOY and is_of_digest
         tier = tiers.get(promotion.spec.environment_ref.name)

@@ -21,8 +21,6 @@ from lockflight.policy.common.steps import (
     step,
     under_way,
 )
-from lockflight.policy.promotions.urgency import is_emergency
-from lockflight.policy.releases.groups import has_ended
 
 _NEEDS_NORMAL_CHANGE: Final = (
     reasons.PATTERN_EXCEEDED,
@@ -40,7 +38,7 @@ _OF_BINDING: Final = (StepAction.REPAIR, StepAction.UNDER_WAY)
 
 def is_refused_emergency(change: ChangeRequest) -> bool:
     """Whether its environments accept no emergency like it, so that its own step is to make way for a normal change."""
-    return is_emergency(change) and _said(change)[0] in _NO_EMERGENCY
+    return change.is_emergency and _said(change)[0] in _NO_EMERGENCY
 
 
 def is_beyond_its_pattern(change: ChangeRequest, gates: Sequence[GateStatus] = ()) -> bool:
@@ -75,7 +73,7 @@ def _said(change: ChangeRequest) -> tuple[str, str]:
 
 def _step_to_normal_change(change: ChangeRequest, reason: str, why: str) -> NextStep | None:
     """The way from a standard or emergency change to a normal one; None if it can keep its type despite ``reason``."""
-    if is_emergency(change) and reason in _NO_EMERGENCY:
+    if change.is_emergency and reason in _NO_EMERGENCY:
         return make_way(change, why)
     return normal_change_step(change, why) if reason in _NEEDS_NORMAL_CHANGE else None
 
@@ -103,7 +101,7 @@ def steps_to_complete(change: ChangeRequest, promotions: Sequence[Promotion]) ->
 
 def _steps_to_plan(change: ChangeRequest, promotions: Sequence[Promotion]) -> list[NextStep]:
     """The steps of gate Binding in the release's ``promotions`` to the environments of the change."""
-    waiting = (each for each in promotions if not (each.status.execution or has_ended(each)))
+    waiting = (each for each in promotions if not (each.status.execution or each.status.has_ended))
     own = (each for each in waiting if each.spec.environment_ref.name in change.spec.environments)
     gates = (gate for each in own for gate in each.status.gates if gate.name == reasons.BINDING)
     repairs = ((gate, each) for gate in gates for each in gate.steps or () if each.action in _OF_BINDING)

@@ -84,7 +84,7 @@ def review_waits_until(change: ChangeRequest) -> datetime | None:
 
 def uses_with_setbacks(change: ChangeRequest, promotions: Sequence[Promotion]) -> tuple[Use, ...]:
     """The uses, with rollbacks and what went wrong marked, so that both are known after a promotion is deleted."""
-    if change.status.phase is not None and change.status.phase.ended:
+    if change.status.has_ended:
         return change.status.used_by
     rollbacks = {p.metadata.uid for p in promotions if p.spec.action is Action.ROLLBACK}
     ways = {p.metadata.uid: p.status.plan.rollback for p in promotions if p.status.plan is not None}
@@ -262,7 +262,7 @@ def has_replaced_for_good(history: HelmHistory, environment: Environment, deploy
 
 def _is_deploying(s: PartialInput, deployed: Collection[str]) -> bool:
     return any(
-        each.metadata.uid in deployed and each.status.phase is not None and each.status.phase.executing
+        each.metadata.uid in deployed and each.status.is_executing
         for each in TargetPromotions.of(s.objects.other_promotions).open
     )
 

@@ -59,7 +59,7 @@ def describe_debt(row: Debt, now: datetime) -> str:
 
 def is_open_or_owes(change: ChangeRequest) -> bool:
     """Whether the change has not ended, or still owes something."""
-    return change.status.phase is None or not change.status.phase.ended or bool(open_debts(change))
+    return not change.status.has_ended or bool(open_debts(change))
 
 
 def named_releases(change: ChangeRequest) -> set[tuple[str, str]]:

@@ -25,7 +25,6 @@ from lockflight.policy.changes.edit_steps import incident_time_step, until_edite
 from lockflight.policy.changes.tickets import approved_ticket, describe_ticket
 from lockflight.policy.common.verdicts import NamedVerdict, Verdict, denied, format_utc, passed, waiting
 from lockflight.policy.promotions.gate_input import EffectiveEnvironment
-from lockflight.policy.promotions.urgency import is_emergency
 from lockflight.policy.rules.tightening import (
     DEFAULT_REVIEW_WITHIN,
     EmergencyTerms,
@@ -74,7 +73,7 @@ def check_emergency(
     change: ChangeRequest, effective_environments: Mapping[str, EffectiveEnvironment], now: datetime
 ) -> Verdict | None:
     """Return whether all its environments accept the emergency; None if the change is no emergency."""
-    if not is_emergency(change):
+    if not change.is_emergency:
         return None
     for name in change.spec.environments:
         rule = (
@@ -335,7 +334,7 @@ def count_without_ratifiers(change: ChangeRequest, ballot: Ballot[Approval], rig
 
     Where one board approves and ratifies, the others have ratified, and a second start must not take that away.
     """
-    if is_emergency(change) and (approvers := emergency_approvers(change, ballot.needs)):
+    if change.is_emergency and (approvers := emergency_approvers(change, ballot.needs)):
         ratifying = {
             index: "ratifies the emergency"
             for index, entry in enumerate(ballot.entries)

@@ -20,7 +20,6 @@ from lockflight.policy.history.outcome import State
 from lockflight.policy.history.outcomes import Outcomes
 from lockflight.policy.promotions.gate_input import GateInput, PartialInput
 from lockflight.policy.promotions.progress import has_left_changes, start_order
-from lockflight.policy.promotions.urgency import is_emergency
 from lockflight.policy.promotions.waves import targets_and_copies
 
 TESTS: Final = frozenset(
@@ -70,7 +69,7 @@ def _is_at_rest(promotions: Sequence[Promotion], used: set[str]) -> bool:
     """Whether nothing is under way, and whatever changed the target last has succeeded and is through its watch."""
     # A use is recorded a moment before its promotion starts.
     begun = (each for each in promotions if each.status.execution is not None or each.metadata.uid in used)
-    if any(each.status.phase is None or not each.status.phase.final for each in begun):
+    if any(not each.status.has_ended for each in begun):
         return False
     last = max(filter(has_left_changes, promotions), key=start_order, default=None)
     if last is None:
@@ -103,7 +102,7 @@ def why_lapsed(
         is_settled = all(each.settled_by for each in debts)
         closest = max(debts, key=lambda each: (each.upstream == debt.upstream, each.since))
         return f"{departure.description}, whose own debt is settled: {closest.settled_by}" if is_settled else None
-    if promotion is None or any(is_emergency(each) and each.status.used_by for each in changes):
+    if promotion is None or any(each.is_emergency and each.status.used_by for each in changes):
         return None
     has_skipped = any(each.reason in (reasons.BYPASSED, reasons.ALREADY_RUNNING) for each in promotion.status.gates)
     return None if has_skipped else f"not made up for: {departure.description}, which did not need {debt.gate}"
@@ -123,7 +122,7 @@ def is_step_to_settle(s: GateInput, owing: ChangeRequest, debt: Debt) -> bool:
         return request.action is Action.REMOVE or not is_same_release
     running, _ = targets_and_copies(s.environment, s.objects.other_promotions, s.objects.releases_by_name)
     already_runs = any(each.release == request.release for each in running if s.environment.concerns(each))
-    is_tested = not s.adopts and not (change is not None and is_emergency(change))
+    is_tested = not s.adopts and not (change is not None and change.is_emergency)
     # The reviews of a later release begin after the emergency's commits.
     return is_tested and not is_same_release and not already_runs and debt.replaced_commits is None
 

@@ -18,7 +18,6 @@ from lockflight.policy.common.steps import step
 from lockflight.policy.common.verdicts import SkippedGate, Verdict
 from lockflight.policy.promotions.gate_input import EffectiveEnvironment, PartialInput
 from lockflight.policy.promotions.status_text import describe_missing_check, ways_to_a_check
-from lockflight.policy.promotions.urgency import is_emergency
 from lockflight.policy.releases.build_steps import (
     promote_to,
 )
@@ -46,7 +45,7 @@ def emergency_owing_checks(s: PartialInput) -> ChangeRequest | None:
     """The emergency under which the promotion goes on without the check. Its approval is a matter for other gates."""
     if s.effective is not None and s.effective.spec.change_control is None:
         return next((change for change, _, _ in emergencies_ahead(s)), None)
-    return s.change if s.change is not None and is_emergency(s.change) else None
+    return s.change if s.change is not None and s.change.is_emergency else None
 
 
 def with_owed_checks(order: Verdict, s: PartialInput) -> Verdict:

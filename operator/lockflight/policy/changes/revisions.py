@@ -64,7 +64,7 @@ def with_revisions(
     while revisions[1:] and len(json.dumps([each.dump() for each in revisions])) > _MAX_BYTES:
         del revisions[0]
     # An expired change goes on after an edit.
-    is_over = status.phase is not None and status.phase.ended and status.phase is not ChangePhase.EXPIRED
+    is_over = status.has_ended and status.phase is not ChangePhase.EXPIRED
     more = count - len(revisions) or None
     return history.with_fields(revisions=tuple(revisions) or None, more_revisions=more, seen=None if is_over else seen)
 
@@ -108,7 +108,7 @@ def covers_at(change: ChangeRequest, decision: int) -> tuple[Coverage, ...]:
 def covers_on_record(change: ChangeRequest) -> tuple[Coverage, ...]:
     """What it covers now or, if it has ended unused, what it covered at the last decision."""
     status = change.status
-    is_past = status.phase is not None and status.phase.ended and not status.used_by and status.approvals
+    is_past = status.has_ended and not status.used_by and status.approvals
     return covers_at(change, len(status.approvals) - 1) if is_past else status.covers
 
 

@@ -63,7 +63,6 @@ from lockflight.policy.common.digests import change_base
 from lockflight.policy.common.kubectl import append_command, how_to_approve
 from lockflight.policy.common.verdicts import Verdict
 from lockflight.policy.promotions.gate_input import EffectiveEnvironment
-from lockflight.policy.promotions.urgency import is_emergency
 from lockflight.policy.releases.routes.hotfix import hotfix_approvals
 from lockflight.policy.releases.routes.route import asks_to_skip_lead_time, replacement_approvals
 from lockflight.policy.releases.services import service_of
@@ -475,7 +474,7 @@ def required_approvals(
     overrides = [override_approvals(change, freeze) for freeze in freezes]
     if change.spec.type is ChangeType.STANDARD:
         return merge_role_counts(overrides)
-    if is_emergency(change):
+    if change.is_emergency:
         return merge_role_counts(
             [*(rule.approvals for rule in emergency_terms_of(change, effective_environments)), *overrides]
         )

@@ -28,7 +28,6 @@ from lockflight.policy.promotions.gate_input import (
     is_complete,
     with_owed,
 )
-from lockflight.policy.promotions.urgency import is_emergency
 from lockflight.policy.releases.routes.automatic import leading_to
 from lockflight.policy.releases.routes.route import emergencies_ahead
 from lockflight.policy.rules.tightening import EmergencyTerms, emergency_terms
@@ -101,7 +100,7 @@ def emergency_bypass(s: PartialInput, change_control: Verdict) -> EmergencyBypas
     change, effective = s.change, s.effective
     if effective is not None and effective.spec.change_control is None:
         return _on_the_way_to_production(s)
-    if change is None or effective is None or s.release is None or not is_emergency(change):
+    if change is None or effective is None or s.release is None or not change.is_emergency:
         return None
     rule = emergency_terms(effective.spec.change_control)
     if rule is None or change_control.outcome in (Outcome.DENIED, Outcome.NOT_APPLICABLE):
@@ -158,7 +157,7 @@ def earlier_sign_offs(environments: Mapping[str, EffectiveEnvironment]) -> Itera
 def skips(s: PartialInput, gate: Gate, verdict: Verdict) -> bool:
     """Return whether the change is an emergency that skips this closed gate once it is approved."""
     rule = emergency_terms(s.effective.spec.change_control) if s.effective is not None else None
-    if rule is None or s.change is None or not is_emergency(s.change):
+    if rule is None or s.change is None or not s.change.is_emergency:
         return False
     skip = gate.skip
     return skip is not None and skip.owed_as in rule.bypass and verdict.reason in skip.reasons
@@ -169,7 +168,7 @@ def may_skip_order(s: PartialInput, now: datetime, evaluate_one: Judge) -> bool:
     rule = emergency_terms(s.effective.spec.change_control) if s.effective is not None else None
     if (ahead := _on_the_way_to_production(s)) is not None:
         rule = ahead.terms
-    elif rule is None or s.change is None or not is_emergency(s.change):
+    elif rule is None or s.change is None or not s.change.is_emergency:
         return False
     shortcut = _shorter_path(s, rule)
     return shortcut is not None and evaluate_one(reasons.ORDER, shortcut[0], now).open

@@ -48,7 +48,6 @@ from lockflight.policy.gates.gate import Bearing, Cause, Gate, Opening
 from lockflight.policy.gates.unknown import plan_missing
 from lockflight.policy.plans.model import Plan, PlanProblem
 from lockflight.policy.promotions.gate_input import GateInput, PartialInput
-from lockflight.policy.promotions.urgency import is_emergency
 from lockflight.policy.releases.routes.advice import change_command
 from lockflight.policy.releases.routes.hotfix import hotfix_approvals
 from lockflight.policy.releases.routes.route import replacement_approvals
@@ -156,7 +155,7 @@ def _under_change(inputs: GateInput, now: datetime) -> Verdict:
         edit = f"kubectl -n {inputs.request.stack} edit lfenv {name}"
         repair = platform_repairs(inputs.request, f"say who approves normal changes in {name}", edit)
         return denied(reasons.CHANGE_TYPE_NOT_ALLOWED, message, repair)
-    emergency = emergency_terms(control) if is_emergency(change) else None
+    emergency = emergency_terms(control) if change.is_emergency else None
     refused_emergency = (
         refuse_emergency(change, inputs.effective.name, emergency, now) if emergency is not None else None
     )
@@ -172,7 +171,7 @@ def _with_its_pauses(inputs: GateInput, change: ChangeRequest) -> ChangeRequest:
 
 
 def _is_planned_work(inputs: GateInput, change: ChangeRequest) -> bool:
-    return not inputs.rollback and not is_emergency(change)
+    return not inputs.rollback and not change.is_emergency
 
 
 def _is_only_tried(inputs: GateInput, change: ChangeRequest) -> bool:
@@ -435,7 +434,7 @@ def _last_approval_of_start(inputs: GateInput) -> int | None:
     """The index of the last approval that has permitted the deployment, if that is under way."""
     status = inputs.request.status
     counted = status.authorization.approvals if status.authorization else None
-    return max(each.index for each in counted) if counted and status.phase and status.phase.executing else None
+    return max(each.index for each in counted) if counted and status.is_executing else None
 
 
 def _has_objection_since(change: ChangeRequest, index: int) -> bool:

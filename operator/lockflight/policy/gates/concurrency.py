@@ -33,7 +33,6 @@ from lockflight.policy.promotions.pause_between_clusters import (
 from lockflight.policy.promotions.precedence import rank_of
 from lockflight.policy.promotions.progress import clusters_with_release, execution_start, start_order
 from lockflight.policy.promotions.queue import promotion_ahead
-from lockflight.policy.promotions.urgency import is_emergency
 from lockflight.policy.releases.routes.advice import how_to_raise, unless_route_is_granted
 from lockflight.policy.releases.routes.route import Route, route_of
 from lockflight.policy.releases.routes.two_lines import protected_test
@@ -63,11 +62,7 @@ def evaluate(inputs: GateInput, now: datetime) -> Verdict:
     if bad_watch is not None:
         return bad_watch
     busy = next(
-        (
-            p
-            for p in TargetPromotions.of(inputs.objects.other_promotions).open
-            if p.status.phase is not None and p.status.phase.executing
-        ),
+        (p for p in TargetPromotions.of(inputs.objects.other_promotions).open if p.status.is_executing),
         None,
     )
     if busy is not None:
@@ -220,7 +215,7 @@ def _is_urgent(s: GateInput, route: Route) -> bool:
     problem."""
     # Only where a change is required does the promotion wait until the emergency is approved.
     is_controlled = s.effective.spec.change_control is not None
-    emergency = is_controlled and s.change is not None and is_emergency(s.change)
+    emergency = is_controlled and s.change is not None and s.change.is_emergency
     return s.request.action is not Action.DEPLOY or emergency or route.is_confirmed_hotfix
 
 

@@ -9,7 +9,6 @@ from lockflight.api.promotion import Outcome
 from lockflight.policy.common.steps import under_way
 from lockflight.policy.common.verdicts import Verdict, format_utc, waiting
 from lockflight.policy.promotions.gate_input import PartialInput
-from lockflight.policy.promotions.urgency import is_emergency
 
 MAX_WAIT: Final = timedelta(minutes=15)
 """Three times Helm's usual timeout."""
@@ -20,7 +19,7 @@ def wait_for_dependents(s: PartialInput, verdicts: Mapping[str, Verdict], now: d
     ahead = [
         each.rollback_ahead for each in s.observed.related_applications.values() if each.rollback_ahead is not None
     ]
-    if not ahead or not all(each.open for each in verdicts.values()) or (s.change and is_emergency(s.change)):
+    if not ahead or not all(each.open for each in verdicts.values()) or (s.change and s.change.is_emergency):
         return None
     stored = s.request.status.gates
     if stored and all(each.outcome in (Outcome.PASSED, Outcome.NOT_APPLICABLE) for each in stored):

@@ -40,7 +40,6 @@ from lockflight.policy.gates.gate import UNLESS_BACK_OUT, Gate, Opening
 from lockflight.policy.gates.unplaced import correction, describe_beside_step, describe_unplaced, lift_step
 from lockflight.policy.promotions.gate_input import GateInput, PartialInput, with_objects
 from lockflight.policy.promotions.queue import expected_duration
-from lockflight.policy.promotions.urgency import is_emergency
 from lockflight.policy.releases.routes.status import train_gone_by
 from lockflight.policy.rules.edits import has_open_edit, rejection_of
 
@@ -190,13 +189,13 @@ def _with_steps(
         is_done = any(use.finished and use.environment == request.environment for use in change.status.used_by)
         if firm is None and inputs.effective.spec.change_control is not None and not is_done:
             override = _override_step(change, [row for _, row in rows if not row.override_requested])
-            if is_emergency(change):
+            if change.is_emergency:
                 steps = [override]
             # A change that has been used cannot be edited anymore.
             elif not change.status.used_by and (verdict.retry_at is None or costs_train):
                 instead = f"to let only this change pass, with new approvals, run {override.command}"
                 steps = [each.with_fields(why=f"{each.why or verdict.message}; {instead}") for each in steps]
-        elif firm is not None and verdict.retry_at is not None and is_emergency(change):
+        elif firm is not None and verdict.retry_at is not None and change.is_emergency:
             why = f"{verdict.message}. It cannot be overridden. {next(ways_to_lift(change, firm))}"
             steps = [each.with_fields(why=why) for each in steps]
     verdict = verdict.opened_by(*steps)

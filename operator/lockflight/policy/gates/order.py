@@ -34,7 +34,6 @@ from lockflight.policy.history.way_back import way_back
 from lockflight.policy.plans.adoption import adopted_elsewhere, verified_or_adopted
 from lockflight.policy.plans.model import Plan
 from lockflight.policy.promotions.gate_input import GateInput, PartialInput
-from lockflight.policy.promotions.urgency import is_emergency
 from lockflight.policy.releases.build_steps import (
     with_steps_of,
 )
@@ -90,7 +89,7 @@ def _check_upstream(inputs: GateInput, now: datetime) -> Verdict:
     if has_passed_all or (required.any_of_them and passed_names):
         return passed(f"{inputs.release.metadata.name} passed {', '.join(passed_names)}{skipped}", retry_at=until)
     # Gate ChangeControl says what the promotion's own emergency lacks.
-    is_under_emergency = inputs.change is not None and is_emergency(inputs.change)
+    is_under_emergency = inputs.change is not None and inputs.change.is_emergency
     note = route.note if inputs.release.spec.type is ReleaseType.HOTFIX and not is_under_emergency else ""
     closed = _not_passed(verdicts.values(), note, one_is_enough=required.any_of_them)
     return with_step_upstream(closed, inputs, now) if closed.reason == reasons.UPSTREAM_NOT_PASSED else closed

@@ -29,7 +29,6 @@ from lockflight.policy.promotions.gate_input import GateInput, PartialInput
 from lockflight.policy.promotions.observed import RelatedApplication
 from lockflight.policy.promotions.queue import creation_order
 from lockflight.policy.releases.build_steps import fixed_version
-from lockflight.policy.releases.groups import has_ended
 from lockflight.policy.releases.related_applications import accepts, required_version
 from lockflight.policy.releases.routes.expected import with_expected_route
 from lockflight.policy.releases.routes.replacement import current_train
@@ -138,7 +137,7 @@ def _without_fitting_release(inputs: GateInput, problem: _Problem, compatible: S
     (n, reason, message), request = problem, inputs.request
     what = f"release a version of {n.application} that fits {request.release}, and promote it to {request.environment}"
     # Only its name still tells the application of a deleted release.
-    orphans = (each.spec.release_ref.name for each in inputs.objects.orphaned_promotions if not has_ended(each))
+    orphans = (each.spec.release_ref.name for each in inputs.objects.orphaned_promotions if not each.status.has_ended)
     if deleted := next((name for name in orphans if name.startswith(f"{n.application}-")), None):
         message += f"; {deleted} was deleted, and with it its place on any train"
     elif compatible:
@@ -294,7 +293,9 @@ def _required_by_others(inputs: GateInput, now: datetime) -> Verdict | None:
                 )
                 first = _removing_dependent(inputs, n, release)
                 verdict = waiting(reasons.REQUIRED_BY_DEPENDENT, message, first, retry_at=now + RECHECK_INTERVAL)
-                removals = (each for each in n.promotions if each.spec.action is Action.REMOVE and not has_ended(each))
+                removals = (
+                    each for each in n.promotions if each.spec.action is Action.REMOVE and not each.status.has_ended
+                )
                 return verdict.behind(*removals)
     return None
 

@@ -18,7 +18,6 @@ from lockflight.policy.changes.review import reviewing_role
 from lockflight.policy.common.verdicts import Verdict, not_applicable, passed, waiting
 from lockflight.policy.gates.gate import UNLESS_BACK_OUT, Gate, Opening, Skip
 from lockflight.policy.promotions.gate_input import GateInput, PartialInput, with_objects
-from lockflight.policy.promotions.urgency import is_emergency
 from lockflight.policy.releases.routes.expected import SOMEBODY
 from lockflight.policy.rules.tightening import emergency_terms
 
@@ -28,7 +27,7 @@ DEBT_OVERDUE = Reason("DebtOverdue", "Follow-up overdue", Awaits.PEOPLE)
 def evaluate(inputs: GateInput, now: datetime) -> Verdict:
     """See docs/gates/reviewdebt.md."""
     change, rule = inputs.change, emergency_terms(inputs.effective.spec.change_control)
-    if change is not None and is_emergency(change) and rule is not None and Bypass.REVIEW_DEBT not in rule.bypass:
+    if change is not None and change.is_emergency and rule is not None and Bypass.REVIEW_DEBT not in rule.bypass:
         return not_applicable("overdue reviews do not block emergency changes")
     other_changes = [
         c for c in inputs.objects.changes_with_debts if change is None or c.metadata.uid != change.metadata.uid

@@ -26,7 +26,6 @@ from lockflight.policy.plans.canary_problems import dropped_analyses
 from lockflight.policy.plans.model import Plan
 from lockflight.policy.promotions.gate_input import GateInput
 from lockflight.policy.promotions.status_text import join_names
-from lockflight.policy.promotions.urgency import is_emergency
 
 
 def evaluate(inputs: GateInput, _now: datetime) -> Verdict:
@@ -41,7 +40,7 @@ def evaluate(inputs: GateInput, _now: datetime) -> Verdict:
             f"change {change.metadata.name} does not state its impact on security: {security_impact_advice(change)}",
             field_step(change, "spec.impact.security"),
         )
-    if not is_emergency(change) and (dropped := _dropped_analyses(inputs)):
+    if not change.is_emergency and (dropped := _dropped_analyses(inputs)):
         release, environment = inputs.release.metadata.name, inputs.effective.name
         return waiting(
             reasons.ANALYSIS_SKIPPED,

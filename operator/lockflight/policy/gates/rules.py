@@ -37,7 +37,6 @@ from lockflight.policy.promotions.gate_input import (
     GateInput,
     once_per_input,
 )
-from lockflight.policy.promotions.urgency import is_emergency
 from lockflight.policy.rules.chart_values import approved_chart_values, approved_persons
 from lockflight.policy.rules.in_force import count_as_sealed
 from lockflight.policy.rules.repairs import Repair, repair_of, unapproved_servers, with_problems_for
@@ -58,7 +57,7 @@ def evaluate(inputs: GateInput, now: datetime) -> Verdict:
         return denied(reasons.RETIRED, f"environment {inputs.effective.name} is retired (spec.retired)", ending)
     # What cannot be verified is not deployed. A rollback is not measured, and an emergency can do without.
     invalid, change = invalid_queries(inputs.environment), inputs.change
-    if invalid and not (inputs.rollback or inputs.removal or (change is not None and is_emergency(change))):
+    if invalid and not (inputs.rollback or inputs.removal or (change is not None and change.is_emergency)):
         message = f"environment {inputs.effective.name}: {invalid}"
         return waiting(reasons.QUERY_INVALID, message, _correcting(inputs, "the query"))
     rules = (

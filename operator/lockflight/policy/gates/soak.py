@@ -57,7 +57,6 @@ from lockflight.policy.promotions.gate_input import (
 )
 from lockflight.policy.promotions.progress import start_order
 from lockflight.policy.promotions.status_text import describe_analysis, describe_missing_soak
-from lockflight.policy.promotions.urgency import is_emergency
 from lockflight.policy.releases.build_steps import (
     after_ill_health,
     environment_named,
@@ -333,7 +332,7 @@ _LONG_AGO: Final = datetime.min.replace(tzinfo=UTC)
 def with_crashes(soaked: Verdict, inputs: GateInput, now: datetime) -> Verdict:
     """The verdict of gate Soak, given the open one about the time alone."""
     change, roles = inputs.change, accepting_roles(inputs.effective)
-    if inputs.effective.spec.tier is not Tier.PRODUCTION or (change is not None and is_emergency(change)):
+    if inputs.effective.spec.tier is not Tier.PRODUCTION or (change is not None and change.is_emergency):
         return soaked
     crashes = sorted(_crashes_upstream(inputs))
     if not crashes:

@@ -68,7 +68,7 @@ def _step_in(inputs: GateInput, name: str, now: datetime) -> tuple[str | None, N
         if p.spec.environment_ref.name == name and p.spec.action is Action.DEPLOY
     ]
     for each in tried:
-        if each.status.phase is None or not each.status.phase.final:
+        if not each.status.has_ended:
             command = f"lockflight -n {inputs.stack} why {each.metadata.name}"
             passing = in_progress(request, f"promotion {each.metadata.name} to pass {name}")
             return "its promotion there is open", passing.with_fields(command=command)

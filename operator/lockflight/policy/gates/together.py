@@ -25,7 +25,6 @@ from lockflight.policy.releases.groups import (
     Companions,
     ProgressInGroup,
     closed_gates,
-    has_ended,
     has_opened,
     opening_time,
 )
@@ -116,7 +115,7 @@ def _obstacle(s: PartialInput, companion: Companion, now: datetime) -> Verdict |
     why = f"lockflight -n {s.stack} why {promotion.metadata.name}"
     if companion.progress is ProgressInGroup.NOT_PROMOTED:
         # A promotion that is no longer wanted, but has not ended yet, is being aborted.
-        ending = promotion.status.phase if has_ended(promotion) else Phase.ABORTED
+        ending = promotion.status.phase if promotion.status.has_ended else Phase.ABORTED
         return behind(f"whose promotion is {ending}: see {why}; {way_out}", promote_other(request, release))
     # After an internal error, the stored verdicts may be out of date, so they do not count as open.
     stored = () if internal_error_of(promotion) else promotion.status.gates

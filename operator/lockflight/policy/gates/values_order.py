@@ -17,7 +17,6 @@ from lockflight.policy.common.verdicts import Verdict, waiting
 from lockflight.policy.history.passed_environments import find_deployment_record
 from lockflight.policy.promotions.gate_input import PartialInput
 from lockflight.policy.promotions.progress import start_order
-from lockflight.policy.promotions.urgency import is_emergency
 from lockflight.policy.releases.build_steps import (
     promote_to,
 )
@@ -34,7 +33,7 @@ def with_values_in_order(order: Verdict, s: PartialInput) -> Verdict:
         return order
     name, here = behind[0], s.request.environment
     problem = f"change {change.metadata.name} brings new values to {name} before {here}"
-    if under_way := [each for each in _deployments(s, name) if not (each.status.phase and each.status.phase.final)]:
+    if under_way := [each for each in _deployments(s, name) if not each.status.has_ended]:
         promotion = f"promotion {under_way[0].metadata.name}"
         verdict = waiting(
             reasons.VALUES_NOT_UPSTREAM, f"{problem}: wait for {promotion}", in_progress(s.request, promotion)
@@ -51,7 +50,7 @@ def with_values_in_order(order: Verdict, s: PartialInput) -> Verdict:
 def environments_behind(s: PartialInput) -> list[str]:
     """The upstream environments of the promotion's change that it has to wait for, the earliest first."""
     change = s.change
-    if change is None or s.effective is None or is_emergency(change) or s.request.action is not Action.DEPLOY:
+    if change is None or s.effective is None or change.is_emergency or s.request.action is not Action.DEPLOY:
         return []
     upstream = [name for name in change.spec.environments if name in s.objects.upstream]
     behind = [name for name in upstream if not _has_its_values(s, change, name)]

@@ -29,7 +29,6 @@ from lockflight.policy.history.running_revisions import running_revisions
 from lockflight.policy.plans.model import short_digest, version_label
 from lockflight.policy.promotions.gate_input import GateInput
 from lockflight.policy.promotions.observed import if_read
-from lockflight.policy.promotions.urgency import is_emergency
 from lockflight.policy.releases.base_release import describe_return, is_behind_production, wrong_base
 from lockflight.policy.releases.fixes.acceptance import undone_fixes
 from lockflight.policy.releases.fixes.undone_text import (
@@ -316,7 +315,7 @@ def with_fixes(otherwise: Verdict, inputs: GateInput, now: datetime) -> Verdict:
 
 def _outlasts_hotfix(s: GateInput) -> bool:
     """Whether the promotion was already waiting, and is still wanted if the hotfix is rolled back."""
-    is_urgent = s.change is not None and is_emergency(s.change)
+    is_urgent = s.change is not None and s.change.is_emergency
     status = s.request.status
     return bool(status.gates) and status.phase in (Phase.WAITING, Phase.ON_HOLD) and not is_urgent
 

@@ -121,7 +121,7 @@ class DeliveryRecords:
         promotions, recorded = tuple(promotions), tuple(self._deployments.values())
         by_name = {each.metadata.name: each for each in releases}
         changes_by_name = {each.metadata.name: each for each in changes}
-        ended = {each.metadata.uid: each for each in promotions if each.status.phase and each.status.phase.final}
+        ended = {each.metadata.uid: each for each in promotions if each.status.has_ended}
         never_started = self._never_started | {
             uid: (each.spec.environment_ref.name, at)
             for uid, each in ended.items()

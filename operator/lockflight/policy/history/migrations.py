@@ -80,7 +80,7 @@ def failed_migration(
 
 def _of_promotion(promotion: Promotion, releases: Mapping[str, Release]) -> FailedMigration | None:
     status, release = promotion.status, releases.get(promotion.spec.release_ref.name)
-    has_failed = status.phase is not None and status.phase.final and status.phase is not Phase.SUCCEEDED
+    has_failed = status.has_ended and status.phase is not Phase.SUCCEEDED
     if release is None or not has_failed or not has_left_changes(promotion):
         return None
     return FailedMigration(

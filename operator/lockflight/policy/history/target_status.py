@@ -51,7 +51,7 @@ def revision_ledger(promotions: Iterable[Promotion], targets: Iterable[TargetSta
         uids.add(promotion.metadata.uid)
         execution = promotion.status.execution
         forward = promotion.spec.action is Action.DEPLOY and not (execution and execution.remediation)
-        is_rolling_back = not forward and promotion.status.phase is not None and promotion.status.phase.executing
+        is_rolling_back = not forward and promotion.status.is_executing
         for component in _unrecorded_components(promotion):
             unrecorded.add((component.helm_release, promotion.metadata.uid))
             if is_rolling_back and component.state in ("Deployed", "Failed"):

@@ -170,7 +170,7 @@ def appointment(
     match source:
         case ChangeRequest():
             found = build_schedule((), (), (source,), now, now + _AHEAD).entries
-            if not found and source.spec.schedule is None and not (source.status.phase and source.status.phase.ended):
+            if not found and source.spec.schedule is None and not source.status.has_ended:
                 return _train(source, release, now)
         case FreezeWindow():
             found = build_schedule((), (source,), (), now, now + _AHEAD).entries

@@ -62,7 +62,7 @@ def undoing_notices(
 ) -> Iterator[Item]:
     """Tell the channels and the requesters that a candidate would undo a fix or a rollback. No other build is news."""
     meta = release.metadata
-    open_changes = [each for each in changes if not (each.status.phase and each.status.phase.ended)]
+    open_changes = [each for each in changes if not each.status.has_ended]
     tiers = {environments[each.name].spec.tier for each in release.status.environments if each.name in environments}
     if not open_changes and Tier.UAT not in tiers:
         return

@@ -18,7 +18,6 @@ from lockflight.policy.changes.risk import Risk
 from lockflight.policy.changes.rollback_strategies import Reversal, advised_strategy
 from lockflight.policy.common.object_names import promotion_name
 from lockflight.policy.promotions.gate_input import EffectiveEnvironment
-from lockflight.policy.releases.groups import has_ended
 from lockflight.policy.releases.versions import version_order
 from lockflight.policy.rules.tightening import hold_in_force
 from lockflight.policy.targets.absence import why_it_stays_away
@@ -113,7 +112,7 @@ def why_skipped(
     is_automatic = effective.spec.auto_promote and not effective.spec.retired
     if not is_automatic or (higher := higher_version(release, name, uids, promotions, releases)) is None:
         return None
-    deployed = higher_version(release, name, uids, [each for each in promotions if has_ended(each)], releases)
+    deployed = higher_version(release, name, uids, [each for each in promotions if each.status.has_ended], releases)
     where, higher = f"was deployed to {name}" if deployed else f"is on its way to {name}", deployed or higher
     lower = f"version {version} is lower than {higher.spec.version}, which {where}"
     lower += ", so it is not promoted there automatically"

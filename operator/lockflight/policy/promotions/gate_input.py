@@ -48,7 +48,7 @@ class TargetPromotions(tuple[Promotion, ...]):
     @cached_property
     def open(self) -> tuple[Promotion, ...]:
         """Promotions that have not reached a final phase."""
-        return tuple(p for p in self if p.status.phase is None or not p.status.phase.final)
+        return tuple(p for p in self if not p.status.has_ended)
 
     @cached_property
     def by_uid(self) -> Mapping[str, Promotion]:

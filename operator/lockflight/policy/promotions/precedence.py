@@ -16,7 +16,6 @@ from lockflight.api.promotion import Action, Promotion
 from lockflight.policy.common.request import Request
 from lockflight.policy.promotions.gate_input import PartialInput
 from lockflight.policy.promotions.incidents import OpenIncident, Work
-from lockflight.policy.promotions.urgency import is_emergency
 
 
 class Rank(IntEnum):
@@ -43,7 +42,7 @@ def rank_of(s: PartialInput, subject: Request | Promotion | str, now: datetime) 
         return Rank.INCIDENT
     changes = [each for each in s.objects.submitted_changes if Work(each.spec.release, each.spec.removes) == work]
     is_controlled = s.effective is not None and s.effective.spec.change_control is not None
-    for change in filter(is_emergency, changes):
+    for change in (each for each in changes if each.is_emergency):
         is_for_here = is_controlled and s.request.environment in change.spec.environments
         if is_for_here or _is_approved(change):
             return Rank.INCIDENT

@@ -132,7 +132,7 @@ def promotion_instead(s: PartialInput) -> Promotion | None:
             if not spec.abort and creation_order(peer) > creation_order(own):
                 return peer
         elif spec.follows is None and spec.action is Action.DEPLOY and spec.release_ref == own.spec.release_ref:
-            is_open = not (spec.abort or (status.phase and status.phase.final))
+            is_open = not (spec.abort or status.has_ended)
             if status.execution or (is_open and spec.change_request_ref in (None, own.spec.change_request_ref)):
                 return peer
     return None
@@ -256,7 +256,7 @@ def _queue_order(s: GateInput, request: Request) -> tuple[datetime, datetime, st
         for change in s.objects.environment_changes
         if change.spec.schedule is not None
         and (change.metadata.name == ref.name if ref else change.spec.release == request.release)
-        and not (change.status.phase is not None and change.status.phase.ended)
+        and not change.status.has_ended
     ]
     return min(starts, default=age), age, request.name
 

@@ -92,7 +92,7 @@ def deciding_promotion(
 
     def rank(promotion: Promotion) -> tuple[bool, ...] | None:
         ref, has_used = promotion.spec.change_request_ref, promotion.metadata.uid in uses
-        is_open = not _has_ended(promotion)
+        is_open = not promotion.status.has_ended
         if not has_used and not (is_open and (ref is None or ref.name == change)):
             return None
         is_rollback = promotion.spec.action is Action.ROLLBACK
@@ -113,13 +113,9 @@ def is_for_rollback(release: Release, promotion: Promotion | None, revisions: tu
 
 def for_next_attempt(promotion: Promotion | None) -> Promotion | None:
     """A promotion that has failed only tells what is asked for: the next one starts from what runs then."""
-    if promotion is None or not _has_ended(promotion) or promotion.status.phase is Phase.SUCCEEDED:
+    if promotion is None or not promotion.status.has_ended or promotion.status.phase is Phase.SUCCEEDED:
         return promotion
     return promotion.with_fields(status=promotion.status.with_fields(execution=None, waves=()))
-
-
-def _has_ended(promotion: Promotion) -> bool:
-    return promotion.status.phase is not None and promotion.status.phase.final
 
 
 @dataclass(frozen=True, slots=True)

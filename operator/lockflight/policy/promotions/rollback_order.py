@@ -10,7 +10,7 @@ from lockflight.api.promotion import Outcome, Phase, Promotion
 from lockflight.api.release import Release
 from lockflight.policy.common.internal_errors import internal_error_of
 from lockflight.policy.promotions.progress import is_in_all_clusters
-from lockflight.policy.releases.groups import has_ended, has_opened
+from lockflight.policy.releases.groups import has_opened
 from lockflight.policy.releases.related_applications import accepts
 
 _NO_STOPS: Final = (
@@ -55,7 +55,7 @@ def all_ahead_of(one: GoingBack, everything: Sequence[GoingBack]) -> set[GoingBa
 def is_moving(rollback: Promotion, now: datetime) -> bool:
     """Whether a rollback or a removal is being applied, or is about to be without anybody's help."""
     status = rollback.status
-    if has_ended(rollback) or rollback.spec.abort or internal_error_of(rollback):
+    if rollback.status.has_ended or rollback.spec.abort or internal_error_of(rollback):
         return False
     if status.phase in (None, Phase.WAITING, Phase.ON_HOLD):
         closed = (each for each in status.gates if each.outcome not in (Outcome.PASSED, Outcome.NOT_APPLICABLE))

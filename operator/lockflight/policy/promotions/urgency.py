@@ -5,7 +5,7 @@ from collections.abc import Iterable
 from lockflight.api import reasons
 from lockflight.api.change_records import Bypass
 from lockflight.api.changerequest import ChangePhase, ChangeRequest
-from lockflight.api.common import ChangeType, Tier
+from lockflight.api.common import Tier
 from lockflight.api.promotion import Action, Outcome, Promotion
 from lockflight.policy.common.internal_errors import internal_error_of
 from lockflight.policy.promotions.gate_input import PartialInput
@@ -14,15 +14,10 @@ from lockflight.policy.rules.tightening import EmergencyTerms, emergency_terms
 _OPEN = (Outcome.PASSED, Outcome.NOT_APPLICABLE)
 
 
-def is_emergency(change: ChangeRequest) -> bool:
-    """Return whether this is an emergency change, as opposed to the record of an unauthorized change."""
-    return change.spec.type is ChangeType.EMERGENCY and change.spec.unauthorized is None
-
-
 def has_emergency_ahead(s: PartialInput) -> bool:
     """Return whether the release has an emergency change that has yet to be carried out, here or further on."""
     changes = (*s.objects.changes, *s.objects.route_changes)
-    return any(is_emergency(each) and each.status.phase is not ChangePhase.REVIEW for each in changes)
+    return any(each.is_emergency and each.status.phase is not ChangePhase.REVIEW for each in changes)
 
 
 def serves_emergency(s: PartialInput) -> bool:
@@ -31,7 +26,7 @@ def serves_emergency(s: PartialInput) -> bool:
     In production, only the promotion's own change counts, so that an emergency which is merely raised frees nothing.
     """
     if s.effective is not None and s.effective.spec.tier is Tier.PRODUCTION:
-        return any(map(is_emergency, s.objects.changes))
+        return any(each.is_emergency for each in s.objects.changes)
     return has_emergency_ahead(s)
 
 
@@ -48,7 +43,7 @@ def goes_ahead_of_verification(promotion: Promotion, changes: Iterable[ChangeReq
     # Where no change is required, nobody has approved the emergency that names the release.
     is_approved = any(gate.name == reasons.CHANGE_CONTROL and gate.outcome is Outcome.PASSED for gate in gates)
     is_rollback = promotion.spec.action is Action.ROLLBACK or any(gate.reason == reasons.BACK_OUT for gate in gates)
-    return is_rollback or (is_approved and any(map(is_emergency, changes)))
+    return is_rollback or (is_approved and any(each.is_emergency for each in changes))
 
 
 def may_skip_metrics(rule: EmergencyTerms) -> bool:
@@ -58,7 +53,7 @@ def may_skip_metrics(rule: EmergencyTerms) -> bool:
 
 def terms_of_promotion(s: PartialInput) -> EmergencyTerms | None:
     """Return the rules under which the promotion is an emergency. It then starts only once that is approved."""
-    if s.effective is None or s.change is None or not is_emergency(s.change):
+    if s.effective is None or s.change is None or not s.change.is_emergency:
         return None
     return emergency_terms(s.effective.spec.change_control)
 

@@ -16,7 +16,6 @@ from lockflight.api.promotion import Promotion
 from lockflight.api.release import Release
 from lockflight.policy.promotions.automatic import automatic_promotions, environments_to_draft_for
 from lockflight.policy.promotions.gate_input import EffectiveEnvironment
-from lockflight.policy.releases.groups import has_ended
 from lockflight.policy.releases.relevant_builds import ApplicationHistory
 
 _NEW_RELEASE_AGE: Final = timedelta(hours=1)
@@ -39,7 +38,7 @@ def is_at_rest(
     if not seems_at_rest(release, own, changes, now) or waits_for_train(release, environments, now):
         return False
     # If the open promotion of a higher version fails, this release may go instead, and no event tells it so.
-    ended, highest = [each for each in promotions if has_ended(each)], history.highest_releases
+    ended, highest = [each for each in promotions if each.status.has_ended], history.highest_releases
     uids = {name: each.environment.metadata.uid for name, each in environments.items() if each.environment}
     return not (
         any(automatic_promotions(release, environments, uids, ended, highest))
@@ -51,14 +50,16 @@ def seems_at_rest(
     release: Release, promotions: Iterable[Promotion], changes: Sequence[ChangeRequest], now: datetime
 ) -> bool:
     """The part of ``is_at_rest`` that takes no more than the release, and its own promotions and changes."""
-    have_ended = all(each.status.phase and each.status.phase.ended for each in changes)
+    have_ended = all(each.status.has_ended for each in changes)
     return is_settled(release) and have_ended and not is_moving(release, promotions, now)
 
 
 def is_moving(release: Release, promotions: Iterable[Promotion], now: datetime) -> bool:
     """Whether the release is new, or one of its ``promotions`` is open."""
     created = release.metadata.creation_timestamp
-    return (created is not None and now - created < _NEW_RELEASE_AGE) or not all(map(has_ended, promotions))
+    return (created is not None and now - created < _NEW_RELEASE_AGE) or not all(
+        each.status.has_ended for each in promotions
+    )
 
 
 def waits_for_train(release: Release, environments: Mapping[str, EffectiveEnvironment], now: datetime) -> bool:

@@ -11,7 +11,6 @@ from lockflight.policy.history.migrations import base_older_than
 from lockflight.policy.history.running_revisions import running_revisions
 from lockflight.policy.plans.model import Revision
 from lockflight.policy.promotions.gate_input import ApplicationReleases, PartialInput
-from lockflight.policy.promotions.urgency import is_emergency
 from lockflight.policy.releases.builds import bases_of, config_bases
 from lockflight.policy.releases.failed_evidence import evidence_failures
 from lockflight.policy.releases.versions import is_version, version_order
@@ -209,7 +208,7 @@ def with_base_failures(
         for release, siblings in releases
         for base in bases_brought(release, siblings, _environments_in(change, release.metadata.namespace))
     ]
-    if earlier is None or not bases or is_emergency(change):
+    if earlier is None or not bases or change.is_emergency:
         return change
     failures = sorted(f"{base.metadata.namespace}/{each.id}" for base in bases for each in evidence_failures(base))
     if earlier.base_failures is None:

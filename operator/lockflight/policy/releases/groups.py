@@ -60,11 +60,6 @@ def can_wait_for_others(change: ChangeRequest) -> bool:
     return spec.type is ChangeType.NORMAL and bool(spec.release) and spec.hotfix is None and not spec.removes
 
 
-def is_open(change: ChangeRequest) -> bool:
-    """Whether it has neither ended nor been canceled."""
-    return change.spec.cancel is None and not (change.status.phase is not None and change.status.phase.ended)
-
-
 def own_names(release: Release, releases: Mapping[str, Release]) -> frozenset[str]:
     """The names under which a list may mean the release: its own, and those of the candidates that it replaces."""
     names, pending = set[str](), [release.metadata.name]
@@ -85,7 +80,7 @@ def group_of(names: Collection[str], own_list: Collection[str], changes: Iterabl
     lists = [
         {each.spec.release, *each.spec.together}
         for each in changes
-        if each.spec.together and is_open(each) and not (each.status.used_by and own_list)
+        if each.spec.together and each.is_open and not (each.status.used_by and own_list)
     ]
     while overlapping := [each for each in lists if each & group and not each <= group]:
         group = group.union(*overlapping)
@@ -122,7 +117,7 @@ def find_companion(
     # A rollback or a removal stops the rest of the group as soon as it is ordered.
     if last is not None and any(each.spec.action is not Action.DEPLOY and _is_wanted(each) for each in promotions):
         return Companion(release=deployed, promotion=last, progress=ProgressInGroup.FAILED)
-    if last is not None and not has_ended(last) and last.status.phase not in _VERIFIED:
+    if last is not None and not last.status.has_ended and last.status.phase not in _VERIFIED:
         return Companion(release=deployed, promotion=last, progress=ProgressInGroup.UNDER_WAY)
     # What runs decides, because the promotion may have been deleted, or a later attempt may have backed out to a
     # release that counts as well.
@@ -146,7 +141,7 @@ def ended_at(obj: Promotion | ChangeRequest) -> datetime | None:
     """When the object ended; for a change, the latest known time. None if it has not ended."""
     if isinstance(obj, Promotion):
         return obj.status.finished_at
-    if obj.status.phase is None or not obj.status.phase.ended:
+    if not obj.status.has_ended:
         return None
     transitions = [condition.last_transition_time for condition in obj.status.conditions]
     transitions += [row.at for row in obj.status.observed]
@@ -154,13 +149,8 @@ def ended_at(obj: Promotion | ChangeRequest) -> datetime | None:
     return max([*transitions, *filter(None, [obj.metadata.creation_timestamp])], default=None)
 
 
-def has_ended(promotion: Promotion) -> bool:
-    """Whether it is in a final phase."""
-    return promotion.status.phase is not None and promotion.status.phase.final
-
-
 def _is_wanted(promotion: Promotion) -> bool:
-    return not has_ended(promotion) and not promotion.spec.abort
+    return not promotion.status.has_ended and not promotion.spec.abort
 
 
 def _has_passed(promotion: Promotion) -> bool:

@@ -24,7 +24,6 @@ from lockflight.policy.promotions.analysis.watch import is_monitored
 from lockflight.policy.promotions.progress import execution_start, is_in_all_clusters, start_order
 from lockflight.policy.promotions.queue import MAX_MEASURED
 from lockflight.policy.releases.at_rest import is_moving, is_settled
-from lockflight.policy.releases.groups import has_ended
 from lockflight.policy.releases.past_labels import Past, needed_releases
 from lockflight.policy.releases.services import names_in_stack
 from lockflight.policy.releases.versions import version_order
@@ -40,7 +39,7 @@ def is_quiet(obj: Release | Promotion | ChangeRequest, now: datetime) -> bool:
         return obj.status.phase in ENDED and not is_open_or_owes(obj)
     if isinstance(obj, Release):
         return is_settled(obj) and not is_moving(obj, (), now)
-    return has_ended(obj) and not is_monitored(obj)
+    return obj.status.has_ended and not is_monitored(obj)
 
 
 def with_origins(names: Iterable[str], releases: Mapping[str, Release]) -> set[str]:

@@ -37,7 +37,7 @@ class NeighborQuery:
 def find_neighbor(query: NeighborQuery, revisions: Iterable[Revision]) -> RelatedApplication:
     """The release that runs according to Helm's storage, and whether all of its components were verified."""
     releases, visits = ApplicationReleases.of(query.releases), TargetPromotions.of(query.promotions)
-    at_work = next((p for p in visits.open if p.status.phase is not None and p.status.phase.executing), None)
+    at_work = next((p for p in visits.open if p.status.is_executing), None)
     coming = tuple(
         (p.metadata.name, releases[p.spec.release_ref.name]) for p in visits.open if p.spec.release_ref.name in releases
     )

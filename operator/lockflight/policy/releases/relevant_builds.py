@@ -33,7 +33,7 @@ class ApplicationHistory:
             if status.execution is not None:
                 self._positions[promotion.metadata.name] = len(self._started[environment])
                 self._started[environment].append(promotion)
-                self.is_deploying |= status.verified_at is None and (status.phase is None or not status.phase.final)
+                self.is_deploying |= status.verified_at is None and not status.has_ended
         self._highest_promotions = [
             promotion
             for environment, rows in active.items()

@@ -14,7 +14,6 @@ from lockflight.policy.history.running_revisions import revisions_from_status, r
 from lockflight.policy.promotions.gate_input import GateInput, PartialInput
 from lockflight.policy.releases.base_release import running_in_production
 from lockflight.policy.releases.builds import config_bases
-from lockflight.policy.releases.groups import is_open
 from lockflight.policy.releases.routes.asked import is_production
 from lockflight.policy.releases.routes.status import earlier_candidates, held_candidates, takes_train
 from lockflight.policy.releases.versions import version_order
@@ -83,7 +82,7 @@ def is_given_up(s: PartialInput, release: Release, changes: Sequence[ChangeReque
         return True
     last = max(changes, key=lambda each: str(each.metadata.creation_timestamp or ""), default=None)
     was_refused = last is not None and (last.spec.cancel is not None or last.status.phase is ChangePhase.REJECTED)
-    return was_refused and not any(map(is_open, changes))
+    return was_refused and not any(each.is_open for each in changes)
 
 
 def _drops(s: PartialInput, release: Release, now: datetime) -> Iterator[bool]:

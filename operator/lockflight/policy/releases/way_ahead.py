@@ -9,7 +9,6 @@ from lockflight.api.change_records import Bypass
 from lockflight.policy.changes.emergency import may_skip_environment
 from lockflight.policy.history.passed_environments import UpstreamPath, check_environment, upstream_path
 from lockflight.policy.promotions.gate_input import GateInput, with_objects, with_observed, with_owed
-from lockflight.policy.promotions.urgency import is_emergency
 from lockflight.policy.releases.routes.expected import with_expected_route
 from lockflight.policy.rules.tightening import EmergencyTerms, emergency_terms
 
@@ -56,7 +55,7 @@ def with_sign_offs_owed(inputs: GateInput) -> GateInput:
 
 def _emergency_terms(inputs: GateInput) -> EmergencyTerms | None:
     change = inputs.change
-    return emergency_terms(inputs.effective.spec.change_control) if change and is_emergency(change) else None
+    return emergency_terms(inputs.effective.spec.change_control) if change and change.is_emergency else None
 
 
 def missing_environments(inputs: GateInput, path: UpstreamPath, now: datetime, visited: set[str]) -> Iterator[str]:

@@ -17,7 +17,7 @@ from lockflight.api.routes import RouteKind
 from lockflight.policy.changes.covered_rollback import back_out
 from lockflight.policy.promotions.analysis.rules import metric_rules
 from lockflight.policy.promotions.gate_input import EffectiveEnvironment, GateInput, PartialInput
-from lockflight.policy.promotions.urgency import is_emergency, terms_of_promotion
+from lockflight.policy.promotions.urgency import terms_of_promotion
 from lockflight.policy.releases.base_release import all_deployment_records
 from lockflight.policy.releases.routes.asked import goes_back
 from lockflight.policy.releases.routes.route import emergencies_ahead, route_of
@@ -55,7 +55,7 @@ def requested_repair(change: ChangeRequest, release: Release, environment: Envir
     was_there = any(each.name == environment.metadata.name for each in all_deployment_records(release))
     if was_there and runs_higher_version(environment, release):
         return Repair.ROLLBACK
-    return Repair.EMERGENCY if is_emergency(change) else None
+    return Repair.EMERGENCY if change.is_emergency else None
 
 
 def with_problems_for(

@@ -12,7 +12,6 @@ from lockflight.policy.changes.debts import open_debts
 from lockflight.policy.common.commands import plan_command
 from lockflight.policy.common.steps import step
 from lockflight.policy.promotions.automatic import was_deployed_to
-from lockflight.policy.releases.groups import has_ended
 from lockflight.policy.releases.routes.automatic import ReleaseInStack, leading_to
 from lockflight.policy.releases.routes.expected import may_take_a_route
 from lockflight.policy.releases.versions import runs_higher_version
@@ -77,7 +76,7 @@ def _on_the_way(
             seen = visited | {destination, name}
             ways = [list(_on_the_way(in_stack, each, objects, now, seen)) for each in effective.promotes_from]
             yield from ways[0] if all(ways) else ()
-        if all(has_ended(each) for each in in_stack.promotions if each.spec.environment_ref.name == name):
+        if all(each.status.has_ended for each in in_stack.promotions if each.spec.environment_ref.name == name):
             passing = _overtaken_result(in_stack, name) or steps_to_pass(release, name, destination, objects, now)
             steps = _first_if_nothing_moves(passing)
             # Once its rules are repaired, an environment may take releases by itself.

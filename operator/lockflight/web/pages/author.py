@@ -29,7 +29,6 @@ from lockflight.policy.approvals.required import lacks_submission
 from lockflight.policy.approvals.rights import APPROVAL_ROLES
 from lockflight.policy.changes.dead_end_steps import can_become_normal
 from lockflight.policy.changes.tickets import current_ticket
-from lockflight.policy.releases.groups import has_ended
 from lockflight.web import actions, change_fields, forms
 from lockflight.web.actions import Action
 from lockflight.web.forms import Field, FieldError, Form, Line, Values
@@ -323,5 +322,5 @@ def _waiting_promotions(app: PageSession, change: ChangeRequest) -> Iterator[Pro
             for promotion in list_present(app, Promotion, stack):
                 found = change_waited_for(promotion, known)
                 is_its_own = found is not None and found.metadata.uid == meta.uid
-                if is_its_own and not has_ended(promotion) and promotion.status.execution is None:
+                if is_its_own and not promotion.status.has_ended and promotion.status.execution is None:
                     yield promotion

@@ -14,7 +14,6 @@ from lockflight.operations.promotions.promoting import abort_promotion
 from lockflight.operations.releases.builds import list_present
 from lockflight.operations.releases.successors import successors_that_go_on
 from lockflight.policy.promotions.progress import DEPLOYED_AND_WAITING
-from lockflight.policy.releases.groups import has_ended
 from lockflight.web import actions, forms
 from lockflight.web.actions import Action
 from lockflight.web.forms import Field, Form, Line, Values
@@ -145,7 +144,9 @@ async def _hold_form(visit: Visit, values: Values, *, holds: bool) -> Form:
         waiting = [
             promotion
             for promotion in list_present(app, Promotion, stack)
-            if promotion.spec.release_ref.name == name and not has_ended(promotion) and not promotion.status.execution
+            if promotion.spec.release_ref.name == name
+            and not promotion.status.has_ended
+            and not promotion.status.execution
         ]
         verb = "waits until the release is resumed" if holds else "starts as soon as all other gates are open"
         first = (

@@ -101,7 +101,7 @@ class _Promoting:
         return wanted
 
     def _is_usable(self, change: ChangeRequest) -> bool:
-        has_ended = change.status.phase is not None and change.status.phase.ended
+        has_ended = change.status.has_ended
         return self._open is not None or not (has_ended or change_name_in_stack(change, self._stack) in self._spent)
 
     def _judge_patterns(self) -> dict[str, str | None]:

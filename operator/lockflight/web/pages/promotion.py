@@ -32,7 +32,6 @@ from lockflight.policy.approvals.answers import last_rejected
 from lockflight.policy.changes.debts import debt_title, open_debts
 from lockflight.policy.history.outcome import Outcome
 from lockflight.policy.promotions.status_text import describe_canary, describe_versions
-from lockflight.policy.releases.groups import has_ended
 from lockflight.policy.releases.routes.status import route_lines
 from lockflight.policy.targets.health.text import health_of_promotion
 from lockflight.web import decisions, offers, waiting
@@ -61,7 +60,7 @@ async def show(visit: Visit) -> web.Response:
     objects = await visit.objects((stack,))
     changes = objects.all(ChangeRequest, (stack, visit.site.root))
     change = change_waited_for(promotion, changes)
-    owing = owing_changes(changes).get(promotion.metadata.uid) if has_ended(promotion) else None
+    owing = owing_changes(changes).get(promotion.metadata.uid) if promotion.status.has_ended else None
     outcomes = objects.outcomes((stack,))
     outcome = outcomes.of_promotion(promotion)
     shows_everything = "all" in visit.request.query
@@ -72,7 +71,7 @@ async def show(visit: Visit) -> web.Response:
     environments = {each.metadata.name: each for each in objects.all(Environment, (stack,))}
     environment = environments.get(promotion.spec.environment_ref.name)
     # After a failure, the release knows how to go on.
-    has_failed = has_ended(promotion) and promotion.status.phase is not Phase.SUCCEEDED
+    has_failed = promotion.status.has_ended and promotion.status.phase is not Phase.SUCCEEDED
     subject = release if has_failed and release is not None else owing or promotion
     main = await waiting.main_step(visit, objects, objects.steps_of(subject, visit.now))
     return visit.page(

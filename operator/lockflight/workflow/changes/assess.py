@@ -91,7 +91,6 @@ from lockflight.workflow.runtime.caches import Planned
 from lockflight.workflow.runtime.deps import Deps
 from lockflight.workflow.runtime.keys import Index, target_value
 from lockflight.workflow.runtime.status import truncate
-from lockflight.workflow.runtime.store import is_open
 from lockflight.workflow.supply_chain.artifacts import look_up_ahead
 from lockflight.workflow.targets.claims import own_revisions
 from lockflight.workflow.targets.clusters.readiness import problem_with_cluster
@@ -229,7 +228,9 @@ def _removed_so_far(deps: Deps, environment: Environment, own_promotions: Collec
     """The plan digests of the clusters that a removal under way has emptied. Its approvals still cover those."""
     promotions = filter(None, map(deps.store.promotion, own_promotions))
     under_way = (
-        each for each in promotions if is_open(each) and each.spec.environment_ref.name == environment.metadata.name
+        each
+        for each in promotions
+        if not each.status.has_ended and each.spec.environment_ref.name == environment.metadata.name
     )
     return {
         wave.cluster: wave.plan_digest for each in under_way for wave in each.status.waves if wave.state != "Pending"

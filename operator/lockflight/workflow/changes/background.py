@@ -35,7 +35,6 @@ from lockflight.policy.changes.background.surroundings import (
 from lockflight.policy.changes.bound_rules import BoundSettings, bound_settings, open_targets
 from lockflight.policy.changes.revisions import with_former_covers, with_revisions
 from lockflight.policy.changes.status import with_unseen_crashes
-from lockflight.policy.releases.groups import is_open
 from lockflight.policy.releases.lasting_record import rejection_subject, rejects_other_build
 from lockflight.policy.releases.routes.of_change import route_of_change
 from lockflight.ports.errors import PortError
@@ -98,7 +97,7 @@ def _train_holds(deps: Deps, change: ChangeRequest, releases: Sequence[Release])
     """Those in force, if it waits for a train, or has told of a hold of that."""
     status = change.status
     told = [each for each in status.history.events if each.train] if status.history else []
-    waits_for_train = status.train is not None and not status.used_by and is_open(change)
+    waits_for_train = status.train is not None and not status.used_by and change.is_open
     for release in releases if waits_for_train or told else ():
         stops = _stops(deps, release.metadata.namespace)
         calendars = (deps.store.get(ReleaseCalendar, *row.calendar.split("/", 1)) for row in release.status.trains)

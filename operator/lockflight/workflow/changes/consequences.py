@@ -11,7 +11,6 @@ from lockflight.api.release import Release
 from lockflight.policy.changes.account.consequences import Order, consequences_for_approvers, hold_of, left_running
 from lockflight.policy.changes.background.collecting import releases_of
 from lockflight.policy.changes.bulk import part_for_stack
-from lockflight.policy.promotions.urgency import is_emergency
 from lockflight.policy.releases.versions import version_order
 from lockflight.workflow.changes.surroundings import StoredSurroundings
 from lockflight.workflow.runtime.context import ReadContext
@@ -22,7 +21,7 @@ _HOLDS: Final = (reasons.ENVIRONMENT_HELD, reasons.APPLICATION_HELD)
 def with_consequences(context: ReadContext, change: ChangeRequest, status: ChangeRequestStatus) -> ChangeRequestStatus:
     """``status``, the next one of the change, with ``consequences``. They are about today, so none outlasts it."""
     is_misplaced = change.spec.releases and change.metadata.namespace != context.options.root_namespace
-    if is_misplaced or change.spec.unauthorized is not None or (status.phase is not None and status.phase.ended):
+    if is_misplaced or change.spec.unauthorized is not None or status.has_ended:
         return status.with_fields(consequences=None)
     planned = change.with_fields(status=status)
     found = _of_activity(context, planned) if change.spec.activity is not None else _of_releases(context, planned)
@@ -67,7 +66,7 @@ def _order(change: ChangeRequest, release: Release, environment: str, around: St
         action=Action.REMOVE if spec.removes else Action.ROLLBACK if is_rollback else Action.DEPLOY,
         release=release,
         environment=environment,
-        is_emergency=is_emergency(change),
+        is_emergency=change.is_emergency,
         incident=spec.incident.id if spec.incident else "INCIDENT",
         removal=spec.removal,
         also_in=spec.environments,

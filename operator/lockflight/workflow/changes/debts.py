@@ -36,7 +36,6 @@ from lockflight.policy.promotions.gate_input import (
     with_objects,
     with_owed,
 )
-from lockflight.policy.promotions.urgency import is_emergency
 from lockflight.policy.supply_chain.artifacts.listing import artifacts_of_promotions, started_here
 from lockflight.policy.supply_chain.reviews.judgment import joined_entries
 from lockflight.policy.supply_chain.reviews.origin import commit_of
@@ -84,7 +83,7 @@ async def settle_debts(
 
 def debts_of_rollback(deps: Deps, change: ChangeRequest, promotion: Promotion) -> tuple[Debt, ...]:
     """The lapsed tests that an emergency owes again, if the promotion rolls back to their release."""
-    if promotion.spec.action is not Action.ROLLBACK or not is_emergency(change):
+    if promotion.spec.action is not Action.ROLLBACK or not change.is_emergency:
         return ()
     earlier = _changes_of(deps, change.metadata.namespace, promotion.spec.release_ref.name)
     return lapsed_debts.revived_debts(change, promotion, earlier, deps.clock.now())

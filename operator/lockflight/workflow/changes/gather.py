@@ -42,7 +42,6 @@ from lockflight.policy.gates.soak import soak_without_upstream
 from lockflight.policy.history.replaced import is_replaced_by_hand
 from lockflight.policy.plans.model import PlanProblem
 from lockflight.policy.promotions.gate_input import EffectiveEnvironment, with_observed
-from lockflight.policy.promotions.urgency import is_emergency
 from lockflight.policy.releases.base_release import is_overtaken, with_base_failures
 from lockflight.policy.releases.failed_evidence import replaced_failures
 from lockflight.policy.rules.repairs import requested_repair, with_problems_for
@@ -417,7 +416,7 @@ def _targets_with_freezes(
     for environment in effective_environments.values():
         freezes = (*listed, *critical_date_freezes(deps, stack, [environment], schedule.start))
         rows = subjects or tuple(sorted(deps.store.applications(stack))) or ("",)
-        unplaced = () if is_emergency(change) else unplaced_stops(deps, environment, listed)
+        unplaced = () if change.is_emergency else unplaced_stops(deps, environment, listed)
         places = (target_in(environment, each) for each in rows)
         targets += [(each, (*freezes, *stand_ins_for(unplaced, each))) for each in places]
     return targets

@@ -16,7 +16,6 @@ from lockflight.policy.changes.risk import used_environments
 from lockflight.policy.common.request import Request
 from lockflight.policy.gates.in_advance.obstacles import closed_after_approval
 from lockflight.policy.promotions.gate_input import with_objects
-from lockflight.policy.promotions.urgency import is_emergency
 from lockflight.policy.releases.versions import runs_higher_version
 from lockflight.policy.rules.tightening import emergency_terms
 from lockflight.ports.errors import PortError
@@ -24,7 +23,6 @@ from lockflight.workflow.gates import gatherer
 from lockflight.workflow.gates.stored_input import candidate_changes
 from lockflight.workflow.runtime.deps import Deps
 from lockflight.workflow.runtime.keys import Index
-from lockflight.workflow.runtime.store import is_open
 
 RECHECK_INTERVAL: Final = timedelta(minutes=1)
 """No event tells a change about drift, a lock of Helm, a ConfigMap, or the start of a freeze."""
@@ -36,12 +34,12 @@ async def set_obstacles(deps: Deps, change: ChangeRequest) -> tuple[ChangeReques
     An emergency has all of its closed gates, until it begins, and again while another attempt waits. Other changes
     keep those that ``with_undone_fixes`` has found for their values.
     """
-    release = deps.store.get(Release, change.metadata.namespace, change.spec.release) if is_emergency(change) else None
+    release = deps.store.get(Release, change.metadata.namespace, change.spec.release) if change.is_emergency else None
     phase = change.status.phase
     ended = phase is not None and (phase.ended or phase is ChangePhase.REVIEW)
     names = _still_to_start(deps, change, release) if release is not None and not ended else []
     if release is None or not names:
-        of_values = () if ended or is_emergency(change) else change.status.obstacles
+        of_values = () if ended or change.is_emergency else change.status.obstacles
         status = change.status.with_fields(obstacles=of_values, may_skip=None)
         return change.with_fields(status=status), deps.clock.now() + RECHECK_INTERVAL if of_values else None
     obstacles, may_skip = list[ClosedGate](), set[Bypass]()
@@ -89,7 +87,7 @@ def _waiting_promotion(deps: Deps, change: ChangeRequest, release: Release, name
     """The promotion to that environment that waits for the change."""
     stack = change.metadata.namespace
     for promotion in deps.store.by_index(Promotion, Index.PROMOTIONS_OF_RELEASE, stack, release.metadata.name):
-        waits = is_open(promotion) and promotion.status.execution is None
+        waits = not promotion.status.has_ended and promotion.status.execution is None
         if (waits and promotion.spec.environment_ref.name == name) and any(
             each.metadata.uid == change.metadata.uid for each in candidate_changes(deps, Request.of(promotion))
         ):

@@ -63,7 +63,7 @@ def _postponed_until(deps: Deps, change: ChangeRequest) -> datetime | None:
         # The promotion's write leads to the next reconciliation.
         return now + AFTER_USE
     promotions = deps.store.by_index(Promotion, Index.PROMOTIONS_UNDER, meta.namespace, meta.name)
-    running = {p.metadata.uid for p in promotions if p.status.phase is not None and p.status.phase.executing}
+    running = {p.metadata.uid for p in promotions if p.status.is_executing}
     last_use_at = max((use.at for use in change.status.used_by if use.promotion_uid in running), default=None)
     return last_use_at + _WHILE_DEPLOYING if last_use_at is not None and now < last_use_at + _WHILE_DEPLOYING else None
 
@@ -95,7 +95,7 @@ def _report_progress(deps: Deps, change: ChangeRequest, status: ChangeRequestSta
     approved = find(status.conditions, reasons.APPROVED)
     if approved is None or _progress(status) == _progress(change.status):
         return
-    has_failed = status.phase is not None and status.phase.ended and status.phase is not ChangePhase.CLOSED
+    has_failed = status.has_ended and status.phase is not ChangePhase.CLOSED
     # The condition does not know of a schedule or a rollback plan that is complete, but impossible.
     message = status.waits_for if status.missing_statements and status.waits_for else approved.message
     deps.events.emit(change, Severity.WARNING if has_failed else Severity.NORMAL, approved.reason, message)

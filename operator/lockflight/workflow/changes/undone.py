@@ -18,7 +18,6 @@ from lockflight.policy.promotions.gate_input import PartialInput, with_objects
 from lockflight.policy.promotions.progress import has_left_changes
 from lockflight.policy.releases.fixes.acceptance import JudgedValues, judged_values, undone_fixes
 from lockflight.policy.releases.fixes.undone_text import describe_values, how_to_accept
-from lockflight.policy.releases.groups import has_ended, is_open
 from lockflight.policy.releases.versions import runs_higher_version, version_order
 from lockflight.workflow.gates import gatherer
 from lockflight.workflow.gates.stored_input import effective_environment
@@ -102,10 +101,10 @@ async def _lost_in(deps: Deps, change: ChangeRequest, target: BulkTarget) -> Seq
     """In its environment, and in those without approvers where its release waits for the acceptance of a loss."""
     release = deps.store.get(Release, target.stack, target.release)
     environment = deps.store.get(Environment, target.stack, target.environment)
-    if release is None or environment is None or not is_open(change):
+    if release is None or environment is None or not change.is_open:
         return ()
     promotions = deps.store.by_index(Promotion, Index.PROMOTIONS_OF_RELEASE, target.stack, target.release)
-    waiting = [each for each in promotions if not has_ended(each)]
+    waiting = [each for each in promotions if not each.status.has_ended]
     rolls_back = any(each.rolls_back and each.spec.environment_ref.name == target.environment for each in waiting)
     if rolls_back or runs_higher_version(environment, release):
         return ()

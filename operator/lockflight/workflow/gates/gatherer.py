@@ -491,7 +491,7 @@ async def _starting_point_problem(
     deps: Deps, s: PartialInput, release: Release, effective: EffectiveEnvironment, plan: Planned
 ) -> PlanProblem | None:
     """Why an adoption, or a rollback to an adopted release, cannot start."""
-    if s.request.status.phase is not None and s.request.status.phase.executing:
+    if s.request.status.is_executing:
         return None
     return (
         await find_adoption_problem(deps, release, effective, plan, s.observed.revisions)
@@ -612,9 +612,8 @@ async def _make_plan(
         if approved_plan is not None
         else ()
     )
-    phase = gate_input.request.status.phase
     try:
-        if fresh and (phase is None or not phase.executing):
+        if fresh and not gate_input.request.status.is_executing:
             key = (deps.helm.read_capabilities, cluster_of(target))
             await deps.shared_reads.share(key, partial(deps.helm.read_capabilities, target))
         if follows_history(gate_input.request):

@@ -12,7 +12,7 @@ from lockflight.api.release import Release
 from lockflight.policy.approvals.required import is_person, lacks_submission
 from lockflight.policy.promotions.gate_input import PartialInput, TargetPromotions, with_objects
 from lockflight.policy.promotions.incidents import MAX_WAIT, OpenIncident, Planned, Work, needed_work
-from lockflight.policy.releases.groups import can_wait_for_others, closed_gates, group_of, is_open, own_names
+from lockflight.policy.releases.groups import can_wait_for_others, closed_gates, group_of, own_names
 from lockflight.policy.releases.routes.asked import is_production
 from lockflight.policy.releases.services import service_of
 from lockflight.policy.releases.stopped import is_given_up
@@ -50,7 +50,7 @@ def _is_submitted(s: PartialInput, change: ChangeRequest) -> bool:
 
 
 def _is_pending(change: ChangeRequest) -> bool:
-    return is_open(change) and change.status.phase is not ChangePhase.REVIEW
+    return change.is_open and change.status.phase is not ChangePhase.REVIEW
 
 
 def _replacement_requests(store: Store, s: PartialInput) -> Iterator[ChangeRequest]:
@@ -155,7 +155,9 @@ def _due_at(store: Store, rollback: Promotion) -> datetime | None:
         return None
     times = [rollback.metadata.creation_timestamp, *opening]
     stack, release = rollback.metadata.namespace, rollback.spec.release_ref.name
-    for change in filter(is_open, store.by_index(ChangeRequest, Index.CHANGES_OF_RELEASE, stack, release)):
+    for change in (
+        each for each in store.by_index(ChangeRequest, Index.CHANGES_OF_RELEASE, stack, release) if each.is_open
+    ):
         approved, schedule = find(change.status.conditions, reasons.APPROVED), change.spec.schedule
         if approved is not None and approved.status == "True" and not change.status.used_by:
             times += (approved.last_transition_time, schedule.start if schedule else None)

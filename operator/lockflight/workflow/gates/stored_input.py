@@ -42,7 +42,6 @@ from lockflight.policy.promotions.gate_input import (
     with_objects,
 )
 from lockflight.policy.promotions.observed import Observed
-from lockflight.policy.promotions.urgency import is_emergency
 from lockflight.policy.promotions.waves import promotions_in
 from lockflight.policy.releases.routes.asked import requested_route
 from lockflight.policy.releases.routes.automatic import ReleaseInStack, is_followed_to
@@ -114,7 +113,7 @@ def build_gate_input(
     effective, persons = None, context.options.persons
     if environment is not None:
         effective = effective_environment(context, environment, environments)
-        has_emergency = any(map(is_emergency, (*changes, *route_changes)))
+        has_emergency = any(each.is_emergency for each in (*changes, *route_changes))
         related = _with_rules(context, request, related, effective, has_emergency=has_emergency)
         persons = persons_in_force(persons, store.list(Environment, root), [environment.spec.tier])
     observed, settings = (
@@ -283,7 +282,7 @@ def candidate_changes(context: ReadContext, request: Request) -> tuple[ChangeReq
             # Read it by name, too: the index alone does not track its status (see runtime/keys.py).
             context.store.get(ChangeRequest, bulk_change.metadata.namespace, bulk_change.metadata.name)
             covering.append(bulk_change)
-    current = tuple(c for c in covering if c.status.phase is None or not c.status.phase.ended)
+    current = tuple(c for c in covering if not c.status.has_ended)
     # Commands that ask beforehand refuse with the reason why a change permits nothing, instead of leaving it to wait.
     explaining = current if request.previewed_at is not None else ()
     if request.action is not Action.ROLLBACK:
@@ -388,7 +387,7 @@ def _change_covers(change: ChangeRequest, request: Request) -> bool:
 def _refused_at(change: ChangeRequest, request: Request) -> datetime | None:
     """When the change was rejected, expired, or canceled, if the promotion already existed."""
     approved, created = find(change.status.conditions, reasons.APPROVED), request.created_at
-    if change.status.phase is None or not change.status.phase.ended or approved is None or approved.status != "False":
+    if not change.status.has_ended or approved is None or approved.status != "False":
         return None
     return approved.last_transition_time if created is None or approved.last_transition_time >= created else None
 
@@ -399,7 +398,7 @@ def route_changes_of(context: ReadContext, release: Release | None) -> tuple[Cha
         return ()
     meta = release.metadata
     changes = context.store.by_index(ChangeRequest, Index.CHANGES_NAMING, meta.namespace, meta.name)
-    still_open = (each for each in changes if not (each.status.phase is not None and each.status.phase.ended))
+    still_open = (each for each in changes if not each.status.has_ended)
     asking = (each for each in still_open if requested_route(each, release) is not None)
     # Read them by name, too: the index alone does not track their status.
     return tuple(context.store.get(ChangeRequest, meta.namespace, each.metadata.name) or each for each in asking)
@@ -419,7 +418,7 @@ def release_in_stack(
     own = store.by_index(ChangeRequest, Index.CHANGES_OF_RELEASE, stack, release.metadata.name)
     bulk = (store.get(ChangeRequest, root, each.name) for each in release.status.bulk_changes or ())
     changes = (*own, *filter(None, (part_for_stack(each, stack) for each in bulk if each is not None)))
-    if all(each.status.phase and each.status.phase.ended for each in changes):
+    if all(each.status.has_ended for each in changes):
         return ReleaseInStack(release, environments, promotions, changes)
     calendars = {name: calendar_of(context, stack, each) for name, each in environments.items() if is_followed_to(each)}
     namespace = store.namespace(stack)
@@ -470,7 +469,7 @@ def _destinations(
 def _unused_change(context: ReadContext, request: Request, environment: str) -> str | None:
     stack, release = request.stack, request.release
     for change in context.store.by_index(ChangeRequest, Index.CHANGES_OF_RELEASE, stack, release):
-        has_ended = change.status.phase is not None and change.status.phase.ended
+        has_ended = change.status.has_ended
         if environment in change.spec.environments and not (has_ended or change.spec.removes or change.status.used_by):
             return change.metadata.name
     return None

@@ -38,7 +38,6 @@ from lockflight.policy.notifications.requests import (
     review_requests_among,
     rule_requests,
 )
-from lockflight.policy.releases.groups import has_ended
 from lockflight.workflow.gates.stored_input import effective_environment
 from lockflight.workflow.rules.lookup import calendar_of
 from lockflight.workflow.runtime.deps import Deps
@@ -126,7 +125,7 @@ def alarms(deps: Deps, stack: str) -> Iterator[Item]:
             continue
         # Its time has come. An open promotion speaks for itself.
         promotions = store.by_index(Promotion, Index.PROMOTIONS_OF_RELEASE, stack, change.spec.release)
-        if all(has_ended(each) or each.spec.environment_ref.name != target.metadata.name for each in promotions):
+        if all(each.status.has_ended or each.spec.environment_ref.name != target.metadata.name for each in promotions):
             yield from cannot_start_alarms(change, _steps(deps, change), release, target, now)
 
 

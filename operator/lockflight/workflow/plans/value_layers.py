@@ -13,7 +13,6 @@ from lockflight.policy.plans.values.lost import Layers, Names
 from lockflight.policy.plans.values.lost_model import LostValues
 from lockflight.policy.promotions.gate_input import EffectiveEnvironment
 from lockflight.policy.promotions.rollback import follows_history
-from lockflight.policy.releases.groups import is_open
 from lockflight.policy.releases.services import names_ever_in, service_of
 from lockflight.policy.rules.unknown_names import applications_in
 from lockflight.workflow.calendar.unplaced import had_environment
@@ -111,7 +110,7 @@ def open_changes_of(context: ReadContext, release: Release) -> Iterator[ChangeRe
     for listed in (*own, *(each for each, part in bulk_changes(context, stack) if part.spec.release == name)):
         # Read it by name, too: the index alone does not track its status.
         change = store.get(ChangeRequest, listed.metadata.namespace, listed.metadata.name) or listed
-        if is_open(change) and not change.spec.removes:
+        if change.is_open and not change.spec.removes:
             yield change
 
 

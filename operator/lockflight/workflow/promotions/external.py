@@ -417,7 +417,7 @@ def deployed_after(peer: Promotion, promotion: Promotion) -> bool:
     """Whether ``peer`` was deployed after ``promotion``."""
     if promotion.status.execution is None or peer.status.execution is None:
         return False
-    if peer.status.phase is not None and peer.status.phase.executing:
+    if peer.status.is_executing:
         # Only one promotion executes at a time, so the peer started later.
         return True
     return start_order(peer) > start_order(promotion)

@@ -55,7 +55,7 @@ from lockflight.policy.plans.model import Plan, PlanProblem
 from lockflight.policy.promotions.analysis.watch import is_watched
 from lockflight.policy.promotions.external_steps import pending_steps
 from lockflight.policy.promotions.gate_input import PartialInput, with_objects, with_observed
-from lockflight.policy.promotions.urgency import goes_ahead_of_verification, is_emergency
+from lockflight.policy.promotions.urgency import goes_ahead_of_verification
 from lockflight.policy.promotions.waves import begin_wave, describe_waves
 from lockflight.policy.releases.base_release import fixes_failed_migration
 from lockflight.policy.releases.fixes.undoing import later_fixes
@@ -153,7 +153,9 @@ async def _reconcile_waiting(deps: Deps, promotion: Promotion) -> datetime | Non
             return await _keep_waiting(deps, gate_input, verdicts, decision)
         if isinstance(decision, Finish):
             return await _decide_from_fresh_reads(deps, promotion, may_start=False)
-    await check_health_before_start(deps, promotion, is_urgent=any(map(is_emergency, gate_input.objects.changes)))
+    await check_health_before_start(
+        deps, promotion, is_urgent=any(each.is_emergency for each in gate_input.objects.changes)
+    )
     target = _target(gate_input)
     async with _exclusive_target(deps, promotion, target) as exclusive:
         if not exclusive:
@@ -248,7 +250,7 @@ def _still_waits_for_gate(gate_input: PartialInput, now: datetime) -> bool:
     closed = (gate.name for gate in gate_input.request.status.gates if gate.outcome is Outcome.WAITING)
     first = next(closed, None)
     # An approval usually is the last thing to come, and an emergency may skip the gate.
-    has_emergency = any(map(is_emergency, (*gate_input.objects.changes, *gate_input.objects.route_changes)))
+    has_emergency = any(each.is_emergency for each in (*gate_input.objects.changes, *gate_input.objects.route_changes))
     if first is None or first == reasons.CHANGE_CONTROL or has_emergency:
         return False
     return not evaluate_one(first, gate_input, now).open
@@ -342,7 +344,7 @@ async def _request_reading(deps: Deps, gate_input: PartialInput, verdicts: tuple
     closed_gates = [each.gate for each in verdicts if not each.verdict.open]
     if change is not None and closed_gates == [reasons.TICKET] and needs_reading(gate_input, now):
         connector_works = any(each.verdict.reason == reasons.TICKET_READING_DUE for each in verdicts)
-        is_urgent = is_emergency(change) or gate_input.request.action is Action.ROLLBACK
+        is_urgent = change.is_emergency or gate_input.request.action is Action.ROLLBACK
         status = with_reading_requested(change, now, renews=connector_works and is_urgent)
         await write_status(deps, change, status, guarded=True)
 
@@ -424,7 +426,7 @@ def _emergency_debts(gate_input: PartialInput, verdicts: tuple[NamedVerdict, ...
     change, effective = gate_input.change, gate_input.effective
     rule = emergency_terms(effective.spec.change_control) if effective else None
     is_rollback = any(row.verdict.reason == reasons.BACK_OUT for row in verdicts if row.gate == reasons.CHANGE_CONTROL)
-    if change is None or effective is None or rule is None or is_rollback or not is_emergency(change):
+    if change is None or effective is None or rule is None or is_rollback or not change.is_emergency:
         return ()
     # In each further cluster, only gates count that were not skipped before.
     known = {row.key for row in change.status.debts} if gate_input.request.status.waves else set()
@@ -537,7 +539,7 @@ async def _resume_on_target(deps: Deps, promotion: Promotion) -> datetime | None
     except (RefusedError, UnreachableError) as error:
         return await report_interruption(deps, promotion, str(error), outage=isinstance(error, UnreachableError))
     current = read.gate_input.request.actual_promotion
-    if current.status.phase is None or not current.status.phase.executing:
+    if not current.status.is_executing:
         return deps.clock.now()
     if (
         isinstance(read.gate_input.observed.plan, PlanProblem)

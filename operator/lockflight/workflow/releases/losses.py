@@ -14,7 +14,6 @@ from lockflight.policy.changes.removal_text import describe_refusal
 from lockflight.policy.history.migrations import fix_base
 from lockflight.policy.plans.model import PlanProblem
 from lockflight.policy.promotions.gate_input import EffectiveEnvironment
-from lockflight.policy.promotions.urgency import is_emergency
 from lockflight.policy.releases.fixes.losses import describe_losses
 from lockflight.policy.releases.fixes.undone_text import describe_values
 from lockflight.policy.releases.versions import runs_higher_version, version_order
@@ -45,7 +44,7 @@ async def value_obstacles(
         found = await find_lost_values(deps, release, environments[name], effective, may_read_secrets=secrets_allowed)
         # The promotion and the change report a source that cannot be read.
         for lost in () if isinstance(found, PlanProblem) else as_accepted(deps, release, name, found):
-            is_urgent = any(map(is_emergency, open_changes_of(deps, release)))
+            is_urgent = any(each.is_emergency for each in open_changes_of(deps, release))
             if lost.stops(is_emergency=is_urgent) and not lost.accepted_by:
                 message = truncate(describe_values([lost], None), MAX_UNDONE_TEXT)
                 obstacles.append(Obstacle(environments=(name,), gate=reasons.BINDING, message=message, waits=True))

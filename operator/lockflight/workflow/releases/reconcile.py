@@ -97,7 +97,6 @@ from lockflight.workflow.rules.lookup import calendar_of, find_standard_change, 
 from lockflight.workflow.runtime.deps import Deps
 from lockflight.workflow.runtime.keys import Index
 from lockflight.workflow.runtime.status import write_status
-from lockflight.workflow.runtime.store import is_open
 from lockflight.workflow.steps.refresh import with_next_steps
 from lockflight.workflow.supply_chain.artifacts import look_up_ahead
 from lockflight.workflow.supply_chain.reviews import seal_reading, source_request
@@ -222,7 +221,7 @@ def _has_open_change(deps: Deps, release: Release) -> bool:
     changes = deps.store.by_index(
         ChangeRequest, Index.CHANGES_OF_RELEASE, release.metadata.namespace, release.metadata.name
     )
-    return any(not (each.status.phase and each.status.phase.ended) for each in changes)
+    return any(not each.status.has_ended for each in changes)
 
 
 def _skipped_as_lower(
@@ -275,7 +274,7 @@ async def reconcile(deps: Deps, release: Release) -> datetime | None:
     running = running or any(row.release == release.metadata.name for e in several for row in e.status.targets)
     # Removing a copy takes its Release.
     copies = (row.release for e in environments.values() for row in e.status.left_behind or ())
-    in_use = running or any(is_open(p) for p in promotions) or release.metadata.name in copies
+    in_use = running or any(not p.status.has_ended for p in promotions) or release.metadata.name in copies
     if _is_only_for_rollbacks(status, promotions):
         route, trains, route_ends_at, leaves_at = status.route, status.trains, None, None
     else:
@@ -351,7 +350,7 @@ def _open_bulk_changes(deps: Deps, release: Release) -> Iterator[BulkChangeUse]:
     for listed in deps.store.by_index(ChangeRequest, Index.BULK_CHANGES_FOR, root, f"{stack}/{release.metadata.name}"):
         # Read it by name, too: the index alone does not track its status.
         change = part_for_stack(deps.store.get(ChangeRequest, root, listed.metadata.name) or listed, stack)
-        if change is not None and not (change.status.phase and change.status.phase.ended):
+        if change is not None and not change.status.has_ended:
             finished = {use.environment for use in change.status.used_by if use.finished}
             used_in = tuple(name for name in change.spec.environments if name in finished)
             yield BulkChangeUse(name=change.metadata.name, environments=change.spec.environments, used_in=used_in)
@@ -543,7 +542,7 @@ def _in_stack(
     if not any(map(is_followed_to, environments.values())):
         return ReleaseInStack(release, environments, promotions, ())
     in_stack = release_in_stack(deps, release, environments, promotions)
-    have_ended = all(each.status.phase and each.status.phase.ended for each in in_stack.changes)
+    have_ended = all(each.status.has_ended for each in in_stack.changes)
     return replace(in_stack, changes=()) if have_ended else in_stack
 
 

@@ -31,7 +31,7 @@ from lockflight.ports.errors import PortError
 from lockflight.workflow.runtime.context import ReadContext
 from lockflight.workflow.runtime.deps import Deps
 from lockflight.workflow.runtime.keys import Index
-from lockflight.workflow.runtime.store import Place, is_open
+from lockflight.workflow.runtime.store import Place
 from lockflight.workflow.targets.drift.live_objects import read_revisions
 
 
@@ -160,7 +160,9 @@ def _releases_in_environment(
     stack, name = environment.metadata.namespace, environment.metadata.name
     at_work: Iterable[Promotion] = deps.store.by_index(Promotion, Index.EXECUTING_IN, stack, name)
     if waiting:
-        at_work = [p for p in deps.store.by_index(Promotion, Index.PROMOTIONS_INTO, stack, name) if is_open(p)]
+        at_work = [
+            p for p in deps.store.by_index(Promotion, Index.PROMOTIONS_INTO, stack, name) if not p.status.has_ended
+        ]
     for release_name in dict.fromkeys(
         (*(row.release for row in running_targets(deps, environment)), *(p.spec.release_ref.name for p in at_work))
     ):

@@ -56,7 +56,7 @@ def _deployments(promotions: Sequence[Promotion], production: Mapping[str, objec
     """The promotions that are deploying it to production, or have done so successfully."""
     for each in promotions:
         status = each.status
-        has_arrived = status.verified_at is not None or (status.phase is not None and status.phase.executing)
+        has_arrived = status.verified_at is not None or status.is_executing
         if has_arrived and each.spec.action is Action.DEPLOY and each.spec.environment_ref.name in production:
             yield each
 

@@ -55,7 +55,6 @@ from lockflight.ports.operator import unwatched_since
 from lockflight.workflow.rules.lookup import calendar_namespaces, calendar_of, uses_of
 from lockflight.workflow.runtime.deps import Deps
 from lockflight.workflow.runtime.status import write_status
-from lockflight.workflow.runtime.store import is_open
 
 _MAX_QUESTIONS: Final = 64
 """How many access reviews are sent at once for a rule that applies to many stacks."""
@@ -415,7 +414,7 @@ async def assign_trains(
     rows = {row.calendar: row for row in release.status.trains}
     production = [name for name, each in effective_environments.items() if each.spec.tier is Tier.PRODUCTION]
     # A rollback or a removal that waits does not make the release miss its train.
-    deployments = [p for p in promotions if is_open(p) and p.spec.action is Action.DEPLOY]
+    deployments = [p for p in promotions if not p.status.has_ended and p.spec.action is Action.DEPLOY]
     deployments = [] if is_live(release, production) else deployments
     follows_calendar = _has_yet_to_start(release, deployments, production)
     times: list[datetime] = []

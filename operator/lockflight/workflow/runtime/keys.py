@@ -30,10 +30,8 @@ from lockflight.policy.changes.emergency import environments_with_debts
 from lockflight.policy.history.soak_time import interruptions_of
 from lockflight.policy.promotions.analysis.rules import invalid_queries
 from lockflight.policy.promotions.queue import gates_seen_by_peers
-from lockflight.policy.promotions.urgency import is_emergency
 from lockflight.policy.releases.fixes.undoing import is_fix
 from lockflight.policy.releases.fixes.undone_text import awaiting_acceptance
-from lockflight.policy.releases.groups import has_ended, is_open
 lazy from lockflight.policy.gates.in_advance.obstacles import gates_closed_despite_approval
 
 NAMESPACE = "Namespace"
@@ -96,8 +94,7 @@ class Index(StrEnum):
 
 
 def _executing(promotion: Promotion) -> Iterable[str]:
-    phase = promotion.status.phase
-    return (promotion.spec.environment_ref.name,) if phase is not None and phase.executing else ()
+    return (promotion.spec.environment_ref.name,) if promotion.status.is_executing else ()
 
 
 def _promotion_entries(promotion: Promotion) -> Iterable[tuple[Index, str]]:
@@ -119,7 +116,7 @@ def _promotion_entries(promotion: Promotion) -> Iterable[tuple[Index, str]]:
         yield Index.PROMOTIONS_WAITING, ""
     elif phase is not None and not phase.final:
         yield Index.PROMOTIONS_UNDER_WAY, ""
-    if promotion.rolls_back and not has_ended(promotion):
+    if promotion.rolls_back and not promotion.status.has_ended:
         yield Index.OPEN_ROLLBACKS_IN, promotion.spec.environment_ref.name
 
 
@@ -152,14 +149,14 @@ def _change_entries(change: ChangeRequest) -> Iterable[tuple[Index, str]]:
             yield Index.ACCESS_FOR, name
         if change.spec.together:
             yield Index.CHANGES_TOGETHER, name
-        if is_emergency(change) and change.spec.release and is_open(change):
+        if change.is_emergency and change.spec.release and change.is_open:
             yield Index.EMERGENCIES_FOR, name
     for namespace in dict.fromkeys(opening.namespace for opening in change.status.openings or ()):
         yield Index.OPENINGS_IN, namespace
     if change.spec.release:
         yield Index.CHANGES_OF_RELEASE, change.spec.release
         yield Index.CHANGES_NAMING, change.spec.release
-    if change.spec.replaces is not None and is_open(change):
+    if change.spec.replaces is not None and change.is_open:
         yield Index.CHANGES_REPLACING, ""
     if change.spec.schedule is not None:
         yield Index.CHANGES_SCHEDULED, ""
@@ -335,7 +332,7 @@ def _index_outlines(obj: AnyObject | None) -> dict[tuple[Index, str, str], objec
 
 def _outline(obj: AnyObject) -> object:
     """Its spec; of a change also whether it ended."""
-    ended = isinstance(obj, ChangeRequest) and obj.status.phase is not None and obj.status.phase.ended
+    ended = isinstance(obj, ChangeRequest) and obj.status.has_ended
     return obj.metadata.uid, obj.metadata.generation, ended
 
 

@@ -74,7 +74,7 @@ async def write_status[T: Living](deps: Deps, obj: T, status: object, *, guarded
 def _with_current_advice(before: Promotion, status: PromotionStatus) -> PromotionStatus:
     """The steps of another phase are dropped. While a promotion executes, its steps follow from its own status."""
     promotion, steps = before.with_fields(status=status), status.next_steps
-    if status.phase is not None and status.phase.executing:
+    if status.is_executing:
         steps = for_status(steps_while_running(promotion))
     elif status.phase is not before.status.phase and steps is before.status.next_steps:
         steps = None

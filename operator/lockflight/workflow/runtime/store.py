@@ -397,12 +397,12 @@ def _same(one: AnyObject, other: AnyObject) -> bool:
 def _has_ended(obj: AnyObject) -> bool:
     if isinstance(obj, ChangeRequest):
         return obj.status.phase in ENDED
-    return isinstance(obj, Promotion) and not is_open(obj)
+    return isinstance(obj, Promotion) and obj.status.has_ended
 
 
 def _trimmed(obj: AnyObject) -> AnyObject:
     """The object without large fields that are not needed any more: most objects are finished promotions."""
-    if isinstance(obj, Promotion) and obj.status.phase is not None and obj.status.phase.final:
+    if isinstance(obj, Promotion) and obj.status.has_ended:
         # External results are small, and a later promotion and its approvers have to know of a failure.
         # The proofs in the Release and the Environment name the verifications without tests.
         # Of the others, the change's checklist needs only name and result, which all promotions can share.
@@ -502,8 +502,3 @@ class LiveStore(Store):
     def _tell(self, key: Key, before: AnyObject | None, after: AnyObject | None) -> None:
         if self._told is not None:
             self._told(key, before, after)
-
-
-def is_open(promotion: Promotion) -> bool:
-    """Whether the promotion has not ended yet."""
-    return promotion.status.phase is None or not promotion.status.phase.final

@@ -24,7 +24,6 @@ from lockflight.ports.errors import ConflictError
 from lockflight.workflow.runtime.deps import Deps
 from lockflight.workflow.runtime.keys import NEXT_STEPS, Index, Key, key_of
 from lockflight.workflow.runtime.status import read_again, write_status
-from lockflight.workflow.runtime.store import is_open
 from lockflight.workflow.steps.objects import next_steps_of
 
 log = structlog.get_logger()
@@ -124,7 +123,9 @@ def _stays_without_steps(deps: Deps, release: Release) -> bool:
 def _open_objects(deps: Deps, stack: str, release: str) -> tuple[list[Promotion], list[ChangeRequest]]:
     promotions = deps.store.by_index(Promotion, Index.PROMOTIONS_OF_RELEASE, stack, release)
     changes = deps.store.by_index(ChangeRequest, Index.CHANGES_OF_RELEASE, stack, release)
-    return list(filter(is_open, promotions)), [each for each in changes if each.status.phase not in ENDED]
+    return [each for each in promotions if not each.status.has_ended], [
+        each for each in changes if each.status.phase not in ENDED
+    ]
 
 
 def _postponed_until(deps: Deps, keys: Iterable[Key]) -> datetime | None:
@@ -150,7 +151,7 @@ def _postponed_until(deps: Deps, keys: Iterable[Key]) -> datetime | None:
 
 
 def _is_executing(obj: object) -> bool:
-    return isinstance(obj, Promotion) and obj.status.phase is not None and obj.status.phase.executing
+    return isinstance(obj, Promotion) and obj.status.is_executing
 
 
 def _writes_its_own_steps(obj: Subject) -> bool:

@@ -22,7 +22,6 @@ from lockflight.policy.supply_chain.reviews.origin import claimed_commit, runnin
 from lockflight.workflow.history.passed_environments import current_targets
 from lockflight.workflow.runtime.deps import Deps
 from lockflight.workflow.runtime.keys import Index
-from lockflight.workflow.runtime.store import is_open
 
 
 def source_request(
@@ -36,7 +35,7 @@ def source_request(
     asking = [(each, entry) for each in effective_environments.values() if (entry := each.spec.entry) and entry.reviews]
     if not asking:
         return None
-    awaited = {each.spec.environment_ref.name for each in promotions if is_open(each)}
+    awaited = {each.spec.environment_ref.name for each in promotions if not each.status.has_ended}
     refs: list[str] = []
     since: list[str] = []
     branches: set[str] = set()

@@ -74,7 +74,7 @@ class Stack:
     @cached_property
     def given_up(self) -> set[str]:
         """The names of the promotions that have ended without success."""
-        ended = (each for each in self._list(Promotion, self.name) if each.status.phase and each.status.phase.final)
+        ended = (each for each in self._list(Promotion, self.name) if each.status.has_ended)
         return {each.metadata.name for each in ended if each.status.phase is not Phase.SUCCEEDED}
 
     def awaiting_adoption(self, environment: str) -> list[Release]:

@@ -24,7 +24,7 @@ from lockflight.operations.promotions import rollbacks
 from lockflight.operations.promotions.promoting import change_of, ensure_promotion, requires_change
 from lockflight.operations.promotions.repeated_rollbacks import describe_order, rolled_back_already
 from lockflight.policy.promotions.rollback_order import GoingBack, all_ahead_of
-from lockflight.policy.releases.groups import can_wait_for_others, group_of, has_ended, is_open
+from lockflight.policy.releases.groups import can_wait_for_others, group_of
 from lockflight.policy.targets.absence import left_since
 
 _STOPPED = (Phase.ABORTED, Phase.REJECTED, Phase.FAILED, Phase.ROLLED_BACK, Phase.EXPIRED)
@@ -48,7 +48,7 @@ def to_promote(train: Train, answers: Answers) -> Iterator[Item]:
 
 def _promotion(member: Member, environment: str) -> Item:
     there = [each for each in member.promotions if each.spec.environment_ref.name == environment]
-    under_way = next((each for each in there if not has_ended(each) and not each.spec.abort), None)
+    under_way = next((each for each in there if not each.status.has_ended and not each.spec.abort), None)
     gives_way = under_way is not None and any(each.reason in reasons.GIVES_WAY for each in under_way.status.gates)
     if under_way and not gives_way:
         return replace(member.item(f"promotion {under_way.metadata.name} exists"), is_done=True)
@@ -90,7 +90,7 @@ def _why_retired(member: Member, environment: str) -> str | None:
     departures = [left(name) for name in member.production]
     departure = left(environment) or (departures[0] if departures and all(departures) else None)
     # A removal ends the earlier changes, so somebody has asked for an open one since.
-    if departure is None or any(is_open(each) and environment in each.spec.environments for each in member.changes):
+    if departure is None or any(each.is_open and environment in each.spec.environments for each in member.changes):
         return None
     command = member.app.command(f"plan {member.name} --env {environment}")
     return f"{departure}, after {member.name} was created: to bring it back, see {command}"
@@ -175,14 +175,14 @@ def _raised_together(member: Member, environment: str) -> list[ChangeRequest]:
     stack = member.app.namespace
     aboard = {each.release for each in member.view.passengers if each.stack == stack and each.standing not in _OFF}
     of_stack = (each for each in member.objects.store.list(ChangeRequest, stack) if each.spec.release in aboard)
-    return [each for each in of_stack if each.spec.together and is_open(each) and environment in each.spec.environments]
+    return [each for each in of_stack if each.spec.together and each.is_open and environment in each.spec.environments]
 
 
 def _extend_lists(member: Member, environment: str, group: Sequence[str]) -> None:
     """Write the whole group into the earlier changes. One list is enough to wait, so none loses an approval for it."""
     for shown in _raised_together(member, environment):
         current = get(member.app, ChangeRequest, shown.metadata.name)
-        if is_open(current) and not current.status.approvals and not set(group) <= set(current.spec.together or ()):
+        if current.is_open and not current.status.approvals and not set(group) <= set(current.spec.together or ()):
             changes.edit_change(member.app, current, {"together": list(group)})
 
 
@@ -326,7 +326,9 @@ def rollback_under_way(member: Member, environment: str) -> Promotion | None:
     for promotion in store.list(Promotion, stack):
         spec, release = promotion.spec, store.get(Release, stack, promotion.spec.release_ref.name)
         is_uninstall = spec.action is Action.REMOVE and change_of(promotion) in own_changes
-        is_wanted = (spec.action is Action.ROLLBACK or is_uninstall) and not has_ended(promotion) and not spec.abort
+        is_wanted = (
+            (spec.action is Action.ROLLBACK or is_uninstall) and not promotion.status.has_ended and not spec.abort
+        )
         is_its = release is not None and release.spec.application == member.release.spec.application
         if is_wanted and is_its and spec.environment_ref.name == environment:
             return promotion

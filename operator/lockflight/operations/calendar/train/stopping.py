@@ -29,7 +29,7 @@ from lockflight.policy.approvals.rights import APPROVAL_ROLES, RELEASE_MANAGER
 from lockflight.policy.calendar.times import YEARS, InvalidTime, parse_wall_time, wall_time_to_instant
 from lockflight.policy.calendar.trains import trains
 from lockflight.policy.common.kubectl import approve_edit_arguments
-from lockflight.policy.releases.groups import can_wait_for_others, group_of, has_ended, is_open, own_names
+from lockflight.policy.releases.groups import can_wait_for_others, group_of, own_names
 from lockflight.policy.releases.related_applications import accepts, required_version
 from lockflight.policy.rules.edits import rejection_of
 
@@ -65,7 +65,7 @@ def _changes_that_wait_for(member: Member) -> list[tuple[ChangeRequest, frozense
     """The unused changes that have to be edited for their releases to go without it, each with its group."""
     store, stack = member.objects.store, member.app.namespace
     names = _names_of(member)
-    changes = [each for each in store.list(ChangeRequest, stack) if is_open(each) and can_wait_for_others(each)]
+    changes = [each for each in store.list(ChangeRequest, stack) if each.is_open and can_wait_for_others(each)]
     used = [each for each in changes if each.status.used_by]
     groups = (
         (
@@ -107,7 +107,7 @@ def _drop(member: Member, dependents: Sequence[str], is_reviewer: Callable[[str]
         each.metadata.name
         for each in member.promotions
         if each.spec.environment_ref.name in member.production
-        and not (has_ended(each) or each.spec.abort or each.status.execution)
+        and not (each.status.has_ended or each.spec.abort or each.status.execution)
     ]
     names, others = _names_of(member), _changes_that_wait_for(member)
     changes = [
@@ -142,7 +142,7 @@ def _drop(member: Member, dependents: Sequence[str], is_reviewer: Callable[[str]
             # Another release may just have been taken off.
             current = get(app, ChangeRequest, shown.metadata.name)
             # A change that has ended or was canceled meanwhile waits for nobody.
-            if is_open(current):
+            if current.is_open:
                 left = {current.spec.release, *(current.spec.together or group)} - names
                 # Only an approval that the person has not seen stops this edit, since it keeps that other edit.
                 edit_change(app, shown.with_fields(spec=current.spec), {"together": sorted(left)})
@@ -179,7 +179,7 @@ def _left_out_by_schedule(members: Sequence[Member], move: Move) -> Iterator[str
         f"{change.metadata.namespace}/{change.metadata.name}"
         for member in members
         for change in member.changes
-        if is_open(change) and not change.status.used_by and (schedule := change.spec.schedule) is not None
+        if change.is_open and not change.status.used_by and (schedule := change.spec.schedule) is not None
         if schedule.end <= move.period.start or move.period.end <= schedule.start
     ]
     if names:

@@ -297,7 +297,7 @@ class _Planner:
             return self._reason(obj)
         objection = self._trail.objection(obj)
         if objection is None and isinstance(obj, ChangeRequest):
-            spec, has_ended = obj.spec, obj.status.phase is not None and obj.status.phase.ended
+            spec, has_ended = obj.spec, obj.status.has_ended
             named = {(obj.metadata.namespace, spec.release), *((row.stack, row.name) for row in spec.releases or ())}
             for stack, release, environment in sorted(self._unrecorded):
                 if not has_ended and (stack, release) in named and environment in spec.environments:

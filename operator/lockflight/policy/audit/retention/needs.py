@@ -202,7 +202,7 @@ def _in_use(objects: StackObjects) -> Iterator[str]:
             yield target.release
             yield from filter(None, (each.release for each in target.components or ()))
     for promotion in objects.promotions:
-        if promotion.status.in_use or promotion.status.phase is None or not promotion.status.phase.final:
+        if promotion.status.in_use or not promotion.status.has_ended:
             yield promotion.spec.release_ref.name
 
 

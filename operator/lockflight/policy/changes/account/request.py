@@ -112,7 +112,7 @@ def _permissions(change: ChangeRequest) -> Iterator[Statement]:
     if spec.earlier_secrets:
         text = "a rollback under this change does not keep those that run"
         yield unusual(Part.REQUEST, "Asks for the earlier secret values", text, "asks for earlier secret values")
-    has_ended = " (ended with the change at the latest)" if change.status.phase and change.status.phase.ended else ""
+    has_ended = " (ended with the change at the latest)" if change.status.has_ended else ""
     for access in spec.access:
         yield unusual(Part.REQUEST, "Temporary access", describe_access(access) + has_ended, "grants temporary access")
     if (override := spec.freeze_override) is not None:

@@ -167,7 +167,7 @@ def _train(change: ChangeRequest) -> str | None:
     status = change.status
     if status.train is not None:
         return status.train.name
-    is_over = bool(status.used_by) or (status.phase is not None and status.phase.ended)
+    is_over = bool(status.used_by) or status.has_ended
     return status.history.train if status.history and is_over else None
 
 

@@ -254,7 +254,7 @@ def _outcome(promotion: Promotion, test: VerificationStatus) -> str:
     if test.state not in ("Pending", "Running"):
         return test.state
     # Older promotions kept Running for verifications that never ran.
-    return "Canceled" if promotion.status.phase is not None and promotion.status.phase.final else PENDING
+    return "Canceled" if promotion.status.has_ended else PENDING
 
 
 def _reported(name: str, result: str, at: datetime | None, entries: Iterable[Attestation]) -> CheckResult:

@@ -70,7 +70,7 @@ def with_lasting_approvals(s: PartialInput) -> PartialInput | None:
     change = s.change
     if change is None or s.objects.bulk_change is not None or change.spec.type is not ChangeType.NORMAL:
         return None
-    has_ended = change.status.phase is not None and change.status.phase.ended
+    has_ended = change.status.has_ended
     if has_ended or change.status.used_by or change.spec.schedule is not None:
         return None
     lasting = tuple(each.with_fields(at=FOREVER) for each in change.status.observed)

@@ -319,14 +319,14 @@ def forecast_return(objects: ReadableStack, release: Release, target: str, now: 
 
 def _waits_to_deploy(promotion: Promotion) -> bool:
     status = promotion.status
-    has_ended = status.phase is not None and status.phase.final
+    has_ended = status.has_ended
     return not has_ended and status.execution is None and promotion.spec.action is not Action.REMOVE
 
 
 def _under_unused_change(s: PartialInput, release: Release) -> Request | None:
     """What somebody will ask for under an open change."""
     change = s.change
-    if change is None or change.status.used_by or (change.status.phase is not None and change.status.phase.ended):
+    if change is None or change.status.used_by or change.status.has_ended:
         return None
     if not is_behind_production(s, release):
         return s.request
@@ -450,7 +450,7 @@ def _running_stage(  # noqa: PLR0913
     status = promotion.status
     current = promotion_in(s.environment, promotion) if s.environment is not None else promotion
     started_at = current.status.execution.started_at if current.status.execution else now
-    end = max(now, started_at + takes.duration) if status.phase and status.phase.executing else now
+    end = max(now, started_at + takes.duration) if status.is_executing else now
     end += min(len(clusters_after(promotion)) * (time_between_clusters(s) + takes.duration), MAX_DURATION)
     stage = PathStage(name, tier, started_at, started_at, end, takes, promotion=promotion)
     row = find_deployment_record(s, name)

@@ -116,7 +116,7 @@ def change_refusal(s: PartialInput, now: datetime) -> NamedVerdict | None:
     if (cover := back_out(s, now)) is not None:
         # Whether it covers the way back, only Helm's storage tells. Whether it still may, the change does.
         until = back_out_until(s.change, TargetPromotions.of(s.objects.other_promotions).rollbacks)
-        has_ended = s.change.status.phase is not None and s.change.status.phase.ended
+        has_ended = s.change.status.has_ended
         if until is not None and now < until and not has_ended:
             return None
         if s.change.spec.release != s.request.release or s.request.action is Action.REMOVE:

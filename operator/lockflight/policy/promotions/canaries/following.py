@@ -26,7 +26,6 @@ from lockflight.policy.promotions.canaries import flagger, rollouts
 from lockflight.policy.promotions.canaries.progress import Goal, Progress, is_after
 from lockflight.policy.promotions.gate_input import PartialInput
 from lockflight.policy.promotions.progress import start_order
-from lockflight.policy.promotions.urgency import is_emergency
 from lockflight.policy.targets.drift.canary_objects import API_VERSIONS, is_canary, is_rollout, pod_images
 from lockflight.policy.targets.drift.facts import ref_of
 from lockflight.policy.targets.drift.manifest_comparison import Difference
@@ -38,7 +37,7 @@ def initial_canaries(s: PartialInput, plan: Plan) -> tuple[CanaryStatus, ...]:
     """The canaries before anything is applied, without those that the environment does not wait for."""
     spec = s.effective.spec if s.effective is not None else None
     workloads = {part.name: part.workloads for part in plan.parts}
-    emergency = s.change is not None and is_emergency(s.change) and bool(spec and spec.change_control)
+    emergency = s.change is not None and s.change.is_emergency and bool(spec and spec.change_control)
     found = []
     for index, component in enumerate(plan.components):
         for canary in component.canaries:

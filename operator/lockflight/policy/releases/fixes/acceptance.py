@@ -18,7 +18,7 @@ from lockflight.policy.approvals.decisions import change_approvals_for_target
 from lockflight.policy.changes.bulk import qualified_name
 from lockflight.policy.plans.values.lost_model import LostValues
 from lockflight.policy.promotions.gate_input import EffectiveEnvironment, PartialInput
-from lockflight.policy.promotions.urgency import is_emergency, serves_emergency
+from lockflight.policy.promotions.urgency import serves_emergency
 from lockflight.policy.releases.fixes.record import fixes_of
 from lockflight.policy.releases.fixes.undoing import Loss, undone_by, undone_rollback
 from lockflight.policy.rules.effective import normal_change_approvals
@@ -37,7 +37,7 @@ def undone_fixes(s: PartialInput, now: datetime) -> tuple[UndoneFix, ...]:
         release, record, s.objects.releases_by_name, effective.name, effective.spec, is_standard=is_standard
     )
     accepted = _accepted(s, change, accepting_roles(effective), now) if losses and change else {}
-    is_urgent = change is not None and is_emergency(change)
+    is_urgent = change is not None and change.is_emergency
     stack = s.stack if s.objects.bulk_change is not None else None
     raised_at = change.metadata.creation_timestamp if change is not None else None
     is_overtaken = record is not None and raised_at is not None and raised_at < record.at
@@ -62,7 +62,7 @@ def _judge_rollbacks(
 ) -> Iterator[UndoneFix]:
     """The rollbacks among the losses, each with who has approved the release since, or who still has to."""
     release, roles = s.request.release, accepting_roles(effective)
-    is_urgent = s.request.action is Action.ROLLBACK or (change is not None and is_emergency(change))
+    is_urgent = s.request.action is Action.ROLLBACK or (change is not None and change.is_emergency)
     for loss in losses:
         if loss.taken_back is None or (loss.taken_back.release == release and not is_urgent):
             continue
@@ -73,7 +73,7 @@ def _judge_rollbacks(
         person, waits = "", False
         if change is not None:
             ballot = change_approvals_for_target(s, change, (), change.status.plan_digest, now=now)
-            deciding = [each.role for each in change.status.approvals] if is_emergency(change) else roles
+            deciding = [each.role for each in change.status.approvals] if change.is_emergency else roles
             person = ballot.approver_since(loss.taken_back.at, name, deciding, s.observed.rights, now)
             waits = not (is_urgent or person) and _may_go_unseen(change, loss.taken_back)
         yield UndoneFix(
@@ -93,7 +93,7 @@ def _may_go_unseen(change: ChangeRequest, taken_back: TakenBack) -> bool:
 
 def is_stopped_by(taken_back: TakenBack, release: Release, change: ChangeRequest) -> bool:
     """Whether a rollback that is about to happen makes the release wait under that change."""
-    if is_emergency(change) or release.metadata.name == taken_back.release:
+    if change.is_emergency or release.metadata.name == taken_back.release:
         return False
     loss = undone_rollback(release, taken_back, is_standard=change.spec.type is ChangeType.STANDARD)
     return loss is not None and _may_go_unseen(change, taken_back)
@@ -162,7 +162,7 @@ def judged_values(
     release, control, environment = s.release.metadata.name, s.effective.spec.change_control, s.effective.name
     change = s.change if s.change is not None and s.change.spec.release == release else None
     roles = accepting_roles(s.effective)
-    if change is not None and is_emergency(change) and (terms := emergency_terms(control)) is not None:
+    if change is not None and change.is_emergency and (terms := emergency_terms(control)) is not None:
         roles = tuple(need.role for need in terms.approvals)
     accepted = _accepted(s, change, roles, now) if change else {}
 

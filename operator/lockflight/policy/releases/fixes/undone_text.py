@@ -39,7 +39,7 @@ def _is_obstacle(change: ChangeRequest, undone: UndoneFix) -> bool:
 
 def awaiting_acceptance(change: ChangeRequest) -> tuple[UndoneFix, ...]:
     """The losses for which the change waits."""
-    has_ended = change.spec.cancel is not None or (change.status.phase is not None and change.status.phase.ended)
+    has_ended = change.spec.cancel is not None or change.status.has_ended
     return () if has_ended else tuple(each for each in change.status.undoes or () if each.roles)
 
 

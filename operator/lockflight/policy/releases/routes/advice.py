@@ -4,7 +4,6 @@ from collections.abc import Iterator
 from datetime import datetime
 from typing import Final
 
-from lockflight.api.changerequest import ChangeRequest
 from lockflight.api.next_steps import REQUESTER, NextStep, StepAction
 from lockflight.api.release import Release, ReleaseType
 from lockflight.api.routes import Replacement, RouteKind
@@ -173,7 +172,7 @@ def for_lack_of_route(closed: Verdict, inputs: GateInput, asked: RouteRequest) -
         for each in (*inputs.objects.changes, *inputs.objects.route_changes)
         if requested_route(each, release) is asked.kind
     )
-    if (change := next(filter(_is_open, asking), None)) is None:
+    if (change := next((each for each in asking if each.is_open), None)) is None:
         return closed.opened_by(raise_for_route(release, destination_name(inputs) or inputs.effective.name))
     route = AskedRoute.of(inputs, change, is_own=change is inputs.change)
     if route is not None and route.obstacle is not None and asked.problem == route.obstacle:
@@ -187,11 +186,6 @@ def for_lack_of_route(closed: Verdict, inputs: GateInput, asked: RouteRequest) -
     meta = whole.metadata
     what, command = f"get change {meta.name} approved", f"lockflight -n {meta.namespace} why {meta.name}"
     return closed.opened_by(step(StepAction.REPAIR, REQUESTER, what, whole, command=command)).behind(whole)
-
-
-def _is_open(change: ChangeRequest) -> bool:
-    phase = change.status.phase
-    return change.spec.cancel is None and not (phase is not None and phase.ended)
 
 
 def raise_for_route(release: Release, production: str) -> NextStep:

@@ -15,7 +15,6 @@ from lockflight.api.releasecalendar import HotfixRule
 from lockflight.api.routes import RouteKind
 from lockflight.policy.history.helm import redeploys_current_release, target_history
 from lockflight.policy.promotions.gate_input import Destination, EffectiveEnvironment, PartialInput
-from lockflight.policy.promotions.urgency import is_emergency
 from lockflight.policy.releases.base_release import (
     all_deployment_records,
     is_behind_production,
@@ -133,7 +132,7 @@ def is_production(s: PartialInput) -> bool:
 def requested_route(change: ChangeRequest, release: Release) -> RouteKind | None:
     """Return the route that a change asks for; None for an ordinary normal change."""
     spec = change.spec
-    if is_emergency(change):
+    if change.is_emergency:
         return RouteKind.EMERGENCY
     if spec.type is ChangeType.STANDARD:
         return RouteKind.STANDARD

@@ -21,7 +21,6 @@ from lockflight.policy.changes.standard import is_unfit
 from lockflight.policy.common.object_names import numbered, promotion_name
 from lockflight.policy.promotions.automatic import AutomaticPromotion, moves_by_itself
 from lockflight.policy.promotions.gate_input import EffectiveEnvironment
-from lockflight.policy.promotions.urgency import is_emergency
 from lockflight.policy.releases.base_release import all_deployment_records
 from lockflight.policy.releases.versions import version_order
 from lockflight.policy.targets.absence import why_it_stays_away
@@ -122,7 +121,7 @@ def _only_change(in_stack: ReleaseInStack, environment: str) -> ChangeRequest | 
     is_raised = change.metadata.creator is not None and not lacks_submission(change, in_stack.persons)
     is_used = any(each.environment == environment for each in change.status.used_by)
     can_bar_everybody = len(_raisers(change)) <= MAX_RAISERS
-    is_excluded = is_used or change.spec.hold or is_emergency(change)
+    is_excluded = is_used or change.spec.hold or change.is_emergency
     return change if is_raised and can_bar_everybody and not is_excluded else None
 
 
@@ -166,7 +165,7 @@ def leading_to(
 def _may_enter(in_stack: ReleaseInStack, name: str, change: ChangeRequest | None = None) -> bool:
     release, effective = in_stack.release, in_stack.environments[name]
     is_closed = effective.spec.retired or effective.problems or release.status.refusal_by(name)
-    still_open = (each for each in _into(in_stack, name) if not (each.status.phase and each.status.phase.final))
+    still_open = (each for each in _into(in_stack, name) if not each.status.has_ended)
     is_under_way = any(change is None or not _is_stranded(in_stack, each, change) for each in still_open)
     if is_closed or is_under_way or _is_manual(effective) or name in in_stack.restricted:
         return False
@@ -200,7 +199,7 @@ def _into(in_stack: ReleaseInStack, name: str) -> Iterator[Promotion]:
 
 
 def _is_open(change: ChangeRequest) -> bool:
-    has_ended = change.status.phase is not None and change.status.phase.ended
+    has_ended = change.status.has_ended
     return not (has_ended or change.spec.cancel or change.spec.removes or change.metadata.deletion_timestamp)
 
 

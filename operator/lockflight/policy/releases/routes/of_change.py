@@ -33,7 +33,7 @@ def _route(change: ChangeRequest, release: Release, promotions: Sequence[Promoti
     if status.used_by:
         first = (each for each in promotions if each.metadata.uid == status.used_by[0].promotion_uid)
         return next((each.status.route for each in first), status.route)
-    is_open = change.spec.hold is None and not (status.phase is not None and status.phase.ended)
+    is_open = change.spec.hold is None and not status.has_ended
     if is_open and release.status.route is not None and release.status.route.change == name:
         return release.status.route
     # Once a release has been in production, only its promotion tells a rollback from new values.
@@ -55,7 +55,7 @@ def _route(change: ChangeRequest, release: Release, promotions: Sequence[Promoti
 def _waits_under(promotion: Promotion, change: str) -> bool:
     status, ref = promotion.status, promotion.spec.change_request_ref
     names = (status.change, ref.name if ref and not ref.namespace else None, *(gate.change for gate in status.gates))
-    return change in names and not (status.phase is not None and status.phase.final)
+    return change in names and not status.has_ended
 
 
 def _warnings(change: ChangeRequest, releases: Sequence[Release]) -> Iterator[str]:

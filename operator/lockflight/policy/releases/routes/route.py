@@ -22,7 +22,6 @@ from lockflight.policy.calendar.boarding import board_late
 from lockflight.policy.common.digests import change_digest
 from lockflight.policy.history.helm import target_history
 from lockflight.policy.promotions.gate_input import Assumption, EffectiveEnvironment, PartialInput, once_per_input
-from lockflight.policy.promotions.urgency import is_emergency
 from lockflight.policy.releases.base_release import wrong_base
 from lockflight.policy.releases.routes.asked import AskedRoute, goes_back, has_only_new_values, is_production
 from lockflight.policy.releases.routes.replacement import first_place, why_it_cannot_replace
@@ -131,7 +130,7 @@ def route_of(s: PartialInput, now: datetime, *, for_gates: bool = True) -> Route
     if returns_without_lead_time(s):
         route = replace(route, needs_lead_time=False)
     # An emergency owes what it skips, and having been deployed must not settle that.
-    is_under_emergency = s.change is not None and is_emergency(s.change)
+    is_under_emergency = s.change is not None and s.change.is_emergency
     if not is_under_emergency and has_only_new_values(s, s.release):
         as_values = Route(kind=RouteKind.VALUES, authority=f"it already runs in {s.effective.name}")
         return replace(permitted or as_values, runs_here=True, needs_train=False)
@@ -140,7 +139,7 @@ def route_of(s: PartialInput, now: datetime, *, for_gates: bool = True) -> Route
 
 def emergencies_ahead(s: PartialInput) -> Iterator[tuple[ChangeRequest, EffectiveEnvironment, bool]]:
     """Yield each usable emergency of the release, a production that it has yet to enter, and if it is approved."""
-    for change in filter(is_emergency, s.objects.route_changes):
+    for change in (each for each in s.objects.route_changes if each.is_emergency):
         request = _Request.of(s, change, is_own=False)
         if request is None or _why_unusable(request) or _has_rejection(change):
             continue
@@ -242,7 +241,7 @@ def _answer(request: _Request, now: datetime, *, is_judged_elsewhere: bool) -> R
 def _why_unusable(request: _Request) -> str | None:
     change, name = request.change, request.name
     spec, status = change.spec, change.status
-    ended = status.phase is not None and status.phase.ended and status.observed_generation == change.metadata.generation
+    ended = status.has_ended and status.observed_generation == change.metadata.generation
     if ended or spec.cancel is not None or spec.hold is not None or change.metadata.deletion_timestamp is not None:
         return f"change {name} has ended or is on hold"
     if spec.release != request.release.metadata.name:
@@ -343,7 +342,7 @@ def _approved_by(request: _Request, needs: Sequence[RoleCount], what: str, now: 
 def _approved_by_status(request: _Request) -> Route | RouteRequest:
     """Believe the change's own status: only its reconciliation compares the release with what production runs."""
     change, status = request.change, request.change.status
-    subject = f"{'emergency' if is_emergency(change) else 'change'} {request.name}"
+    subject = f"{'emergency' if change.is_emergency else 'change'} {request.name}"
     if _has_unseen_decision(change):
         return _awaiting(
             request, f"the latest decision on {subject} is still being processed", status.missing_approvals

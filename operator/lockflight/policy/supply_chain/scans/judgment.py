@@ -266,7 +266,7 @@ def questions(release: Release, siblings: Mapping[str, Release]) -> Iterator[Que
 def started_at(promotion: Promotion | Request) -> datetime | None:
     """When its deployment to the current cluster began; None while it waits, also between two clusters."""
     status = promotion.status
-    if status.execution is None or status.phase is None or not status.phase.executing:
+    if status.execution is None or not status.is_executing:
         return None
     return max(filter(None, (status.execution.started_at, *(wave.started_at for wave in status.waves))))
 

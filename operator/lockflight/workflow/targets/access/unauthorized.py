@@ -123,7 +123,7 @@ def _records_of(deps: Deps, environment: Environment, application: str) -> Itera
 def _is_finished(deps: Deps, record: ChangeRequest) -> bool:
     """Whether it has ended, or is about to. A review from the time of an outage must not cover what is found later."""
     counted, _ = reviews(record, None).evaluate_entries(AssumedRights(persons=deps.options.persons))
-    return bool(counted) or (record.status.phase is not None and record.status.phase.ended)
+    return bool(counted) or record.status.has_ended
 
 
 async def _add_findings(

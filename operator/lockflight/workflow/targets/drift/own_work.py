@@ -59,7 +59,7 @@ def _has_begun(promotion: Promotion) -> bool:
 def _is_interrupted(promotion: Promotion) -> bool:
     """Whether it stopped halfway and will be resumed, as after a restart. Waiting for an external step is not that."""
     status = promotion.status
-    is_executing = status.phase is not None and status.phase.executing
+    is_executing = status.is_executing
     return is_executing and all(step.state != "Authorized" for step in status.steps)
 
 

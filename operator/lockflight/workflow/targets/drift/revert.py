@@ -375,5 +375,5 @@ async def _report_not_reverted(
 def open_record(deps: Deps, environment: Environment, application: str) -> ChangeRequest | None:
     """The open ChangeRequest that records the target's unauthorized changes, or None."""
     record = newest_record(deps, environment, application)
-    ended = record is not None and record.status.phase is not None and record.status.phase.ended
+    ended = record is not None and record.status.has_ended
     return None if ended else record
