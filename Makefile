@@ -94,10 +94,10 @@ test-slow: setup ## Run all other long scenarios, or a part of them: SHARD=1/3
 	@$(RUN) pytest $(PARALLEL) $(WORKERS) $(TESTS) --part slow $(ONLY) $(if $(SHARD),--shard $(SHARD)) $(ARGS)
 
 test-pasts: setup ## Try every action on a service with every past, by command and as YAML
-	@$(RUN) pytest --dist load -n auto -p no:randomly tests/pasts/test_all_cells.py $(ARGS)
+	@$(RUN) pytest --dist load -n auto -p no:randomly tests/tables/pasts/test_all_cells.py $(ARGS)
 
 test-stops: setup ## Try every way to say no, wait, or later against every way around it
-	@$(RUN) pytest --dist load -n auto -p no:randomly tests/stops/test_all_cells.py $(ARGS)
+	@$(RUN) pytest --dist load -n auto -p no:randomly tests/tables/stops/test_all_cells.py $(ARGS)
 
 test-examples: setup ## Follow the manual's examples as they are printed, and the sample bank
 	@$(RUN) pytest $(PARALLEL) 2 $(EXAMPLES) $(ARGS)
@@ -110,7 +110,7 @@ test-all: ## Run every suite, continue where the last run stopped, and end with 
 	@$(PYTHON) tools/test_all.py $(ARGS)
 
 test-image: setup ## Start all five processes from the built image, as the charts do
-	@$(RUN) tests.image $(ARGS)
+	@$(RUN) tests.on_demand.image $(ARGS)
 
 times: setup ## Print the processor time and clock time of each module of `make test` and `make test-core`
 	@$(RUN) pytest $(PARALLEL) $(WORKERS) -q --times -p no:randomly --part quick --part core $(ARGS)
@@ -125,13 +125,13 @@ test-e2e: setup ## Run the end-to-end tests of the operator
 	@$(RUN) pytest $(PARALLEL) $(WORKERS) tests/e2e $(ARGS)
 
 test-faults: setup ## Crash the operator at every write request, and inject all other faults (takes an hour)
-	@$(RUN) pytest --dist load --maxschedchunk 1 -n 2 tests/faults $(ARGS)
+	@$(RUN) pytest --dist load --maxschedchunk 1 -n 2 tests/on_demand/faults $(ARGS)
 
 test-charts: setup $(if $(filter argocd flux,$(DEPLOYER)),gitops) ## Take each packaged chart in CHARTS=FOLDER to production, upgrade it, look for drift, and roll it back (DEPLOYER=argocd or flux)
-	@$(RUN) tests.packaged "$(or $(CHARTS),$(error name a folder with packaged charts: make test-charts CHARTS=FOLDER))" --deployer $(or $(DEPLOYER),helm) $(ARGS)
+	@$(RUN) tests.on_demand.packaged "$(or $(CHARTS),$(error name a folder with packaged charts: make test-charts CHARTS=FOLDER))" --deployer $(or $(DEPLOYER),helm) $(ARGS)
 
 test-upgrade: setup ## Upgrade from each released commit, or FROM=COMMIT or FROM=latest, as documented, and check that nothing is lost
-	@$(RUN) tests.upgrade $(FROM)
+	@$(RUN) tests.compatibility.upgrade $(FROM)
 
 screenshots: setup ## Renew the pictures in docs/pictures from the sample bank (takes ten minutes)
 	@$(RUN) tests.screenshots
@@ -140,21 +140,21 @@ simulate: setup ## Check the invariants in new random histories of the whole eng
 	@$(RUN) tests.simulation --minutes $(MINUTES) $(ARGS)
 
 replay: setup ## Compare all that the operator, the commands, and the pages do with another commit: AGAINST=main
-	@$(RUN) tests.replay "$(or $(AGAINST),$(error name a commit: make replay AGAINST=main))" $(ARGS)
+	@$(RUN) tests.on_demand.replay "$(or $(AGAINST),$(error name a commit: make replay AGAINST=main))" $(ARGS)
 
 mutate: setup ## List the small faults that no test notices, for example with ARGS='--sample 200'
-	@$(RUN) tests.mutation $(ARGS)
+	@$(RUN) tests.on_demand.mutation $(ARGS)
 
 soak: setup ## Inject random faults for 30 minutes, or MINUTES=…
-	@$(RUN) tests.faults.soak $(MINUTES)
+	@$(RUN) tests.on_demand.faults.soak $(MINUTES)
 
 test-platforms: older-kubernetes ## Run the main job on older Kubernetes and on simulations of EKS, AKS, GKE, OpenShift, and k3s
 	@.venv/bin/python tools/build_injectors.py
-	@$(RUN) tests.platforms.keycloak
-	@LOCKFLIGHT_OLDER='$(KUBERNETES)' $(RUN) pytest -p no:randomly tests/platforms $(ARGS)
+	@$(RUN) tests.external.platforms.keycloak
+	@LOCKFLIGHT_OLDER='$(KUBERNETES)' $(RUN) pytest -p no:randomly tests/external/platforms $(ARGS)
 
 test-older: older-kubernetes ## Run only the main job on older Kubernetes, or on KUBERNETES=1.34
-	@LOCKFLIGHT_OLDER='$(KUBERNETES)' $(RUN) pytest -p no:randomly tests/platforms/test_older_servers.py $(ARGS)
+	@LOCKFLIGHT_OLDER='$(KUBERNETES)' $(RUN) pytest -p no:randomly tests/external/platforms/test_older_servers.py $(ARGS)
 
 # Tests connect to loopback only, so they cannot download these.
 older-kubernetes: setup
@@ -164,39 +164,39 @@ gitops: setup ## Download or build Argo CD, and build Flux, for `lockflight dev 
 	@.venv/bin/python tools/build_gitops.py
 
 test-gitops: gitops ## Test with real Flux and Argo CD
-	@$(RUN) pytest tests/gitops_tools -n 2 -p no:randomly $(ARGS)
+	@$(RUN) pytest tests/external/gitops_tools -n 2 -p no:randomly $(ARGS)
 
 test-helm-controller: gitops ## Test adopt with Flux's real helm-controller, from PATH or HELM_CONTROLLER
-	@$(RUN) pytest tests/helm_controller -p no:randomly $(ARGS)
+	@$(RUN) pytest tests/external/helm_controller -p no:randomly $(ARGS)
 
 test-canaries: gitops ## Test with real Argo Rollouts, Flagger, and Prometheus (the first run builds the controllers)
 	@.venv/bin/python tools/build_canaries.py
-	@$(RUN) pytest tests/canary_tools -p no:randomly $(ARGS)
+	@$(RUN) pytest tests/external/canary_tools -p no:randomly $(ARGS)
 
 test-metrics: setup ## Test with real metrics servers: prometheus, promtool, and victoria-metrics have to be on PATH
-	@$(RUN) pytest tests/metrics_tools -p no:randomly $(ARGS)
+	@$(RUN) pytest tests/external/metrics_tools -p no:randomly $(ARGS)
 
 test-gitea: setup ## Test with a real Gitea 1.25, from PATH or GITEA
-	@$(RUN) pytest tests/gitea -p no:randomly $(ARGS)
+	@$(RUN) pytest tests/external/gitea -p no:randomly $(ARGS)
 
 test-mail: setup ## Send mail through a real Postfix on loopback (Linux, as root)
-	@$(RUN) pytest tests/postfix -p no:randomly $(ARGS)
+	@$(RUN) pytest tests/external/postfix -p no:randomly $(ARGS)
 
 test-drill: setup ## Move an archive to a real MinIO, from PATH or MINIO, lose the hub, and restore it as the manual says
-	@$(RUN) pytest tests/drill -p no:randomly $(ARGS)
+	@$(RUN) pytest tests/external/drill -p no:randomly $(ARGS)
 
 test-tickets: setup ## Test the connector with stand-ins of ServiceNow and Jira, also on a real API server
-	@$(RUN) pytest tests/ticket_systems $(ARGS)
+	@$(RUN) pytest tests/external/ticket_systems $(ARGS)
 
 real-node: setup ## Build what `lockflight dev up --real-node` runs: kubelet, containerd, the operator's image (Linux)
 	@.venv/bin/python tools/build_node.py
 
 test-real-node: real-node ## Run the main tests on a node that runs containers (Linux, as root, with PostgreSQL installed)
 	@.venv/bin/python tools/build_database.py
-	@$(RUN) pytest tests/real_node -p no:randomly $(ARGS)
+	@$(RUN) pytest tests/external/real_node -p no:randomly $(ARGS)
 
 test-like-kind: real-node ## Run the tests for kind on the real node, without Docker (Linux, as root)
-	@$(RUN) tests.real_node.like_kind $(ARGS)
+	@$(RUN) tests.external.real_node.like_kind $(ARGS)
 
 check: setup ## Check style, types, architecture, dead code, generated files, and the Go programs
 	@.venv/bin/ruff check .
@@ -224,7 +224,7 @@ bench: setup ## Measure the time from approval to Helm revision, compared with r
 	@$(RUN) bench $(ARGS)
 
 surface: setup ## Write the snapshot of today's commands, JSON keys, fields, values, metrics, and routes
-	@$(RUN) tests.surface.snapshot
+	@$(RUN) tests.compatibility.surface.snapshot
 
 crds: setup ## Generate crds/ and schemas/ from the models, then policies, manifests and docs/cli.md
 	@$(RUN) lockflight.crdgen

@@ -37,9 +37,9 @@ class Example:
 
 @cache
 def examples() -> list[Example]:
-    files = sorted((ROOT / "tests/unit/policy").glob("test_gate_*.py"))
+    files = sorted((ROOT / "tests/unit/policy/gates").glob("test_gate_*.py"))
     declaring = (file.stem for file in files if "\nEXAMPLE = " in file.read_text())
-    return [import_module(f"tests.unit.policy.{name}").EXAMPLE for name in declaring]
+    return [import_module(f"tests.unit.policy.gates.{name}").EXAMPLE for name in declaring]
 
 
 def with_all_gates(spec: Mapping[str, Any]) -> dict[str, Any]:

@@ -1,4 +1,4 @@
-"""Programs of ordinary clusters: the objects in tests/clusters and tests/programs."""
+"""Programs of ordinary clusters: the objects in tests/data/clusters and tests/data/programs."""
 
 from collections.abc import Iterator
 from pathlib import Path
@@ -6,8 +6,8 @@ from typing import Any
 
 import yaml
 
-_HERE = Path(__file__).parent
-FILES = sorted([*(_HERE / "clusters").glob("*.yaml"), *(_HERE / "programs").glob("*.yaml")])
+_DATA = Path(__file__).with_name("data")
+FILES = sorted([*(_DATA / "clusters").glob("*.yaml"), *(_DATA / "programs").glob("*.yaml")])
 CLUSTERS = tuple(file.stem for file in FILES if file.parent.name == "clusters")
 PROGRAMS = tuple(file.stem for file in FILES if file.parent.name == "programs")
 

@@ -24,7 +24,7 @@ from tests.apiserver import connected
 from tests.documents import parsed
 from tests.waiting import eventually
 
-SAMPLE = Path(__file__).parent / "charts" / "sample"
+SAMPLE = Path(__file__).parent / "data/charts" / "sample"
 _RBAC = "rbac.authorization.k8s.io"
 _numbers = itertools.count(1)
 

@@ -86,7 +86,7 @@ jobs:
       - uses: actions/checkout@v4
         with:
           persist-credentials: false
-          # tests/surface reads the latest release.
+          # tests/compatibility/surface reads the latest release.
           fetch-depth: 0
       - uses: actions/setup-python@v5
         with:

@@ -1,11 +1,12 @@
-"""What the connector may expect of each GitServer: the fake, the stand-ins, and in tests/gitea a real Gitea."""
+"""What the connector may expect of each GitServer: the fake, the stand-ins, and in tests/external/gitea a real
+Gitea."""
 
 import pytest
 
 from lockflight.ports.errors import GoneError
 from lockflight.ports.git_servers import Decision, Heads
 from tests.fakes.git_server import FakeGitServer
-from tests.git_stand_ins import GitHubStandIn, GitLabStandIn
+from tests.fakes.git_stand_ins import GitHubStandIn, GitLabStandIn
 
 UNKNOWN = "0123456789" * 4
 

@@ -122,7 +122,7 @@ class Company:
 
     @cached_property
     def _chart(self) -> str:
-        return push_chart(self.cluster, REPOSITORY / "tests/charts/smallest")
+        return push_chart(self.cluster, REPOSITORY / "tests/data/charts/smallest")
 
     def build(self, team: str, service: str, version: str) -> None:
         source = f"--branch main --tag v{version} --author {DEVELOPERS[team]} --scope '{team.upper()}-7=A new form'"

@@ -13,7 +13,7 @@ from lockflight.devcluster import Person
 from tests.documents import ROOT
 from tests.e2e.operators import Operator
 from tests.e2e.stack import Stack, advance_until, eventually
-from tests.gitops_tools.page import Page
+from tests.external.gitops_tools.page import Page
 
 PEOPLE = (
     *(Person(name, ("change-advisory-board",)) for name in ("alice", "bob", "erin")),

@@ -28,7 +28,7 @@ REFUSED = "ConfigMap/Refused"
 """The API server refuses this name, so its component fails after it has applied the other objects."""
 CLAIM = "PersistentVolumeClaim/uploads"
 _ENDS = ("Succeeded", "RolledBack", "Failed", "Rejected")
-_CHART = Path(__file__).parents[1] / "charts" / "objects"
+_CHART = Path(__file__).parents[1] / "data/charts" / "objects"
 
 
 def manifest(name: str, version: str) -> Manifest:

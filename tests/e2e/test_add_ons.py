@@ -16,7 +16,7 @@ from tests.e2e.stack import Stack, eventually, stack_values
 # The add-on's service accounts have access to the namespaces of all stacks.
 pytestmark = pytest.mark.own_cluster
 
-CHART = Path(__file__).parents[1] / "charts/addon"
+CHART = Path(__file__).parents[1] / "data/charts/addon"
 ENVIRONMENTS: list[dict[str, Any]] = [
     {"name": "integration", "tier": "Integration"},
     {

@@ -16,7 +16,7 @@ from tests.e2e.stack import Stack, advance_until, eventually
 
 pytestmark = pytest.mark.own_cluster
 
-CHARTS = Path(__file__).parents[1] / "charts"
+CHARTS = Path(__file__).parents[1] / "data/charts"
 NAMES = ("defaults", "generated", "workloads", "large")
 CONTROL = {"normal": {"approvals": [{"role": "cab", "count": 1}]}}
 ENVIRONMENTS = [
@@ -30,7 +30,7 @@ ENVIRONMENTS = [
 
 
 class Charts(Stack):
-    """A stack with one application for each chart in tests/charts."""
+    """A stack with one application for each chart in tests/data/charts."""
 
     def own(self, name: str, version: str) -> None:
         """Push a test chart in this version."""

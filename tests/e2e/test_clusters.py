@@ -150,8 +150,8 @@ def test_a_cluster_restored_from_a_backup_gets_no_release_until_somebody_decides
 
 
 def _with_cluster_scoped_objects(folder: Path) -> None:
-    shutil.copytree(ROOT / "tests/charts/clusterwide/crds", folder / "crds")
-    shutil.copy(ROOT / "tests/charts/clusterwide/templates/objects.yaml", folder / "templates")
+    shutil.copytree(ROOT / "tests/data/charts/clusterwide/crds", folder / "crds")
+    shutil.copy(ROOT / "tests/data/charts/clusterwide/templates/objects.yaml", folder / "templates")
 
 
 def test_a_cluster_add_on_reaches_production(stack: Stack, eu: Target) -> None:

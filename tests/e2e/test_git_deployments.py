@@ -10,7 +10,7 @@ from lockflight.devcluster import Cluster
 from lockflight.devcluster.operator import install, start
 from tests.e2e.operators import PEOPLE
 from tests.e2e.stack import Stack
-from tests.git_stand_ins import TOKEN, GitHubStandIn
+from tests.fakes.git_stand_ins import TOKEN, GitHubStandIn
 from tests.waiting import eventually
 
 pytestmark = pytest.mark.embedded

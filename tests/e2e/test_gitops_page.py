@@ -9,7 +9,7 @@ import yaml
 
 from lockflight.devcluster.state import CommandFailedError
 from tests.e2e.stack import EVIDENCE, Stack, eventually
-from tests.gitops_tools.page import Page
+from tests.external.gitops_tools.page import Page
 
 SYNC_OPTIONS = "argocd.argoproj.io/sync-options"
 FAILS_IN_PRODUCTION = """

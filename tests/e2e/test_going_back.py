@@ -37,7 +37,7 @@ def _release(stack: Stack, version: str, *objects: Object, **spec: Any) -> str:
     def edit(folder: Path) -> None:
         shutil.rmtree(folder / "templates")
         (folder / "values.schema.json").unlink(missing_ok=True)
-        shutil.copytree(ROOT / "tests/charts/objects/templates", folder / "templates")
+        shutil.copytree(ROOT / "tests/data/charts/objects/templates", folder / "templates")
 
     stack.chart(version, edit=edit)
     return stack.release(version, values={"objects": list(objects)}, **spec)

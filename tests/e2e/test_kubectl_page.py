@@ -9,7 +9,7 @@ import yaml
 
 from tests.documents import ROOT
 from tests.e2e.stack import Stack, eventually
-from tests.gitops_tools.page import Page
+from tests.external.gitops_tools.page import Page
 
 _ROW = re.compile(r"^\| (\w+) .*\| `(/status/.*)` \| `(.*)` \|$", re.MULTILINE)
 DECISIONS = {

@@ -93,7 +93,7 @@ def _environments(*, strict: bool) -> list[dict[str, Any]]:
 def _with_hooks(folder: Path) -> None:
     shutil.rmtree(folder / "templates")
     (folder / "values.schema.json").unlink(missing_ok=True)
-    shutil.copytree(ROOT / "tests/charts/endings/templates", folder / "templates")
+    shutil.copytree(ROOT / "tests/data/charts/endings/templates", folder / "templates")
 
 
 def _approved(stack: Stack, name: str, release: str, scenario: Scenario, **spec: Any) -> str:

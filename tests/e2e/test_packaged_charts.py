@@ -7,7 +7,7 @@ from pathlib import Path
 import pytest
 
 from lockflight.devcluster.state import default_tools
-from tests.packaged.__main__ import main
+from tests.on_demand.packaged.__main__ import main
 from tests.waiting import MAX_WAIT
 
 # A simulated pod cannot answer it, so it would refuse the ConfigMap of the chart.
@@ -29,7 +29,7 @@ webhooks:
 def test_a_chart_goes_to_production_and_back_after_another_has_failed(
     tmp_path: Path, capsys: pytest.CaptureFixture[str]
 ) -> None:
-    chart = shutil.copytree(Path(__file__).parents[1] / "charts" / "passwords", tmp_path / "passwords")
+    chart = shutil.copytree(Path(__file__).parents[1] / "data/charts" / "passwords", tmp_path / "passwords")
     (chart / "templates" / "webhook.yaml").write_text(SERVED_BY_PODS)
     subprocess.run([default_tools() / "helm", "package", chart, "-d", tmp_path], check=True, capture_output=True)
     (tmp_path / "passwords.values.yaml").write_text("migrate: true")

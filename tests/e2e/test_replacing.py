@@ -27,7 +27,7 @@ def _release(stack: Stack, version: str, values: dict[str, Any], **spec: Any) ->
     def edit(folder: Path) -> None:
         shutil.rmtree(folder / "templates")
         (folder / "values.schema.json").unlink(missing_ok=True)
-        shutil.copytree(ROOT / "tests/charts/immutable/templates", folder / "templates")
+        shutil.copytree(ROOT / "tests/data/charts/immutable/templates", folder / "templates")
 
     stack.chart(version, edit=edit)
     return stack.release(version, values={"size": "1Gi", "edition": "first", "tier": "front"} | values, **spec)

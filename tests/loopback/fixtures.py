@@ -119,7 +119,7 @@ def _cluster_is_embedded() -> bool:
 def pytest_runtest_setup(item: pytest.Item) -> None:
     """Lift the guard for a test whose cluster is not on loopback."""
     elsewhere = item.get_closest_marker("cluster") is not None and not _cluster_is_embedded()
-    item.config.stash[_ATTEMPTS].guard.active = not (elsewhere or item.nodeid.startswith("tests/real_node/"))
+    item.config.stash[_ATTEMPTS].guard.active = not (elsewhere or item.nodeid.startswith("tests/external/real_node/"))
 
 
 @pytest.fixture(scope="session", autouse=True)

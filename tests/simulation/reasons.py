@@ -30,7 +30,7 @@ class Reason(NamedTuple):
 
 
 def all_reasons() -> set[Reason]:
-    """From the pages of the gates, which tests/unit/policy/test_gate_pages.py holds against the code."""
+    """From the pages of the gates, which tests/unit/policy/gates/test_gate_pages.py holds against the code."""
     pages = {gate: gate.lower() for gate in GATES} | {ANY_GATE: "README"}
     return {
         reason_of(gate, name)

@@ -8,10 +8,10 @@ from lockflight.connector.git_logins import GitLogins
 from lockflight.connector.sources import Sources
 from lockflight.ports.errors import UnreachableError
 from lockflight.ports.operator import Clock
+from tests.external.ticket_systems.rig import Hub
 from tests.fakes.cluster import FakeCluster
 from tests.fakes.git_server import FakeGitServer
 from tests.simulation.judge.model import CODER, Commit, Model, Release
-from tests.ticket_systems.rig import Hub
 from tests.workflow.reviews import SERVER, URL
 
 FLAWS = {

@@ -10,10 +10,10 @@ from lockflight.connector.worker import Pace, Worker
 from lockflight.ports.errors import NotSentError
 from lockflight.ports.operator import Clock
 from lockflight.ports.tickets import Attachment, BlackoutList, Draft, Members, Reading, Step, Ticket, Vote
+from tests.external.ticket_systems.rig import Hub
 from tests.fakes.cluster import FakeCluster
 from tests.simulation.judge.starts import OUTSIDER
 from tests.simulation.stage import RestlessError
-from tests.ticket_systems.rig import Hub
 from tests.workflow.world import ROOT
 
 _MAX_STEPS = 200

@@ -29,18 +29,18 @@ def test_a_new_scenario_runs_for_every_change_but_not_in_make_test() -> None:
 
 def test_make_test_uses_no_program_that_it_does_not_set_up() -> None:
     uses = re.compile(r'TOOLS / "cosign"|\$ cosign|bin/celcheck|^from (playwright|tests\.browser)', re.MULTILINE)
-    folders = ("contract", "e2e", "integration", "surface", "unit", "workflow")
+    folders = ("contract", "e2e", "integration", "compatibility", "unit", "workflow")
     modules = [each for folder in folders for each in (ROOT / "tests" / folder).rglob("test_*.py")]
     assert [each.name for each in modules if in_make_test(each) and uses.search(each.read_text())] == ["test_ci.py"]
 
 
 def test_make_test_has_all_tests_of_the_gates() -> None:
-    modules = list((ROOT / "tests/unit/policy").glob("test_gate*.py"))
+    modules = list((ROOT / "tests/unit/policy/gates").glob("test_gate*.py"))
     assert [module.name for module in modules if not in_make_test(module)] == []
 
 
 def test_make_test_names_every_gate_in_a_scenario() -> None:
-    modules = [*(ROOT / "tests/workflow").glob("test_*.py"), *(ROOT / "tests/unit/policy").glob("test_*.py")]
+    modules = [*(ROOT / "tests/workflow").rglob("test_*.py"), *(ROOT / "tests/unit/policy").rglob("test_*.py")]
     text = "".join(module.read_text() for module in modules if in_make_test(module))
     named = {getattr(reasons, name, None) for name in re.findall(r"\breasons\.([A-Z_]+)\b", text)}
     assert [gate for gate in GATES if gate not in named and f'"{gate}"' not in text] == []

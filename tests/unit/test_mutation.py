@@ -9,9 +9,9 @@ from textwrap import dedent
 
 import pytest
 
-from tests.mutation import targets
-from tests.mutation.mutants import units_of
-from tests.mutation.reach import Reach
+from tests.on_demand.mutation import targets
+from tests.on_demand.mutation.mutants import units_of
+from tests.on_demand.mutation.reach import Reach
 
 
 def units(folder, text):
@@ -120,8 +120,8 @@ def test_broken(): assert door.opens(0)
 """
 RUN = """
 import importlib, sys
-from tests.mutation import __main__, targets, trial
-from tests.mutation.mutants import units_of
+from tests.on_demand.mutation import __main__, targets, trial
+from tests.on_demand.mutation.mutants import units_of
 here = targets.ROOT = targets.Path.cwd()
 targets.files, targets.TESTS, trial._PATIENCE = lambda: [here / "door.py"], ("test_door.py",), 0.2
 __main__._units = lambda: units_of(importlib.import_module("door"))

@@ -6,8 +6,8 @@ import tomllib
 import pytest
 from packaging.version import Version
 
+from tests.compatibility.upgrade.releases import RELEASED, VERSIONS
 from tests.documents import ROOT
-from tests.upgrade.releases import RELEASED, VERSIONS
 
 
 @pytest.mark.parametrize("commit", RELEASED)

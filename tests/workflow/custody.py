@@ -15,9 +15,9 @@ from lockflight.policy.audit.chain import hash_of
 from lockflight.workflow.audit.helm_comparison import RecordComparer
 from tests import trails
 from tests.unit.cli.fakes import NOW, Clock, run
+from tests.workflow.changes.test_emergency import RULE
 from tests.workflow.reviews import GitWorld
 from tests.workflow.terminal import reading
-from tests.workflow.test_emergency import RULE
 from tests.workflow.world import PRODUCTION
 
 QUARTER = "2026-Q4"

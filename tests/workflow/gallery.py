@@ -7,10 +7,10 @@ from typing import Any
 
 from lockflight.api.common import API_VERSION, CREATOR_ANNOTATION, EDITORS_ANNOTATION
 from lockflight.policy.targets.access.guard import BreakGlassSession, TargetNamespace
-from tests.workflow.test_activity import raised
-from tests.workflow.test_clusters import SECRET, connect
-from tests.workflow.test_drift import look, running, scaled
-from tests.workflow.test_governance import BASE, BOARD, _put
+from tests.workflow.changes.test_activity import raised
+from tests.workflow.rules.test_governance import BASE, BOARD, _put
+from tests.workflow.targets.test_clusters import SECRET, connect
+from tests.workflow.targets.test_drift import look, running, scaled
 from tests.workflow.world import INTEGRATION, PRODUCTION, SMOKE, FakeWorld
 
 ROBOT = "system:serviceaccount:argocd:argocd-application-controller"

@@ -24,7 +24,7 @@ from tests.fakes.archive import FakeArchive
 from tests.fakes.manifests import FakeKey, FakeManifests
 from tests.trails import verify_records
 from tests.workflow.played_once import played_once
-from tests.workflow.test_clusters import IN_PROD, THERE, connect
+from tests.workflow.targets.test_clusters import IN_PROD, THERE, connect
 from tests.workflow.world import PRODUCTION, ROOT, FakeWorld
 
 ENVIRONMENTS = {

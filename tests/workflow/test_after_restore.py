@@ -9,8 +9,8 @@ from tests.fakes.manifests import FakeKey, FakeManifests
 from tests.workflow.company import Company, live
 from tests.workflow.hubs import Hub, backed_up_hub
 from tests.workflow.played_once import played_once
+from tests.workflow.targets.test_clusters import THERE
 from tests.workflow.terminal import run_as
-from tests.workflow.test_clusters import THERE
 from tests.workflow.world import EVIDENCE, PRODUCTION
 
 EMERGENCY = {

@@ -17,15 +17,15 @@ from lockflight.policy.changes.unauthorized import UnauthorizedWrite
 from lockflight.ports.errors import UnreachableError
 from lockflight.workflow.targets.access.unauthorized import record_findings
 from tests.workflow import hubs
-from tests.workflow import test_bulk as bulk
 from tests.workflow import test_provenance as provenance
-from tests.workflow import test_scans as scans
+from tests.workflow.changes import test_bulk as bulk
+from tests.workflow.changes.test_emergency import RULE
 from tests.workflow.custody import QUARTER, Audited, brought, exceptions, with_own
 from tests.workflow.played_once import played_once
+from tests.workflow.promotions.test_waves import regions
 from tests.workflow.reviews import URL
-from tests.workflow.test_clusters import IN_PROD, connect
-from tests.workflow.test_emergency import RULE
-from tests.workflow.test_waves import regions
+from tests.workflow.supply_chain import test_scans as scans
+from tests.workflow.targets.test_clusters import IN_PROD, connect
 from tests.workflow.world import IMAGE, PRODUCTION, ROOT, UAT, FakeWorld
 
 

@@ -14,9 +14,9 @@ from lockflight.policy.promotions.queue import expected_duration
 from lockflight.ports.metrics_servers import NotedValues
 from lockflight.workflow.gates.stored_input import build_gate_input
 from tests.waiting import MAX_WAIT, until
-from tests.workflow.test_metrics import EMERGENCIES, ERRORS, MeasuredWorld, soaking, verified
-from tests.workflow.test_verifying import JOB
-from tests.workflow.test_waves import regions, versions
+from tests.workflow.promotions.test_metrics import EMERGENCIES, ERRORS, MeasuredWorld, soaking, verified
+from tests.workflow.promotions.test_verifying import JOB
+from tests.workflow.promotions.test_waves import regions, versions
 from tests.workflow.world import INTEGRATION
 
 RATE = 'sum(rate(errors_total{namespace="{namespace}"}[5m]))'

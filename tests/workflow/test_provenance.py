@@ -25,11 +25,11 @@ from tests.fakes.archive import FakeArchive
 from tests.fakes.helm import rendering
 from tests.waiting import MAX_WAIT
 from tests.workflow.hubs import backed_up_hub
+from tests.workflow.plans.test_configuration import FROM_SECRET, store
+from tests.workflow.promotions.test_waves import regions, versions
 from tests.workflow.reviews import URL, GitWorld
+from tests.workflow.targets.test_deployers import ARGO_CD, ToolWorld
 from tests.workflow.terminal import type_in
-from tests.workflow.test_configuration import FROM_SECRET, store
-from tests.workflow.test_deployers import ARGO_CD, ToolWorld
-from tests.workflow.test_waves import regions, versions
 from tests.workflow.world import IMAGE, INTEGRATION, PRODUCTION, FakeWorld
 
 REPOSITORY = "https://git.bank.example/bank/payments"

@@ -1,5 +1,5 @@
 """A release with a migration and a Secret goes through a ticket, a central Argo CD, a canary, and metrics into two
-clusters, and comes back. tests/canary_tools/test_whole_way.py has the real programs."""
+clusters, and comes back. tests/external/canary_tools/test_whole_way.py has the real programs."""
 
 import json
 from datetime import timedelta
@@ -20,13 +20,13 @@ from tests.comparing import compare_targets
 from tests.fakes.central import FakeCentralTools
 from tests.workflow.faults import Killed, Strike
 from tests.workflow.hubs import Hub
+from tests.workflow.promotions.test_metrics import ERRORS
+from tests.workflow.targets.test_central_argocd import CENTRAL, REGIONS
+from tests.workflow.targets.test_clusters import connect
+from tests.workflow.targets.test_deployers import image
+from tests.workflow.targets.test_hooks_with_tools import SECRET, hook, pushed, secret
+from tests.workflow.targets.test_metrics_with_deployers import VERIFIED, DeployedWorld, image_of, render_rollout
 from tests.workflow.terminal import type_in
-from tests.workflow.test_central_argocd import CENTRAL, REGIONS
-from tests.workflow.test_clusters import connect
-from tests.workflow.test_deployers import image
-from tests.workflow.test_hooks_with_tools import SECRET, hook, pushed, secret
-from tests.workflow.test_metrics import ERRORS
-from tests.workflow.test_metrics_with_deployers import VERIFIED, DeployedWorld, image_of, render_rollout
 from tests.workflow.tickets import TICKETED, Connector
 
 EU, US = TARGETS = tuple(f"{name}/payments-production" for name in REGIONS)

@@ -30,7 +30,7 @@ from tests.approving import upgrade
 from tests.real import apply, helm_engine, make_charts, make_helm, new_namespace, push
 from tests.waiting import MAX_WAIT, eventually
 
-CHART = Path(__file__).parents[2] / "charts" / "objects"
+CHART = Path(__file__).parents[2] / "data/charts" / "objects"
 IMAGE = "registry.example/app@sha256:" + "1" * 64
 CRASHES = {"lockflight.dev/kwok-fail": "true"}
 NEVER_READY = {"lockflight.dev/kwok-never-ready": "true"}

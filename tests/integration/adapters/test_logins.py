@@ -375,7 +375,7 @@ async def test_404_for_head_is_checked_with_get(public, backend, tmp_path):
 
 async def test_a_rate_limit_holds_back_charts_and_images(public, backend, tmp_path):
     operator = Operator(tmp_path)
-    # Helm would repeat its request for 15 s after a 429. tests/platforms waits for that.
+    # Helm would repeat its request for 15 s after a 429. tests/external/platforms waits for that.
     public.answer = lambda request: Response(
         429 if "Helm" not in request.headers["User-Agent"] else 400, headers={"Retry-After": "300"}
     )

@@ -6,7 +6,7 @@ import pytest
 
 from lockflight.devcluster.external import ClusterLike
 from lockflight.formats import spellings
-from tests.stored.fixtures import EVERYTHING
+from tests.compatibility.stored.fixtures import EVERYTHING
 
 from .server import MERGE_PATCH, NAMESPACE, Server
 

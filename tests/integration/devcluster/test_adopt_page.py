@@ -167,7 +167,8 @@ status:
 
 
 def test_the_steps_for_argo_cd_and_flux_build_one_stack_and_write_no_secret(company: Adopter) -> None:
-    """No tool runs here, only its objects exist. tests/gitops_tools and tests/helm_controller have the real ones."""
+    """No tool runs here, only its objects exist. tests/external/gitops_tools and tests/external/helm_controller have
+    the real ones."""
     chart = f"{company.publish(company.folder / 'chart', '1.0.0')} --plain-http --set login={PASSWORD}"
     objects = TOOL_OBJECTS.replace("REGISTRY", company.registry).replace(
         "HOST", company.registry.removeprefix("oci://")

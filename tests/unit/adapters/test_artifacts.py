@@ -18,7 +18,7 @@ from lockflight.api.deployer import CONSENT_ANNOTATION, TARGET_LABEL
 from lockflight.policy.targets.deployers.artifact import blob_digest, build_artifact
 from lockflight.ports.errors import GoneError, RefusedError
 from tests.fakes import FakeClock
-from tests.unit.policy.test_tools import ARGO_CD, FLUX, obj
+from tests.unit.policy.targets.test_tools import ARGO_CD, FLUX, obj
 
 ARTIFACT = build_artifact(FLUX, [obj("ConfigMap")], {})
 LOGIN = base64.b64encode(b"operator:secret").decode()

@@ -22,8 +22,8 @@ from lockflight.ports.git_servers import Author, Commit, RateLimitError, TooLong
 from lockflight.ports.tickets import LoginError
 from tests.contract.test_git_servers import merged, standing_approvals
 from tests.fakes.clock import START
-from tests.git_stand_ins import STAND_INS, TOKEN, GitHubStandIn
-from tests.git_stand_ins.github import APP_ID
+from tests.fakes.git_stand_ins import STAND_INS, TOKEN, GitHubStandIn
+from tests.fakes.git_stand_ins.github import APP_ID
 
 only_github = pytest.mark.parametrize("stand_in", ["GitHub"], indirect=True)
 only_gitlab = pytest.mark.parametrize("stand_in", ["GitLab"], indirect=True)

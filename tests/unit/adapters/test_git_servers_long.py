@@ -6,7 +6,7 @@ from lockflight.api.reviews import Reviews, SourceRequest
 from lockflight.connector.source_reading import read_source
 from lockflight.policy.supply_chain.reviews.chain import CommitHistory
 from lockflight.policy.supply_chain.reviews.commits import judge_commits
-from tests.git_stand_ins import GitHubStandIn
+from tests.fakes.git_stand_ins import GitHubStandIn
 
 
 @pytest.mark.parametrize("base", ["main", "develop"])

@@ -104,7 +104,7 @@ items:
 """Images that are easily overlooked."""
 # The chart generated has the time and new certificates in each rendering.
 # The chart "shown" does not render without a password.
-CHARTS = sorted(path for path in (ROOT / "tests/charts").iterdir() if path.name not in ("generated", "shown"))
+CHARTS = sorted(path for path in (ROOT / "tests/data/charts").iterdir() if path.name not in ("generated", "shown"))
 
 
 def _without_randomness(chart: Path, folder: Path) -> Path:

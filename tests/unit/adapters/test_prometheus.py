@@ -1,4 +1,4 @@
-"""Only a complete answer of a metrics server has values. tests/metrics_tools has the real one."""
+"""Only a complete answer of a metrics server has values. tests/external/metrics_tools has the real one."""
 
 import asyncio
 from datetime import UTC, datetime

@@ -9,8 +9,8 @@ from lockflight.admission.manifest import OPERATOR
 from lockflight.admission.shipped import KUSTOMIZATION, earlier_target_policies, policies
 from lockflight.admission.writers import Guard
 from lockflight.policy.targets.clusters.readiness import OLDEST_TARGET_VERSION
+from tests.compatibility.upgrade.releases import LATEST, VERSIONS, commit_of
 from tests.documents import ROOT
-from tests.upgrade.releases import LATEST, VERSIONS, commit_of
 
 
 def test_the_generated_policies_are_the_committed_ones() -> None:

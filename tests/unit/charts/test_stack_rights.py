@@ -14,7 +14,7 @@ from lockflight.cli.rules.stack import stack
 
 from .helm import HELM, ROOT, ChartError, find, names, rights, template
 
-CHART = str(ROOT / "tests/charts/addon")
+CHART = str(ROOT / "tests/data/charts/addon")
 RBAC = "rbac.authorization.k8s.io"
 
 

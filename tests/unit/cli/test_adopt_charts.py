@@ -1,4 +1,5 @@
-"""``adopt --from``: charts that Flux has changed on their way. tests/helm_controller has the real controller."""
+"""``adopt --from``: charts that Flux has changed on their way. tests/external/helm_controller has the real
+controller."""
 
 import tarfile
 from contextlib import nullcontext

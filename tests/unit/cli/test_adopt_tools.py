@@ -1,4 +1,4 @@
-"""``adopt --from``: reading the tools' objects. tests/gitops_tools/test_adoption.py runs the steps."""
+"""``adopt --from``: reading the tools' objects. tests/external/gitops_tools/test_adoption.py runs the steps."""
 
 import base64
 import gzip

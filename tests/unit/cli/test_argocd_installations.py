@@ -21,7 +21,7 @@ from lockflight.policy.targets.deployers.argocd import APPLICATION
 from tests.unit.charts.helm import HELM
 from tests.unit.cli.test_adopt_tools import PROJECT
 from tests.unit.cli.test_doctor import Cluster, may
-from tests.unit.policy.test_application_sets import PLACEMENT, TOOL
+from tests.unit.policy.targets.test_application_sets import PLACEMENT, TOOL
 
 CONTROLLER = {"kind": "ServiceAccount", "name": "team-argocd-application-controller", "namespace": "argocd"}
 OLD_APPLICATION = """

@@ -7,7 +7,7 @@ import pytest
 from click.testing import CliRunner
 
 from lockflight.cli.main import cli
-from tests.git_stand_ins import STAND_INS, TOKEN
+from tests.fakes.git_stand_ins import STAND_INS, TOKEN
 
 
 @pytest.fixture(params=STAND_INS)

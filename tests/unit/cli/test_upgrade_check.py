@@ -24,7 +24,9 @@ OPERATOR = {
 
 @cache
 def recorded(format_):
-    return lzma.decompress((Path(__file__).parents[2] / "approved" / f"format-{format_}.json.xz").read_bytes())
+    return lzma.decompress(
+        (Path(__file__).parents[2] / "compatibility/approved" / f"format-{format_}.json.xz").read_bytes()
+    )
 
 
 def installed(situation="approved", format_=1):

@@ -22,8 +22,8 @@ COMPLIANCE = ROOT / "docs/compliance.md"
 
 @cache
 def claims(name: str) -> Any:
-    """A file of tests/claims, which says how the statements of a page are tested."""
-    return yaml.safe_load((ROOT / f"tests/claims/{name}.yaml").read_text(encoding="utf-8"))
+    """A file of tests/data/claims, which says how the statements of a page are tested."""
+    return yaml.safe_load((ROOT / f"tests/data/claims/{name}.yaml").read_text(encoding="utf-8"))
 
 
 def threats() -> list[dict[str, Any]]:
@@ -76,7 +76,7 @@ GUIDES = [ROOT / "CONTRIBUTING.md", ROOT / "docs/architecture.md", *sorted((ROOT
 MADE_UP = {
     "policy/gates/age.py",
     "docs/gates/age.md",
-    "tests/unit/policy/test_gate_age.py",
+    "tests/unit/policy/gates/test_gate_age.py",
     "api/contact.py",
     "workflow/contact.py",
     "docs/kinds/contact.md",

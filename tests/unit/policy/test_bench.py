@@ -11,7 +11,7 @@ from bench import commits
 from bench.gates import measure
 from bench.table import medians, side_by_side
 
-from tests.upgrade.releases import LATEST, commit_of
+from tests.compatibility.upgrade.releases import LATEST, commit_of
 
 _BENCH = Path(commits.__file__).parent
 

@@ -15,7 +15,7 @@ from lockflight.policy.promotions.gate_input import EffectiveEnvironment
 from lockflight.policy.rules.effective import merge_baseline
 from tests.documents import parsed
 from tests.unit.policy.builders import revision, verdict
-from tests.unit.policy.test_hotfix import entering
+from tests.unit.policy.releases.test_hotfix import entering
 
 EXAMPLE: Final = Path(__file__).parents[3] / "manifests/examples/regulated-bank"
 

@@ -54,7 +54,7 @@ def test_every_folder_of_tests_belongs_to_a_suite() -> None:
         ignored = [end for end, name in enumerate(folders, 1) if any(fnmatch(name, each) for each in left_out)]
         return not ignored or "/".join(folders[: ignored[-1]]) in words
 
-    files = [*(ROOT / "tests").rglob("test_*.py"), *(ROOT / "tests").glob("*/__main__.py")]
+    files = [*(ROOT / "tests").rglob("test_*.py"), *(ROOT / "tests").rglob("__main__.py")]
     assert [file for file in files if not is_run(file)] == [], ADD_IT
 
 

@@ -6,11 +6,11 @@ from typing import Any
 
 import pytest
 
-from tests.packaged.artifacts import expect_no_leak
-from tests.packaged.chart import PackagedChart, StepError
-from tests.packaged.contents import Contents
-from tests.packaged.target import Write, expect_hook_runs, sync_problem
-from tests.packaged.trials import groups_of
+from tests.on_demand.packaged.artifacts import expect_no_leak
+from tests.on_demand.packaged.chart import PackagedChart, StepError
+from tests.on_demand.packaged.contents import Contents
+from tests.on_demand.packaged.target import Write, expect_hook_runs, sync_problem
+from tests.on_demand.packaged.trials import groups_of
 
 
 def hook(name: str, events: str, weight: str = "0") -> dict[str, Any]:

@@ -5,9 +5,9 @@ from pathlib import Path
 import pytest
 import yaml
 
-from tests.image.containers import ACCOUNT_FOLDER, container_of
-from tests.image.engines import Docker
-from tests.image.enter import inside
+from tests.on_demand.image.containers import ACCOUNT_FOLDER, container_of
+from tests.on_demand.image.engines import Docker
+from tests.on_demand.image.enter import inside
 
 DEPLOYMENT = """
 metadata: {name: agent}

@@ -17,8 +17,8 @@ from tests.unit.web.test_browser import Open, api, background, chromium, opened,
 from tests.unit.web.test_browser_train import Office
 from tests.unit.web.test_pages import CHANGE, SIGN_OFF
 from tests.unit.web.test_what_was_read import edited, stored
+from tests.workflow.approvals.test_voided_approvals import edit, three_approvals
 from tests.workflow.fleet import RAISE, Fleet
-from tests.workflow.test_voided_approvals import edit, three_approvals
 
 __all__ = ["api", "background", "chromium", "opened", "said"]
 

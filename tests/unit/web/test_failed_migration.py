@@ -7,7 +7,7 @@ from tests.unit.web.conftest import Open
 from tests.unit.web.test_forms import api as api
 from tests.unit.web.test_forms import show
 from tests.workflow.company import live
-from tests.workflow.test_migrations import MIGRATION, NO_WAY_BACK, OLD, hotfix_of, migration_has_failed
+from tests.workflow.history.test_migrations import MIGRATION, NO_WAY_BACK, OLD, hotfix_of, migration_has_failed
 
 
 async def test_the_board_has_the_plan_and_only_a_right_fix_is_offered(

@@ -20,7 +20,7 @@ from tests.fakes.kube_api import READ, FakeUser, KubeApi
 from tests.unit.web.conftest import Browser, Open, kubeconfig_for
 from tests.workflow.fleet import Fleet, small_fleet
 from tests.workflow.histories.test_undoing import emergency
-from tests.workflow.test_past_builds import aged_fleet, past, prune
+from tests.workflow.releases.test_past_builds import aged_fleet, past, prune
 from tests.workflow.world import ROOT
 
 

@@ -18,8 +18,8 @@ from lockflight.web.local import Access, connect
 from lockflight.web.objects import WATCHED, Objects
 from lockflight.web.server import application
 from lockflight.web.visit import Site
+from tests.compatibility.stored.fixtures import EVERYTHING, FORMATS
 from tests.fakes.kube_api import READ, FakeUser, KubeApi
-from tests.stored.fixtures import EVERYTHING, FORMATS
 from tests.unit.web.bank import NOW, PEOPLE, ROOT, at, environment, obj, promotion, release
 from tests.unit.web.busy_day import busy_day
 from tests.unit.web.conftest import BASE, Open, kubeconfig_for

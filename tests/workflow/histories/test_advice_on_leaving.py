@@ -5,8 +5,8 @@ import shlex
 
 import pytest
 
-from tests.pasts.pasts import service_with
-from tests.pasts.people import ByCommand
+from tests.tables.pasts.pasts import service_with
+from tests.tables.pasts.people import ByCommand
 from tests.workflow.bank import IMPACT
 from tests.workflow.company import Company, beginning, live
 from tests.workflow.fixes import NEW, candidate_is_live, hotfix_in_uat

@@ -2,7 +2,7 @@
 
 import pytest
 
-from tests.pasts.people import ByCommand
+from tests.tables.pasts.people import ByCommand
 from tests.workflow.company import Company, live
 from tests.workflow.fixes import NEW, candidate_approved, candidate_is_live, emergency_is_live
 

@@ -9,7 +9,7 @@ from lockflight.api.auditrecord import AuditAction
 from tests.unit.cli.fakes import data
 from tests.workflow.company import Company, live
 from tests.workflow.fixes import candidate_approved
-from tests.workflow.test_governance import _upgrade_chart
+from tests.workflow.rules.test_governance import _upgrade_chart
 from tests.workflow.world import ROOT
 
 HOLIDAYS = {"country": "DE", "dates": ["2027-12-24"]}

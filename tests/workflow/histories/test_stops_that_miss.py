@@ -5,10 +5,10 @@ from datetime import UTC, datetime, timedelta
 
 import pytest
 
-from tests.workflow import test_scans as scans
 from tests.workflow.company import live
 from tests.workflow.fixes import NEW, candidate_approved
 from tests.workflow.fleet import small_fleet
+from tests.workflow.supply_chain import test_scans as scans
 from tests.workflow.terminal import run_as
 from tests.workflow.world import PRODUCTION, FakeWorld
 

@@ -9,10 +9,10 @@ from tests.fakes.metrics_servers import FakeMetricsServers
 from tests.workflow.company import Company, live
 from tests.workflow.fixes import candidate_accepted
 from tests.workflow.measured import RULE, WATCH, MeasuredWorld
+from tests.workflow.promotions.test_waves import APP, versions
 from tests.workflow.reader import Reader
-from tests.workflow.test_clusters import connect
-from tests.workflow.test_drift import look
-from tests.workflow.test_waves import APP, versions
+from tests.workflow.targets.test_clusters import connect
+from tests.workflow.targets.test_drift import look
 
 RELEASE, PROMOTION = "payments-1.1.0", "payments-1.1.0-production"
 ROLLBACK = "rollback payments --env production"

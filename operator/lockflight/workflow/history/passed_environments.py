@@ -5,7 +5,7 @@ first.
 
 So what gates need is computed again before a start. Waiting for the other reconciliations would delay every promotion,
 and could not tell when they are complete. A new gate that reads such status needs a case in
-tests/workflow/test_outdated_status.py.
+tests/workflow/runtime/test_outdated_status.py.
 """
 
 from collections.abc import Mapping

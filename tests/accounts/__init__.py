@@ -1,5 +1,0 @@
-"""A table of what happens to a change, and of the channels that have to say so. See docs/contributing/accounts.md."""
-
-import pytest
-
-pytest.register_assert_rewrite("tests.accounts.channels", "tests.accounts.histories", "tests.accounts.people")

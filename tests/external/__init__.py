@@ -1,0 +1,1 @@
+"""Tests with other people's servers and tools. Each has a target in the Makefile."""

@@ -1,0 +1,1 @@
+"""Long checks that run only by their target in the Makefile."""

@@ -1,5 +1,0 @@
-"""A table of the pasts that a service can have, and of what people then do. See docs/contributing/pasts.md."""
-
-import pytest
-
-pytest.register_assert_rewrite("tests.pasts.actions", "tests.pasts.checks")
