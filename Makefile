@@ -56,8 +56,13 @@ endif
 .DEFAULT_GOAL := help
 .PHONY: help setup name-cluster venv demo bank test test-core test-slow test-pasts test-stops test-examples test-dates test-all test-image times test-fast test-integration test-e2e test-faults test-charts test-upgrade simulate replay mutate soak test-platforms test-older older-kubernetes gitops test-gitops test-helm-controller test-tickets test-gitea test-mail test-drill test-metrics test-canaries real-node test-real-node test-like-kind screenshots check docs audit sbom bench surface crds lock clean
 
+DAILY := demo bank check test test-fast crds
+
 help: ## Show this list
-	@awk -F ':.*## ' '/^[a-z0-9-]+:.*## / { printf "  %-18s %s\n", $$1, $$2 }' $(MAKEFILE_LIST)
+	@echo 'Every day:'
+	@for target in $(DAILY); do awk -F ':.*## ' -v target=$$target '$$1 == target { printf "  %-20s %s\n", $$1, $$2 }' $(MAKEFILE_LIST); done
+	@printf '\nNow and then:\n'
+	@awk -F ':.*## ' '/^[a-z0-9-]+:.*## / && !index(" $(DAILY) ", " " $$1 " ") { printf "  %-20s %s\n", $$1, $$2 }' $(MAKEFILE_LIST)
 	@printf '\n  Clusters: embedded by default. Add CLUSTER=kubeconfig for your current context, or CLUSTER=kind for a new one in Docker.\n'
 
 setup: name-cluster ## Install the virtual environment and the programs of the control plane (other targets run this if needed)
