@@ -12,7 +12,7 @@ from lockflight.api.release import Release
 from lockflight.insight.audit.overview import Completeness, audit_overview
 from lockflight.insight.audit.population import recorded_changes
 from lockflight.policy.history.deliveries import DeliveryRecords
-from lockflight.policy.history.delivery_figures import ENDS, End, deliveries, recent_figures
+from lockflight.policy.history.delivery_figures import ENDS, FinalResult, deliveries, recent_figures
 from lockflight.writers import markdown
 from tests.workflow.promotions.test_metrics import WATCH, MeasuredWorld, verified
 from tests.workflow.promotions.test_waves import approved, failed_in_us, regions
@@ -111,7 +111,7 @@ async def test_reports_and_figures_agree_about_every_final_phase():
     for phase in (each for each in Phase if each.final):
         ended = finished.with_fields(spec=finished.spec.with_fields(facts={"phase": phase.value}))
         (change,) = recorded_changes([applied, ended], *quarter(world))
-        assert (change.outcome, change.went_wrong) == (phase.value, ENDS[phase] is not End.SUCCESS)
+        assert (change.outcome, change.went_wrong) == (phase.value, ENDS[phase] is not FinalResult.SUCCESS)
 
 
 async def test_each_cluster_has_its_own_outcome():

@@ -45,7 +45,7 @@ from lockflight.policy.audit.events import Event, Unauthorized
 from lockflight.policy.changes.revisions import covers_at, covers_on_record
 from lockflight.policy.gates.demands import entry_facts, exit_facts
 from lockflight.policy.history.deliveries import DeliveryRecords
-from lockflight.policy.history.delivery_figures import ENDS, End, deliveries
+from lockflight.policy.history.delivery_figures import ENDS, FinalResult, deliveries
 from lockflight.policy.history.outcome import Outcome
 from lockflight.policy.promotions.status_text import when_verified
 from lockflight.policy.releases.routes.automatic import followed_destination
@@ -269,9 +269,9 @@ def _figures(name: str, m: Material, inside: Callable[[datetime | None], bool]) 
     ends = [ENDS[phase] for phase in others if phase and phase.final]
     return facts(
         ("Deployments started", len(deployed)),
-        ("Succeeded", ends.count(End.SUCCESS)),
+        ("Succeeded", ends.count(FinalResult.SUCCESS)),
         ("Failed or rolled back", sum(each.failed for each in deployed)),
-        ("Ended unfinished", len(ends) - ends.count(End.SUCCESS) or None),
+        ("Ended unfinished", len(ends) - ends.count(FinalResult.SUCCESS) or None),
         ("Adoptions started", sum(each.is_adoption for each in started) or None),
         ("Rollbacks started", actions.count(Action.ROLLBACK) or None),
         ("Removals started", actions.count(Action.REMOVE) or None),

@@ -24,7 +24,7 @@ WINDOWS: Final = {"30d": timedelta(days=30), "90d": timedelta(days=90)}
 _SLOW_QUANTILE: Final = 0.9
 
 
-class End(Enum):
+class FinalResult(Enum):
     """What a final phase means for a promotion that was started. All but a success are exceptions in reports."""
 
     SUCCESS = auto()
@@ -37,14 +37,14 @@ class End(Enum):
     """Nothing says that the release is bad."""
 
 
-ENDS: Final[Mapping[Phase, End]] = {
-    Phase.SUCCEEDED: End.SUCCESS,
-    Phase.FAILED: End.FAILURE,
-    Phase.ROLLED_BACK: End.FAILURE,
-    Phase.ABORTED: End.STOPPED,
-    Phase.REJECTED: End.REFUSED,
-    Phase.EXPIRED: End.UNFINISHED,
-    Phase.SUPERSEDED: End.UNFINISHED,
+ENDS: Final[Mapping[Phase, FinalResult]] = {
+    Phase.SUCCEEDED: FinalResult.SUCCESS,
+    Phase.FAILED: FinalResult.FAILURE,
+    Phase.ROLLED_BACK: FinalResult.FAILURE,
+    Phase.ABORTED: FinalResult.STOPPED,
+    Phase.REJECTED: FinalResult.REFUSED,
+    Phase.EXPIRED: FinalResult.UNFINISHED,
+    Phase.SUPERSEDED: FinalResult.UNFINISHED,
 }
 
 
@@ -125,13 +125,13 @@ def _has_failed(each: Deployment) -> bool:
     if each.unhealthy_at is not None:
         return True
     match ENDS[each.phase] if each.phase is not None and each.phase.final else None:
-        case End.FAILURE:
+        case FinalResult.FAILURE:
             return True
-        case End.STOPPED:
+        case FinalResult.STOPPED:
             return each.remediation != "None" or bool(clusters_with_release(each.waves))
-        case End.REFUSED:
+        case FinalResult.REFUSED:
             return each.verified_at is not None
-        case End.SUCCESS | End.UNFINISHED | None:
+        case FinalResult.SUCCESS | FinalResult.UNFINISHED | None:
             return False
 
 
