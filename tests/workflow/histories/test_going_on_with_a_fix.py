@@ -282,3 +282,27 @@ async def test_a_candidate_is_not_told_to_displace_a_hotfix_that_is_being_tested
     assert f"business to sign off {fix} in uat" in (await why(fleet, WEB))[0]
     await fleet.run("bea", f"sign-off {fix}-uat --role business")
     assert f"waits for the soak time of {fix} in uat" in (await why(fleet, WEB))[0]
+
+
+async def test_promote_deploys_again_to_an_environment_that_was_created_again(tmp_path):
+    fleet = await ready(tmp_path)
+    spec = fleet.cluster.raw("Environment", "shop", "uat")["spec"]
+    await fleet.delete("Environment", "uat")
+    await fleet.advance(minutes=2)
+    meta = {"name": "uat", "namespace": "shop", "annotations": {"lockflight.dev/creator": "platform"}}
+    await fleet.write({"apiVersion": "lockflight.dev/v1alpha1", "kind": "Environment", "metadata": meta, "spec": spec})
+    assert f"promote {WEB} to uat again" in (await why(fleet, WEB))[0]
+    said = await fleet.run("jo", f"promote {WEB} --env uat")
+    assert "the environment was created again" in said
+    assert "approve" in (await why(fleet, WEB))[0]
+
+
+async def test_promote_does_not_take_other_content_of_the_same_version_for_what_runs(tmp_path):
+    fleet = await ready(tmp_path)
+    fleet.cluster.delete("Release", "shop", WEB)
+    await fleet.build("web", "1.1.0", values={"app": {"timeout": 5}})
+    said = await fleet.run("jo", f"promote {WEB} --env integration")
+    assert "with other content" in said
+    steps = "\n".join(await why(fleet, WEB))
+    assert "version 1.1.0 has reached UAT with other content" in steps
+    assert "promote web-1.1.0" not in steps

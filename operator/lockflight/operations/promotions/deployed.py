@@ -73,6 +73,12 @@ def why_deploy_again(
     """
     if any(map(environment.has_moved, environment.targets_of(application))):
         return "its target has moved"
+    execution, created_at = promotion.status.execution, environment.metadata.creation_timestamp
+    if execution is not None and created_at is not None and execution.started_at < created_at:
+        return "the environment was created again since, and only a new promotion passes it"
+    digests = {promotion.status.release_digest, release.status.digest if release else None}
+    if len(digests - {None}) > 1:
+        return "with other content, because the release was created again"
     drifts = [drift for drift in environment.status.drift if drift.application == application and drift.digest]
     deployed_at = promotion.status.deployed_at
     if promotion.status.phase is not Phase.SUCCEEDED and deployed_at is not None:

@@ -76,6 +76,8 @@ class Bearing(Enum):
     """Whoever approved the rollback that it has ended could not know of what has been deployed since."""
     VOIDS_CHANGE = auto()
     """The change of the promotion that it has ended is of no use, even if that is still being implemented."""
+    ENDS_RELEASE = auto()
+    """Only a promotion finds it out, and every later one of the release would be rejected for it, too."""
     CANNOT_BE_MADE_UP = auto()
     """Only a reviewer can settle the debt of an emergency that has skipped the gate."""
 

@@ -272,7 +272,11 @@ GATE: Final = Gate(
     guards_adoptions=False,
     refuses_beforehand=Cause.TARGET,
     asks_for=lambda _spec: ("no lower version than the one running", "the delivery team"),
-    bearings={reasons.DOWNGRADE: Bearing.IS_BEHIND, reasons.BASE_NOT_RUNNING: Bearing.MAY_FOLLOW_MIGRATION},
+    bearings={
+        VERSION_REUSED: Bearing.ENDS_RELEASE,
+        reasons.DOWNGRADE: Bearing.IS_BEHIND,
+        reasons.BASE_NOT_RUNNING: Bearing.MAY_FOLLOW_MIGRATION,
+    },
 )
 
 
