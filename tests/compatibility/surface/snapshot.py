@@ -65,7 +65,7 @@ def released() -> Surface:
         ": ",
         RELEASE,
         "--",
-        ":(glob)tests/compatibility/surface/*.txt",
+        ":(glob)tests/**/surface/*.txt",
         ":!*/command-lines.txt",
     ]
     return parsed(subprocess.run(command, cwd=ROOT, stdout=subprocess.PIPE, text=True, check=True).stdout)
