@@ -116,13 +116,13 @@ class Hub(FakeWorld):
         assert answer.order == str(order)
         return answer
 
-    async def lose(self, *, archived: bool = True, gate_input: tuple[dict, ...] = ()) -> Hub:
-        """A new hub with the charts installed, or with the objects of an input, whose operator is paused."""
+    async def lose(self, *, archived: bool = True, snapshot: tuple[dict, ...] = ()) -> Hub:
+        """A new hub with the charts installed, or with the objects of a snapshot, whose operator is paused."""
         if archived:
             await self.archiver().round()
         new = self._successor()
         await new.install()
-        for raw in gate_input:
+        for raw in snapshot:
             new.cluster.break_raw(raw)
         new.helm._kept.update({key: deepcopy(rows) for key, rows in self.helm._kept.items() if key[0] == THERE})
         return new

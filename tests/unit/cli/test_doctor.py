@@ -51,7 +51,7 @@ class Cluster(FakeApi):
         return self.paths[OPERATOR]["spec"]["template"]["spec"]
 
     def answers(self, state, age, message=""):
-        answer = Answer("", state, message, backup_name(NOW - age, gate_input=False) if age else "")
+        answer = Answer("", state, message, backup_name(NOW - age, snapshot=False) if age else "")
         self.paths["/api/v1/namespaces/lockflight-system"] = {"metadata": {"annotations": {BACKUP_ANSWER: str(answer)}}}
 
     def binds(self, rule, **subject):

@@ -111,6 +111,7 @@ def test_an_application_that_is_not_running_is_an_error() -> None:
 
 def test_a_promotion_that_just_ended_counts_as_running() -> None:
     deployed = {
+        "execution": {"holder": "operator", "fencing": 1, "startedAt": "2026-11-24T09:59:00Z"},
         "deployedAt": "2026-11-24T10:00:00Z",
         "verifiedAt": "2026-11-24T10:01:00Z",
         "releaseDigest": DIGEST,

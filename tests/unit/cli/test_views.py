@@ -402,7 +402,7 @@ def test_diff_shows_the_plan_that_is_approved() -> None:
         "\n"
         "Approvals: 0/2 cab\n"
         "  cab: Approved by alice\n"
-        "  cab: Approved by bob\n"
+        "  cab: Approved by bob (void; when and why is not recorded)\n"
     )
 
 

@@ -54,7 +54,8 @@ class Kept:
 
     async def seal(self, name: str, uid: str = "", action: AuditAction = AuditAction.FINISHED) -> None:
         subject = AuditSubject(kind="Promotion", namespace=STACK, name=name, uid=uid or f"uid-{name}")
-        await self.trail.seal(STACK, AuditEntry(action, subject))
+        facts = {"phase": "Rejected"} if action is AuditAction.FINISHED else {}
+        await self.trail.seal(STACK, AuditEntry(action, subject, facts=facts))
 
     def pass_days(self, days: int) -> None:
         self.world.clock.advance(days * DAYS)

@@ -54,7 +54,7 @@ async def test_releases_that_went_live_have_not_missed_their_trains(company):
     await delete(company, "payments-1.0.0-production", f"{RELEASE}-production")
     shown = await company.run("jo", "train 2027.01")
     assert "1 of 1 release went live" in shown
-    assert "Replaced on 2027-02-23" in shown
+    assert "Replaced by 1.1.0 on 2027-02-23" in shown
     await company.run("chris", "train review --train 2027.02 --summary Fine --yes")
     assert (await company.status("ChangeRequest", "chg-2"))["outcome"] == "Successful"
 

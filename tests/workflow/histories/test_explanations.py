@@ -92,7 +92,11 @@ async def test_an_emergency_says_what_it_owes_and_its_record_what_was_never_asse
     await company.approve("inc-1", "erin", role="ecab")
     await company.advance(minutes=5)
     why = " ".join(company.read("why", "inc-1").stdout.split())
-    assert re.search("ratify change inc-1.*--security-impact IMPACT.* still to settle.*Ratification", why)
+    assert re.search("ratify change inc-1.* still to settle.*Ratification", why)
+    (review,) = (
+        each for each in (await company.status("ChangeRequest", "inc-1"))["nextSteps"] if each["action"] == "Review"
+    )
+    assert "--security-impact IMPACT" in review["command"]
     await company.advance(days=10)
     blocked = await company.promote(await company.build("payments", "1.1.0"), "production")
     await company.settle()

@@ -37,7 +37,8 @@ async def _accepted_patch(company: Company) -> str:
 async def _second_test_in_uat(company: Company, release: str) -> None:
     await company.promote(release, "uat", name="second-try")
     await company.advance(minutes=5)
-    await company.run("bea", (await company.status("Promotion", "second-try"))["nextSteps"][0]["command"])
+    steps = (await company.status("Promotion", "second-try"))["nextSteps"]
+    await company.run("bea", next(each["command"] for each in steps if each["who"] == "business"))
     said = await company.run("ben", "sign-off second-try --role business --yes")
     assert "bea rejected an earlier test of this release in uat" in said
     await company.advance(minutes=5)

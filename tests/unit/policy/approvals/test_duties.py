@@ -12,6 +12,7 @@ from lockflight.policy.approvals.counting import Authority
 from lockflight.policy.approvals.persons import BUILT_IN, Persons
 from lockflight.policy.approvals.rights import AssumedRights, Rights
 from lockflight.policy.audit.chain import AuditEntry, attributed, genesis, hash_of, next_record
+from lockflight.policy.audit.events import RecordedDecision
 from tests.names import CAB, DEVELOPER, SAM, SETTINGS, STS
 from tests.unit.policy.approvals.test_delegation import RELAY, delegation
 from tests.unit.policy.builders import NOW, STACK, approval, ballot, digest
@@ -101,9 +102,9 @@ def test_the_settings_of_the_platform_team_apply():
 
 def test_reports_list_a_person_once_and_not_after_a_withdrawal_under_another_name():
     entries = [said(f"oidc:{SAM}").dump(), said(f"{CAB}/{SAM}").dump(), said("alice").dump()]
-    assert approvers({"approvals": entries}) == (f"{CAB}/{SAM} (cab)", "alice (cab)")
+    assert approvers(RecordedDecision.like_each(entries)) == (f"{CAB}/{SAM} (cab)", "alice (cab)")
     withdrawal = said("sam@home.example", "Withdrawn").dump() | {"person": SAM}
-    assert approvers({"approvals": [*entries, withdrawal]}) == ("alice (cab)",)
+    assert approvers(RecordedDecision.like_each([*entries, withdrawal])) == ("alice (cab)",)
 
 
 def test_a_record_keeps_the_name_and_the_id_and_the_hash_covers_both():

@@ -62,7 +62,8 @@ def test_the_walk_and_the_headlines_name_no_gate_and_ask_for_none_of_their_reaso
         if isinstance(getattr(node, "ctx", None), ast.Load) and id(node) not in written
     )
     modules = {node.module or "" for node in ast.walk(tree) if isinstance(node, ast.ImportFrom)}
-    assert {each for each in modules if each.startswith("lockflight.policy.gates.")} <= {"lockflight.policy.gates.gate"}
+    of_all_gates = {"lockflight.policy.gates.gate", "lockflight.policy.gates.in_advance.refusals"}
+    assert {each for each in modules if each.startswith("lockflight.policy.gates.")} <= of_all_gates
     assert of_gates.intersection(name.removeprefix("reasons.") for name in used) == set()
 
 

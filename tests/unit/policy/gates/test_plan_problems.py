@@ -12,7 +12,7 @@ from lockflight.policy.plans.model import Advice, PlanProblem
 from tests.documents import ROOT
 from tests.unit.policy.builders import verdict, world
 
-MAKERS = ("PlanProblem", "PlanProblem.advising", "ChartError", "ValuesSourceError", "Flaw")
+MAKERS = ("PlanProblem", "PlanProblem.advising", "ChartError", "ValuesSourceError", "FlawedSetting")
 CHOSEN_BEFORE_THE_CALL = {
     "adapters/chart_downloads.py": {reasons.REGISTRY_REFUSED, reasons.REGISTRY_UNREACHABLE},
     "policy/plans/values/merging.py": set(),
@@ -38,10 +38,7 @@ def reasons_in_the_source() -> Iterator[str]:
         for call in ast.walk(ast.parse(text)):
             if not isinstance(call, ast.Call) or (maker := ast.unparse(call.func)) not in MAKERS:
                 continue
-            if len(call.args) < 2:
-                # The audit trail has a Flaw, too.
-                continue
-            reason = ast.unparse(call.args[maker == "Flaw"])
+            reason = ast.unparse(call.args[maker == "FlawedSetting"])
             if reason.startswith("reasons."):
                 yield getattr(reasons, reason.removeprefix("reasons."))
             elif not reason.endswith(".reason"):
