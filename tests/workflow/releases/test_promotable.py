@@ -40,8 +40,8 @@ async def test_problems_of_source_and_images_are_reported_before_deployment(fake
     assert found["Source"] == (
         ("system-test",),
         "spec.source.tag is missing instead of v1.0.0, and only tagged builds may enter; tag the commit, and release a "
-        "new version: lockflight -n payments release create --application payments --version VERSION --chart CHART "
-        "--from-git",
+        "new version of payments: lockflight -n payments release create --application payments --version VERSION "
+        "--chart CHART --from-git",
     )
     assert found["Artifacts"][0] == ("uat", "production")
     assert "registry.example/app:1 of component app" in found["Artifacts"][1]

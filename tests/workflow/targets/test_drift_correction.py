@@ -98,7 +98,7 @@ async def test_a_freeze_delays_the_correction_and_status_says_so(fake: FakeWorld
     await look(fake)
     assert BACK not in fake.helm.calls
     (row,) = await drift(fake)
-    assert "these gates are closed: freeze " in row["revert"]["message"]
+    assert "these gates are closed: Freeze: freeze " in row["revert"]["message"]
     await fake.edit("FreezeWindow", "stop", lift={"reason": "over"})
     await fake.settle()
     await look(fake)

@@ -612,8 +612,10 @@ async def _begin_verification(run: PlannedRun) -> None:
     run.status = status
     rows = verification_rows(run, now)
     if rows:
+        # When it is resumed, it keeps saying what has interrupted it, or each attempt would cause the next at once.
+        waits_for = status.waits_for if status.phase is Phase.VERIFYING else None
         status = enter_phase(status, Phase.VERIFYING, now, "applied; verifying")
-        await run.save(status.with_fields(verification=rows, waits_for=None))
+        await run.save(status.with_fields(verification=rows, waits_for=waits_for))
 
 
 def _observe_approval_to_applied(run: PlannedRun, now: datetime) -> None:
