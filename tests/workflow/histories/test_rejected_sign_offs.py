@@ -109,13 +109,13 @@ async def test_each_command_names_the_rejecter_and_the_way_on(company):
 @pytest.mark.parametrize("tool", ["lockflight", "kubectl"])
 async def test_its_author_takes_it_back_and_the_release_goes_live_after_a_new_test(company, tool):
     await promoted_again(company)
-    first, *_ = await steps(company, SECOND)
-    assert (first["who"], first["command"]) == ("business", TAKE_BACK)
+    fix, taking_back, *_ = await steps(company, SECOND)
+    assert (fix["who"], taking_back["who"], taking_back["command"]) == ("delivery team", "business", TAKE_BACK)
     asked_at = f"{company.clock.now():%Y-%m-%dT%H:%M:%SZ}"
     if tool == "kubectl":
-        await with_kubectl(company, "bea", first, "signOffs")
+        await with_kubectl(company, "bea", taking_back, "signOffs")
     else:
-        assert "rejection taken back" in await company.run("bea", first["command"])
+        assert "rejection taken back" in await company.run("bea", taking_back["command"])
     assert (await company.phase(SECOND), await passed_uat(company)) == ("AwaitingSignOff", False)
     (rejection,) = company.records(AuditAction.ADVERSE_EVENT)[-1].spec.facts["adverseEvent"]["rejections"]
     assert rejection["end"] == {"by": "bea", "at": asked_at}
@@ -215,8 +215,8 @@ async def test_it_outlasts_its_promotion_and_its_release(company):
     await company.run("jo", f"promote {RELEASE} --env uat")
     assert await company.gate(FIRST, "Order") == "RejectionStands"
 
-    first, *_ = await steps(company, FIRST)
-    assert "rejection taken back" in await company.run("bea", first["command"])
+    _fix, taking_back, *_ = await steps(company, FIRST)
+    assert "rejection taken back" in await company.run("bea", taking_back["command"])
     assert await company.gate(FIRST, "Order") == "Passed"
 
 
@@ -237,7 +237,7 @@ async def test_a_config_release_inherits_it_and_so_does_a_config_release_of_that
     assert await company.gate(await config_in_uat(company, 1, RELEASE), "Order") == "RejectionStands"
     second = await config_in_uat(company, 2, "cfg-1")
     assert await company.gate(second, "Order") == "RejectionStands"
-    await company.run("bea", (await steps(company, second))[0]["command"])
+    await company.run("bea", (await steps(company, second))[1]["command"])
     assert await company.gate(second, "Order") == "Passed"
 
 
