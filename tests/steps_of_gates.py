@@ -1,6 +1,6 @@
 """Whatever test asks all gates: each closed one has to return a step, because there is no remedy to fall back on.
 
-Its message must not have the step's command, which channels add."""
+Its message must not have the step's command, which channels add, unless they show the steps of its blockers instead."""
 
 import re
 
@@ -20,7 +20,7 @@ def _closed_gates_have_steps():
 
     def checked(rows):
         lacking.update((row.gate, row.verdict.reason) for row in rows if not (row.verdict.open or row.verdict.steps))
-        verdicts = (row.verdict for row in rows)
+        verdicts = (row.verdict for row in rows if not row.verdict.is_behind_blockers)
         repeated.update(v.message for v in verdicts for each in v.steps if _has_command(v.message, each.command))
         return original(rows)
 

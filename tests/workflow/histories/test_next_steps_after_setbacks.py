@@ -412,7 +412,7 @@ async def test_a_candidate_waits_for_its_late_fix_and_does_without_it_only_after
     await company.run("jo", f"{NEW} {fix} --replaces {release}")
     first, *others = await steps(company, "Release", release)
     assert (first["action"], first["object"]["name"]) == ("Approve", f"{fix}-production")
-    assert "to go live without that fix, cancel that change" in first["why"]
+    assert "to go live without that fix, run lockflight -n payments change cancel" in first["why"]
     assert not [each for each in others if "cancel" in each["what"]]
 
     await company.run("quinn", f"sign-off {fix}-system-test --role qa --reject --comment Worse")
