@@ -104,13 +104,14 @@ async def test_an_approved_emergency_does_not_seem_to_wait_for_what_it_skips() -
     assert (await bank.status("ChangeRequest", "inc-77"))["waitsFor"] == "approved by erin; a promotion may use it"
 
 
-async def test_an_approved_change_that_expires_unused_keeps_its_approvals(fake: FakeWorld) -> None:
+async def test_a_change_that_expires_unused_says_why_its_approval_no_longer_counts(fake: FakeWorld) -> None:
     now = fake.clock.now()
     times = {"start": (now + timedelta(hours=2)).isoformat(), "end": (now + timedelta(hours=4)).isoformat()}
     await approved(fake, schedule=times)
     await fake.advance(hours=4)
     found = await fake.status("ChangeRequest", "chg-1")
-    assert (found["phase"], found["approvalsSummary"]) == ("Expired", "1/1 cab")
+    assert (found["phase"], found["approvalsSummary"]) == ("Expired", "0/1 cab")
+    assert [(each["index"], each["reason"]) for each in found["voidApprovals"]] == [(0, "Expired")]
 
 
 async def test_a_change_that_was_carried_out_gets_no_conflicts_with_later_ones(fake: FakeWorld) -> None:

@@ -5,7 +5,7 @@ from collections.abc import Iterable, Sequence
 from datetime import datetime
 
 from lockflight.api.authorization import CountedApproval
-from lockflight.api.ballots import MAX_VOID, UncountedReason, VoidApproval
+from lockflight.api.ballots import MAX_VOID, VoidApproval
 from lockflight.api.changerequest import Approval, ChangePhase, ChangeRequest
 from lockflight.api.common import ChangeType, RoleCount
 from lockflight.policy.approvals.conditions import condition_of
@@ -53,9 +53,7 @@ def _person(entry: Approval) -> str:
 def approvals_at_stake(change: ChangeRequest) -> list[Approval]:
     """The approvals that count now, and that an edit or a new plan would void."""
     status, current = change.status, (None, change.metadata.generation)
-    # What has expired with the change had counted until its end.
-    lasted = UncountedReason.EXPIRED if status.phase is ChangePhase.EXPIRED else None
-    uncounted = {each.index for each in status.uncounted_approvals or () if each.reason is not lasted}
+    uncounted = {each.index for each in status.uncounted_approvals or ()}
     latest = {(_person(entry), entry.role): (index, entry) for index, entry in status.decisions.items()}
     counted = (entry for index, entry in latest.values() if index not in uncounted)
     return [entry for entry in counted if entry.decision == "Approved" and entry.generation in current]
@@ -67,9 +65,7 @@ def approvals_in_status(change: ChangeRequest) -> Sequence[RecordedDecision]:
     sealed = {*(index for use in status.used_by for index in use.approvals or ()), *(status.counted_approvals or ())}
     if sealed:
         return RecordedDecision.like_each(counted_approvals(change, sealed))
-    # What has expired with the change had counted until its end.
-    lasted = UncountedReason.EXPIRED if status.phase is ChangePhase.EXPIRED else None
-    uncounted = {each.index for each in status.uncounted_approvals or () if each.reason is not lasted}
+    uncounted = {each.index for each in status.uncounted_approvals or ()}
     uncounted |= {each.index for each in status.void_approvals or () if each.until is None}
     roles = {need.role for need in status.required_approvals or ()} or {entry.role for entry in status.approvals}
     entries = RecordedDecision.like_each({**entry.dump(), "index": index} for index, entry in status.decisions.items())

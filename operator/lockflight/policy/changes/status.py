@@ -176,10 +176,7 @@ def change_status(  # noqa: PLR0913
         missing_statements(change, rights.persons, production=production, reversals=reversals) if is_open else ()
     )
     is_counted = change.status.plan_digest is not None and (may_start or _ends_with_count(change, verdict.phase))
-    # The approvals of a change that expires end with it, unused. They were not void before.
-    lasted = UncountedReason.EXPIRED if verdict.phase is ChangePhase.EXPIRED else None
-    at_end = replace(count, uncounted=tuple(each for each in count.uncounted if each.reason is not lasted))
-    void = with_void_approvals(change, at_end, now) if is_counted else change.status.void_approvals
+    void = with_void_approvals(change, count, now) if is_counted else change.status.void_approvals
     # Rules may change later. What was required when the change was used or ended stays on record.
     required = (() if may_start else change.status.roles_required) or needs[:MAX_ROLES]
     on_record = {"phase": verdict.phase, "void_approvals": void, "required_approvals": required}
