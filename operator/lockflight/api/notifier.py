@@ -27,7 +27,7 @@ MOST_ASKED: Final = 2000
 """How many decisions a notifier remembers as asked for."""
 
 
-MOST_THREADS: Final = 500
+MAX_THREADS: Final = 500
 """How many threads a notifier remembers."""
 
 MAX_DEFERRED_ITEMS: Final = 200
@@ -235,7 +235,7 @@ class NotifierStatus(Schema):
     asked: Annotated[tuple[Annotated[str, Field(max_length=19)], ...], Field(max_length=MOST_ASKED)] = Field(
         (), description="Digests of the decisions that were already requested."
     )
-    threads: Annotated[tuple[Thread, ...], Field(max_length=MOST_THREADS, json_schema_extra=keyed("about"))] = Field(
+    threads: Annotated[tuple[Thread, ...], Field(max_length=MAX_THREADS, json_schema_extra=keyed("about"))] = Field(
         (), description="Threads to which later messages are added."
     )
     started_at: Time | None = Field(None, description="Earlier events are not reported.")

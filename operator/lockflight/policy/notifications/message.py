@@ -11,7 +11,7 @@ from urllib.parse import quote
 from lockflight.api.changerequest import ChangeRequest
 from lockflight.api.common import shortened
 from lockflight.api.freezewindow import FreezeWindow
-from lockflight.api.notifier import MOST_THREADS, News, NotifierStatus, Thread
+from lockflight.api.notifier import MAX_THREADS, News, NotifierStatus, Thread
 from lockflight.api.release import Release
 from lockflight.api.releasecalendar import ReleaseCalendar
 from lockflight.policy.calendar.schedule import Entry, EntryKind, build_schedule
@@ -147,7 +147,7 @@ def with_thread(status: NotifierStatus, message: Message, thread: str | None) ->
         return status
     other_threads = (row for row in status.threads if row.about not in objects)
     return status.with_fields(
-        threads=(*other_threads, *(Thread(about=each, id=thread) for each in sorted(objects)))[-MOST_THREADS:]
+        threads=(*other_threads, *(Thread(about=each, id=thread) for each in sorted(objects)))[-MAX_THREADS:]
     )
 
 

@@ -11,7 +11,7 @@ from typing import Any
 import pytest
 
 from lockflight.api.auditrecord import AuditAction, AuditRecordSpec, AuditSubject
-from lockflight.api.notifier import MOST_ASKED, MOST_THREADS, News, NotifierSpec, NotifierStatus
+from lockflight.api.notifier import MAX_THREADS, MOST_ASKED, News, NotifierSpec, NotifierStatus
 from lockflight.policy.calendar.schedule import Entry, EntryKind
 from lockflight.policy.notifications import payloads
 from lockflight.policy.notifications.addresses import HTTP, MAIL, AddressError, check_ip, parse_address
@@ -265,9 +265,9 @@ def test_messages_about_one_object_share_a_thread() -> None:
     status = with_thread(status, first, "2.2")
     assert (thread_for(status, first), thread_for(status, second)) == ("2.2", "1.1")
     assert with_thread(status, first, None) == status
-    for number in range(MOST_THREADS):
+    for number in range(MAX_THREADS):
         status = with_thread(status, message(request(f"other-{number}")), "3.3")
-    assert (len(status.threads), thread_for(status, first)) == (MOST_THREADS, None)
+    assert (len(status.threads), thread_for(status, first)) == (MAX_THREADS, None)
 
 
 def test_requests_in_a_thread_are_shown_in_the_channel() -> None:
