@@ -1,6 +1,8 @@
-"""What speaks against a release digest: how the objects show it, and what follows for the changes of that release.
+"""Finds the adverse events of a release, and decides what they mean for its changes.
 
-The audit trail keeps these events, so that deleting an object removes none of them. See ADR 0270.
+An adverse event is a rejection, a failure, a rollback, or a "pause": a hold, a deferral, or an unmet condition. It can
+void a change's approvals, or keep a standard change from covering the release. Events belong to the release's digest,
+and the audit trail keeps them, so deleting or renaming an object removes none. See ADR 0270.
 """
 
 from collections.abc import Iterable, Iterator, Mapping, Sequence
@@ -30,7 +32,7 @@ from lockflight.policy.releases.failed_evidence import failed_evidence
 from lockflight.policy.releases.lasting_record import digest_subject
 
 _FAILURES: Final = (EventType.FAILED, EventType.BACKED_OUT)
-"""Of a deployment. Its change allows another attempt."""
+"""The failures of a deployment, after which its change allows another attempt."""
 _IN_PROMOTIONS: Final = (*_FAILURES, EventType.UNHEALTHY, EventType.SIGN_OFF_REJECTED)
 _IN_PRODUCTION: Final = (*_IN_PROMOTIONS, EventType.ABORTED)
 _PAUSES: Final = (*PAUSES, EventType.ABORTED)
@@ -124,17 +126,17 @@ def standing_events(
 
 
 def is_about(event: AdverseEvent, release: Release) -> bool:
-    """Whether it has happened to the release, or to another one that is not known to differ from it."""
+    """Whether the event happened to the release, or to one with its digest that is not known to be another build."""
     return event.release_digest == release.status.digest and not is_other_build(event.build, release)
 
 
 def is_passed_on(event: AdverseEvent, release: Release) -> bool:
-    """Whether it is a pause of another release, which a change for this one inherits."""
+    """Whether the event is a pause of another release, which a change for this one inherits."""
     return event.event.type in PAUSES and not is_about(event, release)
 
 
 def _may_be_about(event: AdverseEvent, release: Release, names: Sequence[str]) -> bool:
-    """An unreadable record may not tell its digest. Then its subject does, or else what existed at its time."""
+    """Like ``is_about``, but an unreadable record without a digest is matched by its subject, or else by its time."""
     if event.release_digest != UNKNOWN_DIGEST:
         return is_about(event, release)
     if event.source_uid != UNKNOWN:
@@ -206,7 +208,7 @@ def standard_objection(
 
 
 def was_deployed_since(release: Release, environment: str, instant: datetime | None) -> bool:
-    """Whether it was deployed and verified there since an event. Then people have decided, and knew of the event."""
+    """Whether the release was deployed and verified there after ``instant``. Then people knew of the event."""
     deployment_records = (each for each in release.status.environments if each.name == environment and each.verified_at)
     return instant is not None and any(each.deployed_at > instant for each in deployment_records)
 

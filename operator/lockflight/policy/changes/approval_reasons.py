@@ -1,4 +1,8 @@
-"""What the reasons of a change's condition Approved ask of people."""
+"""Reads the reason in a change's status condition Approved, and turns it into the steps that people have to take.
+
+For example, a standard change with the reason PatternExceeded has to become a normal change, and one with NoPlan needs
+the repair that lets the operator plan it.
+"""
 
 from collections.abc import Iterator, Sequence
 from typing import Final
@@ -37,31 +41,31 @@ _OF_BINDING: Final = (StepAction.REPAIR, StepAction.UNDER_WAY)
 
 
 def is_refused_emergency(change: ChangeRequest) -> bool:
-    """Whether its environments accept no emergency like it, so that its own step is to make way for a normal change."""
+    """Whether the change is an emergency that its environments refuse, so that a normal one has to replace it."""
     return change.is_emergency and _said(change)[0] in _NO_EMERGENCY
 
 
 def is_beyond_its_pattern(change: ChangeRequest, gates: Sequence[GateStatus] = ()) -> bool:
-    """Whether it is a standard change whose step is to become a normal one, or to make way for that.
+    """Whether a standard change cannot use its pattern, and has to become, or be replaced by, a normal one.
 
-    While it is on hold, only the ``gates`` of its promotion say that.
+    While the change is on hold, only the ``gates`` of its promotion show that.
     """
     found = {_said(change)[0], *(each.reason for each in gates if change.spec.hold)}
     return change.spec.type is ChangeType.STANDARD and not found.isdisjoint(_NEEDS_NORMAL_CHANGE)
 
 
 def has_outlived_its_schedule(change: ChangeRequest) -> bool:
-    """Whether a new schedule is all that it lacks."""
+    """Whether the change's schedule ended before it was used, so that it needs a new one."""
     return _said(change)[0] == reasons.SCHEDULE_ENDED
 
 
 def owes_only_debts(change: ChangeRequest) -> bool:
-    """Whether it stays in Review although it has been reviewed."""
+    """Whether the change has been reviewed, and stays in phase Review only for its open debts."""
     return _said(change)[0] == reasons.REVIEW_OUTSTANDING
 
 
 def why_pattern_waits(change: ChangeRequest) -> str | None:
-    """Which approvals its pattern lacks; None if that is not what it waits for."""
+    """Return which approvals the change's StandardChange lacks; None if the change does not wait for those."""
     reason, message = _said(change)
     return message if reason == reasons.CATALOG_APPROVALS_MISSING else None
 
@@ -79,7 +83,7 @@ def _step_to_normal_change(change: ChangeRequest, reason: str, why: str) -> Next
 
 
 def steps_to_complete(change: ChangeRequest, promotions: Sequence[Promotion]) -> Iterator[NextStep]:
-    """An edit voids approvals and submissions, so all fields are asked for at once, and before those."""
+    """Yield the steps that complete a change. An edit voids approvals, so one step asks for all missing fields."""
     status = change.status
     statements = {each.field: each for each in status.missing_statements or ()}
     submission, (reason, message) = statements.pop("status.submissions", None), _said(change)
@@ -100,7 +104,7 @@ def steps_to_complete(change: ChangeRequest, promotions: Sequence[Promotion]) ->
 
 
 def _steps_to_plan(change: ChangeRequest, promotions: Sequence[Promotion]) -> list[NextStep]:
-    """The steps of gate Binding in the release's ``promotions`` to the environments of the change."""
+    """Return the repairs that let the change be planned, as gate Binding names them in the release's ``promotions``."""
     waiting = (each for each in promotions if not (each.status.execution or each.status.has_ended))
     own = (each for each in waiting if each.spec.environment_ref.name in change.spec.environments)
     gates = (gate for each in own for gate in each.status.gates if gate.name == reasons.BINDING)

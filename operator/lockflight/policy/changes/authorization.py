@@ -1,4 +1,9 @@
-"""States once, when all gates are open, what permits a start. Nothing else works that out again."""
+"""Builds a promotion's ``Authorization``, the record of what permitted its start, once all gates are open.
+
+It lists the approvals that counted, the gates that an emergency skipped, the freezes that were exempted or overridden,
+and the fixes that the promotion undoes. All later readers use this record, and never work that out again. "Back-out"
+here means a rollback that the original change still covers.
+"""
 
 from collections.abc import Iterable, Iterator, Sequence
 from datetime import datetime

@@ -1,4 +1,8 @@
-"""The settings of an environment to which the approvals of a change are bound."""
+"""Selects the settings of an Environment that are part of the digest of a change's plan.
+
+Approvals are bound to that digest, so an edit of such a setting, for example of the soak time, voids them.
+``bound_settings`` lists the settings by name, so that people can be told which one has changed.
+"""
 
 from collections.abc import Iterator, Mapping
 from dataclasses import dataclass
@@ -34,7 +38,7 @@ def rules_of(effective: EffectiveEnvironment, cluster: str = "") -> Mapping[str,
 
 
 def rules_for(release: Release, effective: EffectiveEnvironment, cluster: str) -> Mapping[str, Any]:
-    """Those in the plan of a release."""
+    """Return the rules that go into the plan of this release."""
     rules = rules_of(effective, cluster)
     return (
         with_starting_commit_of(release.spec.application, rules) if release.status.own_starting_commit_only else rules
@@ -42,7 +46,7 @@ def rules_for(release: Release, effective: EffectiveEnvironment, cluster: str) -
 
 
 def with_starting_commit_of(application: str | None, rules: Mapping[str, Any]) -> Mapping[str, Any]:
-    """The result of ``rules_of`` without the starting commits of other applications."""
+    """Drop other applications' starting commits (where checks of reviews begin) from ``rules_of``'s result."""
     if "reviews" not in rules.get("entry", {}):
         return rules
     reviews = dict(rules["entry"]["reviews"])
@@ -58,13 +62,13 @@ class BoundSettings:
     certain: Mapping[str, Any]
     """If one of these differs, so does the digest."""
     possible: Mapping[str, Any]
-    """That depends on what only a rendering shows: the chart, and the content of ConfigMaps and Secrets."""
+    """These may change the digest. Only rendering the chart, with its ConfigMaps and Secrets, can tell."""
 
 
 def bound_settings(
     change: ChangeRequest, release: Release | None, environment: Environment, effective: EffectiveEnvironment
 ) -> BoundSettings:
-    """``release`` is None for an activity, and if it cannot be read."""
+    """Return the settings by name. ``release`` is None for an activity, and if it cannot be read."""
     spec = effective.spec
     certain = {"tier": spec.tier.value, **with_starting_commit_of(None, rules_of(effective)), **rules_in_context(spec)}
     if change.spec.activity is not None:
@@ -88,7 +92,7 @@ def bound_settings(
 
 
 def open_targets(change: ChangeRequest) -> Iterator[BulkTarget]:
-    """Where the change is still planned anew. The plan of what has been applied is kept."""
+    """Yield the targets in which the change is still planned anew. The plan of what has been applied is kept."""
     finished = {use.environment for use in change.status.used_by if use.finished}
     if change.spec.releases is not None:
         yield from (each for each in bulk_targets(change) if each.name not in finished)

@@ -34,7 +34,6 @@ class BulkTarget:
 
 
 def qualified_name(stack: str, name: str) -> str:
-    """Return a name that is unique across stacks."""
     return f"{stack}/{name}"
 
 

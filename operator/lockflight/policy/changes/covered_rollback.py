@@ -1,7 +1,9 @@
-"""Covered rollbacks: those that the original change still covers, so that they need no change of their own.
+"""Decides whether a rollback is covered by the change that deployed the release, so that it needs no new approval.
 
-The plan Uninstall is carried out as a removal, so that there is only one way to uninstall and to protect data. A failed
-watch period never starts it, because the service may still answer most requests.
+A change covers the return to what ran before it, usually for a day, or until it is reviewed. This file calls such a
+rollback a "back-out", and a promotion that started under the change a "use". If the change's rollback plan is
+Uninstall, a removal carries it out, so that there is only one way to uninstall and to protect data. A failed watch
+period never starts that removal, because the service may still answer most requests.
 """
 
 from collections.abc import Collection, Iterable, Mapping, Sequence
@@ -78,7 +80,7 @@ def has_anything_to_cover(change: ChangeRequest, uses: Iterable[Use]) -> bool:
 
 
 def review_waits_until(change: ChangeRequest) -> datetime | None:
-    """Until when a review would end a cover that may still be needed; None if the change has nothing to cover."""
+    """Return until when a review would end the cover for a rollback early; None if there is nothing to cover."""
     return back_out_until(change) if has_anything_to_cover(change, change.status.used_by) else None
 
 
@@ -210,13 +212,13 @@ def back_out(s: PartialInput, now: datetime) -> BackOut | None:
 
 
 def is_covered(s: PartialInput, now: datetime) -> bool:
-    """Whether the promotion is a back-out."""
+    """Whether the promotion is a rollback that its change covers."""
     permission = back_out(s, now)
     return permission is not None and permission.covered
 
 
 def asks_for_back_out(request: Request, change: ChangeRequest) -> bool:
-    """A removal does only if it is exactly what the change's rollback plan names."""
+    """Whether the request is a rollback, or the removal that the change's rollback plan Uninstall provides for."""
     if request.action is not Action.REMOVE:
         return request.action is Action.ROLLBACK
     is_whole_release = request.removal is None and request.release == change.spec.release
@@ -240,7 +242,7 @@ def undoes_installation(s: PartialInput, now: datetime) -> bool:
 
 
 def _why_uninstall_goes_further(s: PartialInput, deployed: Collection[str]) -> str | None:
-    """What gate RollbackPlan has asked before the deployments with these UIDs, about today's cluster."""
+    """Say why an uninstall would now take away more than the deployments with these UIDs brought, or None."""
     if s.release is None or s.environment is None:
         return "but its release or its environment was deleted"
     history, irreversible = target_history(s), tuple(s.release.spec.irreversible())
@@ -285,7 +287,7 @@ def _without_failed_rollbacks(s: PartialInput, deployed: Collection[str]) -> Par
 
 
 def _why_it_does_not_undo(s: PartialInput, change: str, environment: str, deployed: Collection[str]) -> str | None:
-    """None if the rollback takes back exactly what the promotions with the UIDs ``deployed`` have done."""
+    """Say why the rollback does not take back exactly what the ``deployed`` promotions did; None if it does."""
     history = target_history(_without_failed_rollbacks(s, deployed))
     if not any(top.promotion_uid in deployed for top in history.newest()):
         return (
@@ -313,7 +315,7 @@ def _why_it_does_not_undo(s: PartialInput, change: str, environment: str, deploy
 
 
 def _why_values_are_not_covered(s: PartialInput, deployed: Collection[str]) -> str | None:
-    """Nobody approves a back-out, so it may only keep values that run already."""
+    """Say why the rollback may not keep today's values. Nobody approves it, so they have to run already."""
     promotions = TargetPromotions.of(s.objects.other_promotions)
     if any(changed_only_values(each, promotions) for each in map(promotions.by_uid.get, deployed) if each):
         return "its plan is to restore the earlier ones"

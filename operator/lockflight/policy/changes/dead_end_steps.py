@@ -1,4 +1,7 @@
-"""The steps that lead away from a change under which a release cannot go on. Gates return them, too."""
+"""Builds the next steps for a change under which a release cannot go on: cancel it, or make it a normal change.
+
+A step tells a person what to do, with the command. The status of a change and the gates return the same ones.
+"""
 
 from datetime import datetime
 
@@ -10,7 +13,7 @@ from lockflight.policy.common.verdicts import Verdict, waiting
 
 
 def cancel_step(change: ChangeRequest | StepObject, why: str | None) -> NextStep:
-    """Nothing can be deployed under the change."""
+    """Return the step that cancels a change under which nothing can be deployed."""
     named = name_of(change)
     name = named.name
     return step(
@@ -31,18 +34,18 @@ def instead_of_edit(change: ChangeRequest, why: str | None) -> NextStep:
 
 
 def make_way(change: ChangeRequest, why: str) -> NextStep:
-    """Once the change is canceled, the steps ask for another one."""
+    """Return the step that cancels a change in favor of another one, which the next steps then ask for."""
     cancel = cancel_step(change, why)
     return cancel.with_fields(action=StepAction.EDIT_CHANGE, what=f"{cancel.what}, to make way for another")
 
 
 def can_become_normal(change: ChangeRequest) -> bool:
-    """The API server keeps the type of a change once somebody has decided on it, or has used it."""
+    """Whether a standard change may be edited into a normal one. The API server refuses after a decision or a use."""
     return change.spec.type is ChangeType.STANDARD and not (change.status.approvals or change.status.used_by)
 
 
 def normal_change_step(change: ChangeRequest, why: str) -> NextStep:
-    """The way from a standard change to a normal one."""
+    """Return the step that makes a standard change a normal one, or cancels it if it is too late for that."""
     if not can_become_normal(change):
         return instead_of_edit(change, why)
     name, spec = change.metadata.name, AS_NORMAL_CHANGE

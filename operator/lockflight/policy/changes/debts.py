@@ -1,4 +1,8 @@
-"""The debts of an emergency, according to the status of its change."""
+"""Reads and describes the debts in a change's status.
+
+An emergency may skip gates, such as the soak time. Each skipped gate becomes a debt with a due date, and so do the
+CAB's ratification and the review. ``emergency.py`` creates and settles debts.
+"""
 
 from collections.abc import Iterable, Sequence
 from datetime import datetime
@@ -15,7 +19,6 @@ SETTLED_BY_REVIEW: Final = frozenset({Bypass.CADENCE, Bypass.CHANGE_WINDOW, Bypa
 
 
 def open_debts(change: ChangeRequest) -> tuple[Debt, ...]:
-    """Return the debts that are not settled yet."""
     return tuple(row for row in change.status.debts if row.settled_by is None)
 
 
@@ -50,7 +53,7 @@ def debt_title(debt: Debt) -> str:
 
 
 def describe_debt(row: Debt, now: datetime) -> str:
-    """Return a debt as text."""
+    """Return the title of a debt with its due date."""
     return f"{debt_title(row)} {'(overdue since' if row.due_by <= now else '(due by'} {format_utc(row.due_by)})"
 
 

@@ -1,4 +1,9 @@
-"""The steps with which a requester completes or corrects a change. Its status and the gates ask for the same ones."""
+"""Builds the next steps with which a requester completes or corrects a change, each with its command.
+
+An example is "set spec.rollbackPlan" with ``lockflight change edit``. The change's status and the gates ask for the
+same steps. A change under which a promotion has started ("was used") cannot be edited, so it has to be replaced
+instead.
+"""
 
 from collections.abc import Iterable, Sequence
 from datetime import datetime
@@ -25,22 +30,22 @@ from lockflight.policy.common.verdicts import Verdict, waiting
 def until_edited(
     change: ChangeRequest, reason: str, message: str, edit: NextStep, retry_at: datetime | None = None
 ) -> Verdict:
-    """The verdict of a gate that this ``edit`` opens, or another change if it is too late for that."""
+    """Return a gate's verdict that waits for this ``edit``, or for another change if it is too late to edit."""
     return waiting(reason, message, unless_too_late(edit, change, message), retry_at=retry_at)
 
 
 def unless_too_late(edit: NextStep, change: ChangeRequest, why: str | None = None) -> NextStep:
-    """The edit, unless the change has been used, and therefore stays as it is."""
+    """Return the ``edit``, or the step that replaces the change if that has been used."""
     return instead_of_edit(change, edit.why or why) if change.status.used_by else edit
 
 
 def planning_step(change: ChangeRequest) -> NextStep:
-    """The operator has yet to look at the change as it is now."""
+    """Return the step of waiting for the operator, which has not planned this version of the change yet."""
     return under_way(f"the operator to plan change {change.metadata.name}", change)
 
 
 def submit_step(change: ChangeRequest) -> NextStep:
-    """A person takes the responsibility for what a program has created."""
+    """Return the step with which a person takes the responsibility for a change that a program has created."""
     meta = change.metadata
     return step(
         StepAction.SUBMIT,
@@ -54,7 +59,7 @@ def submit_step(change: ChangeRequest) -> NextStep:
 
 
 def completing_step(change: ChangeRequest, statements: Sequence[MissingStatement]) -> NextStep:
-    """One edit that sets all of these fields."""
+    """Return one edit that sets all these missing fields."""
     options, spec = list[str](), dict[str, object]()
     for statement in statements:
         if statement.field == "spec.risk.assessment":
@@ -87,7 +92,7 @@ def patching_step(change: ChangeRequest, what: str, spec: dict[str, object]) -> 
 
 
 def incident_time_step(change: ChangeRequest) -> NextStep:
-    """Its incident was opened in the future."""
+    """Return the step that corrects the time of an incident that is said to have been opened in the future."""
     return patching_step(change, "correct spec.incident.openedAt", {"incident": {"openedAt": "TIME"}})
 
 
@@ -98,7 +103,7 @@ def last_change(changes: Iterable[ChangeRequest], environment: str) -> ChangeReq
 
 
 def reschedule_step(change: ChangeRequest) -> NextStep:
-    """An edit revives a change whose schedule has ended."""
+    """Return the step that gives an expired change a new schedule, which revives it."""
     meta = change.metadata
     return step(
         StepAction.EDIT_CHANGE,

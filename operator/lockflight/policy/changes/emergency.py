@@ -1,4 +1,9 @@
-"""Emergencies: which ones environments accept, what they permit, and the debts that remain from what they skip."""
+"""Decides about emergency changes: whether environments accept one, whom it grants access, and what it owes.
+
+An emergency needs an incident, and may skip some gates. Each skipped gate becomes a debt with a due date. So do the
+review and the ratification, in which the CAB confirms the emergency afterward. A debt is settled when its gate passes
+later, or when a review accepts it. A "use" is a promotion that started under the change.
+"""
 
 from collections.abc import Iterable, Iterator, Mapping, Sequence
 from dataclasses import dataclass, replace
@@ -297,13 +302,12 @@ def ratification_state(
 
 
 def _ratifying_roles(change: ChangeRequest, rule: EmergencyTerms | None) -> Sequence[RoleCount]:
-    """Those of the current rules, or else those at the first use: removing the rules must not strand a debt."""
+    """Return the roles that ratify, by today's rules or else by the first use's, so that no debt is stranded."""
     recorded = (debt.approvals for debt in change.status.debts if debt.approvals)
     return rule.ratify if rule and rule.ratify else next(recorded, ())
 
 
 def owes_ratification(change: ChangeRequest) -> bool:
-    """Return whether the change still has to be ratified."""
     return any(row.gate == RATIFICATION for row in open_debts(change))
 
 

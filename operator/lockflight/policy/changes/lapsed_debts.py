@@ -1,7 +1,8 @@
-"""Tests are owed for what runs: when such a debt lapses, who takes it over, and when it is owed again.
+"""Decides when an emergency no longer has to make up for a test that it skipped.
 
-A replacement ends the debt only if it owes nothing at that gate. Otherwise, each emergency could put off the tests of
-the one before.
+A skipped test is a debt. It lapses when the release stops running, for example after a rollback, and is owed again if
+another emergency brings the release back. A later release that replaces it (its "successor") ends the debt only if it
+owes nothing at that gate itself. Otherwise, each emergency could put off the tests of the one before.
 """
 
 from collections.abc import Iterable, Sequence

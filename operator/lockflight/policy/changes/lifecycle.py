@@ -1,4 +1,9 @@
-"""The life cycle of a change: which phase it is in, whether it is approved, and whose decision it waits for."""
+"""Decides which phase a change is in, whether it is approved, and whose decision it waits for.
+
+The usual way is New, Assess (the requester has to add something), Authorize (approvals are missing), Scheduled,
+Implement, Review, and Closed. A change is "used" once a promotion has started under it. ``count`` is the tally of its
+approvals, and ``pattern`` the verdict on whether a standard change fits its pre-approved StandardChange.
+"""
 
 from collections.abc import Iterator, Mapping, Sequence
 from dataclasses import dataclass, field, replace
@@ -268,7 +273,7 @@ def _ended_unused(change: ChangeRequest, count: Count, now: datetime) -> ChangeS
 
 
 def _why_it_could_not_start(change: ChangeRequest) -> str:
-    """The gate that was closed last, if the change was approved."""
+    """Name the gate that was closed last, as the end of a message; empty unless the change was approved."""
     last_gate, approved = (
         find(change.status.conditions, reasons.AUTHORIZED),
         find(change.status.conditions, reasons.APPROVED),
@@ -362,7 +367,7 @@ def _missing_in_spec(
 
 
 def _refuse_rollback_plan(change: ChangeRequest, reversals: Sequence[Reversal]) -> ImpossibleStrategy | None:
-    """What gate RollbackPlan will say. An emergency has that among its obstacles, and may skip gates."""
+    """Predict gate RollbackPlan's objection. An emergency shows that among its obstacles, and may skip gates."""
     plan = change.spec.rollback_plan
     if plan is None or change.spec.type is ChangeType.EMERGENCY:
         return None
@@ -397,7 +402,7 @@ def _approved(change: ChangeRequest, count: Count, now: datetime) -> ChangeState
 
 
 def _conditions(change: ChangeRequest, count: Count) -> str:
-    """The conditions that were confirmed, and those for the current plan that are notes."""
+    """Describe the conditions of the approvals: those that were confirmed, and those that are only notes."""
     enforced = enforced_conditions(change)
     notes = (
         condition_of(entry)
@@ -457,24 +462,24 @@ def _used(  # noqa: PLR0913
 
 
 def awaits_only_review(change: ChangeRequest, promotions: Sequence[Promotion]) -> bool:
-    """Whether it has succeeded in all its environments, and none of its ``promotions`` keeps it in phase Implement."""
+    """Whether the change has succeeded everywhere, and none of its ``promotions`` keeps it in phase Implement."""
     return bool(change.status.used_by) and not _remaining(change) and not any(map(_delays_review, promotions))
 
 
 def _remaining(change: ChangeRequest) -> list[str]:
-    """The environments in which it has not succeeded."""
+    """Return the environments in which the change has not succeeded yet."""
     finished = {use.environment for use in change.status.used_by if use.finished}
     return [name for name in change.spec.environments if name not in finished]
 
 
 def needs_no_review(change: ChangeRequest, uses: Sequence[Use]) -> bool:
-    """Whether it is a standard change that has succeeded. It closes by itself when it covers no rollback anymore."""
+    """Whether this is a standard change that has succeeded. It closes by itself once it covers no rollback."""
     had_setbacks = any((*_setbacks(uses), *_doubts(change, uses)))
     return change.spec.type is ChangeType.STANDARD and not _remaining(change) and not had_setbacks
 
 
 def _delays_review(promotion: Promotion) -> bool:
-    """A review would end the cover for a rollback, so it also waits for the watch period."""
+    """Whether the promotion runs, or is in its watch period. A review would then end the cover for its rollback."""
     phase = promotion.status.phase
     return (phase is not None and not phase.final) or is_watched(promotion)
 
@@ -538,7 +543,7 @@ def _setbacks(uses: Sequence[Use]) -> Iterator[str]:
 
 
 def _doubts(change: ChangeRequest, uses: Sequence[Use]) -> Iterator[str]:
-    """What else a reviewer has to know, and keeps a standard change from being closed as a success."""
+    """Yield what else a reviewer has to know. Each also keeps a standard change from being closed as a success."""
     for use in uses:
         if use.rolled_back_by:
             yield f"promotion {use.rolled_back_by} was started to roll it back in {use.environment}"
@@ -599,7 +604,7 @@ def _in_review(
 
 
 def asked_to_approve(change: ChangeRequest, release: Release | None) -> Iterator[DecisionRequest]:
-    """The roles whose approval the change still needs. None while there is no plan to approve."""
+    """Yield the roles whose approval the change still needs; none while there is no plan to approve."""
     status = change.status
     if status.plan_digest is None or status.observed_generation != change.metadata.generation:
         return

@@ -1,4 +1,8 @@
-"""What would still hold a change after its approval, in words: for the terminal, the request, and the page."""
+"""Describes what would still stop an emergency after its approval, for commands, pages, and the approval request.
+
+An obstacle is a closed gate, often a freeze. For a freeze, the text also says who can override it for this change, and
+who can lift it for everybody, with their commands.
+"""
 
 import shlex
 from collections.abc import Iterable, Iterator
@@ -23,7 +27,7 @@ def describe_closed_gates(change: ChangeRequest) -> Iterator[tuple[str, tuple[st
 
 
 def describe_freeze(change: ChangeRequest, freeze: BlockingFreeze) -> str:
-    """Its name, its reason, and how long it lasts."""
+    """Return the freeze's name and reason, and how long it lasts."""
     scope = "" if freeze.namespace == change.metadata.namespace else "company-wide "
     start = f"from {format_utc(freeze.start)} " if freeze.start else ""
     end = format_utc(freeze.end) if freeze.end else "it is lifted"
@@ -66,7 +70,7 @@ def ways_to_lift(change: ChangeRequest, freeze: BlockingFreeze) -> Iterator[str]
 
 
 def describe_people(needs: Iterable[RoleCount]) -> str:
-    """Such as "2 cab and 1 ciso"."""
+    """Return the required approvals as text, such as "2 cab and 1 ciso"."""
     return " and ".join(f"{need.count} {need.role}" for need in needs)
 
 

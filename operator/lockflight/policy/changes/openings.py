@@ -1,4 +1,9 @@
-"""Times in which the guard was open: which activity covers one, and what was written meanwhile."""
+"""Decides whether an approved change covers a time in which a namespace's guard was open, and records that time.
+
+The guard refuses writes by hand in a target namespace. An "opening" suspends it until a set time; the
+``BreakGlassSession`` is the same period as the namespace shows it. An activity (a change without a release, such as a
+failover exercise) can cover the opening, and then lists what people wrote meanwhile.
+"""
 
 from collections.abc import Iterable, Iterator
 from datetime import datetime, timedelta
@@ -55,12 +60,12 @@ def is_opening_of(opening: Opening, session: BreakGlassSession | None) -> bool:
 
 
 def has_times_of(opening: Opening, session: BreakGlassSession) -> bool:
-    """The same, also if the opening has been closed since."""
+    """Whether the opening has the session's begin and end, even if it has been closed since."""
     return session.until == opening.until and session.since in (None, opening.since)
 
 
 def latest_end(opening: Opening, openings: Iterable[Opening]) -> datetime:
-    """Nothing says when a guard was closed, but it was before the next of the namespace's ``openings`` began."""
+    """Return the latest time at which an opening can have ended: as planned, or when the next of ``openings`` began."""
     return min([opening.until, *(each.since for each in openings if each.since > opening.since)])
 
 
@@ -76,7 +81,7 @@ def with_opening(change: ChangeRequest, opening: Opening) -> tuple[Opening, ...]
 
 
 def write_of(difference: Difference) -> Write:
-    """A difference from the release, as something that an activity has written."""
+    """Convert a difference between the cluster and the release into a write that the activity has made."""
     # A field has another path in a pod than in its template.
     digest = canonical_digest(
         [str(difference.ref), difference.path.rpartition("/")[2], difference.what, difference.value]

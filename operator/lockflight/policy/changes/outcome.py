@@ -1,4 +1,4 @@
-"""How a change went, according to its recorded uses."""
+"""Derives the outcome of a change, such as Successful or BackedOut, from its "uses": the promotions under it."""
 
 from collections.abc import Sequence
 
@@ -8,7 +8,7 @@ from lockflight.policy.changes.bulk import with_all_targets
 
 
 def actual_outcome(change: ChangeRequest) -> ReviewOutcome:
-    """How the change went, by what the operator has recorded. It closes no other change as Successful."""
+    """Return the outcome according to the operator's records. A review cannot turn a worse one into Successful."""
     uses = change.status.used_by
     if not uses or change.spec.unauthorized is not None:
         return ReviewOutcome.SUCCESSFUL

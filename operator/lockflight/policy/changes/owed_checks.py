@@ -1,6 +1,8 @@
-"""Tier SystemTest is passed only with a check that ran. An emergency goes on without one, and owes it.
+"""Handles a release that went through an environment of tier SystemTest without any check running there.
 
-The promotion itself does not fail: the emergency is often raised only after its release was deployed there.
+Such a release has not passed that environment, as when its chart has no Helm tests. An emergency may go on, and owes
+the check as a debt. The promotion itself does not fail, because the emergency is often raised only after that
+deployment.
 """
 
 from dataclasses import replace
@@ -30,7 +32,7 @@ def with_checks(
     promotion: Promotion,
     environment: Environment | None,
 ) -> DeploymentRecord | None:
-    """The proof with whether a check ran in ``promotion``. A release that had passed ``before`` stays passed."""
+    """Mark the release's record of a deployment if no check ran. A release that had passed ``before`` stays passed."""
     status = promotion.status
     is_deployment = promotion.spec.action is Action.DEPLOY and status.verified_at is not None
     if deployment_record is None or deployment_record.promotion_uid != promotion.metadata.uid or not is_deployment:
@@ -42,7 +44,7 @@ def with_checks(
 
 
 def emergency_owing_checks(s: PartialInput) -> ChangeRequest | None:
-    """The emergency under which the promotion goes on without the check. Its approval is a matter for other gates."""
+    """Return the emergency that lets the promotion go on without the check. Other gates check its approval."""
     if s.effective is not None and s.effective.spec.change_control is None:
         return next((change for change, _, _ in emergencies_ahead(s)), None)
     return s.change if s.change is not None and s.change.is_emergency else None
@@ -68,7 +70,7 @@ def with_owed_checks(order: Verdict, s: PartialInput) -> Verdict:
 
 
 def step_to_check(release: Release, effective: EffectiveEnvironment) -> NextStep | None:
-    """What gets the release a check that runs in the environment; None if it does not need one there."""
+    """Return the step that gets the release a check in the environment; None if it needs none there."""
     stack, name = release.metadata.namespace, effective.name
     deployment_record = next(
         (each for each in release.status.environments if each.name == name and each.needs_check), None

@@ -1,4 +1,9 @@
-"""What people read about a removal: its kind, and the data that it deletes or keeps."""
+"""Words the warnings about what a promotion takes away, for approvers and for messages.
+
+A ``Removal`` is one object that the plan deletes or leaves behind, and gives a text such as "deletes data:
+PersistentVolumeClaim uploads". ``RemovalOptions`` belong to the removal of a whole application, which is an uninstall,
+a handover to another tool, or the removal of a copy that was left behind in a former namespace.
+"""
 
 from collections.abc import Collection, Iterable, Iterator, Mapping
 from typing import Final
@@ -21,7 +26,7 @@ _TOPICS: Final[Mapping[Effect, str]] = {
     Effect.REMOVED_BY_ROLLBACK: "a rollback removes",
 }
 LOSSES: Final = frozenset({Effect.NOT_ALLOWED, Effect.DELETED, Effect.ALLOWED, Effect.DELETED_BY_ROLLBACK})
-"""What nobody may miss who decides on a change."""
+"""The effects that lose data, which every approver has to see."""
 
 
 def describe_removals(
@@ -36,7 +41,7 @@ def describe_removals(
 
 
 def removal_notes(removals: Collection[Removal] | None) -> Iterator[str]:
-    """What neither the losses of data nor the changed objects show, and why a promotion will not start."""
+    """Yield why the promotion will not start, if so, and the effects on objects that lose no data."""
     harmless = (Effect.FIELDS_REMOVED, Effect.KEPT, Effect.STAYS, Effect.KEPT_BY_ROLLBACK, Effect.REMOVED_BY_ROLLBACK)
     if refusal := describe_refusal(removals):
         yield f"The promotion will not start, because {refusal}"
@@ -82,7 +87,7 @@ def removal_verb(options: RemovalOptions | None) -> str:
 
 
 def removal_effects(release: str, options: RemovalOptions | None) -> Iterator[str]:
-    """What approvers have to know."""
+    """Yield the sentences that tell approvers what the removal does."""
     if options is None:
         yield f"Removes {release}"
     elif options.left_in:

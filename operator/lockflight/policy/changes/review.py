@@ -1,4 +1,7 @@
-"""What the review of a change has to say, and who is asked for it."""
+"""Decides what the review that closes a change has to state, and which role is asked for it.
+
+Every change for production states its impact on security. An emergency may leave that to its review.
+"""
 
 from collections.abc import Iterable
 from typing import Final

@@ -1,7 +1,8 @@
-"""Keeps what was edited in a change after an approval, why its plan has changed, and what it covered before.
+"""Records in a change's status what has happened to it after an approval, so that people see why they are asked again.
 
-The API server keeps no earlier spec, so the status has the last one that the operator saw, for as long as the change is
-open. Approvals are not bound to any of this.
+A ``Revision`` is an edit with its fields, or a new plan with its causes. "Covers" are the releases since the running
+one that the change would bring. The API server keeps no earlier spec, so while the change is open, the status has the
+last one that the operator saw (``SeenVersion``). Approvals are not bound to any of this.
 """
 
 import json
@@ -36,13 +37,13 @@ from lockflight.policy.rules.effects_of_decisions import differing
 FAILURES: Final = "knownFailures"
 """Among the causes of a new plan: a failure was reported for one of its releases."""
 _MAX_BYTES: Final = 32_768
-"""Of all revisions. Beyond that, the oldest are left out."""
+"""The size of all revisions together. Beyond that, the oldest are left out."""
 _CONTEXT: Final = 40
 """Characters that a shortened text keeps before its first difference."""
 
 
 def revisions_of(change: ChangeRequest) -> tuple[Revision, ...]:
-    """Those in the status, and an edit that the operator has not seen yet."""
+    """Return the revisions in the status, and an edit that the operator has not seen yet."""
     history = change.status.history or ChangeHistory()
     unseen = _edit(change, history.seen, None) if history.seen else None
     return (*(history.revisions or ()), *filter(None, [unseen]))
@@ -70,7 +71,7 @@ def with_revisions(
 
 
 def with_former_covers(change: ChangeRequest, status: ChangeRequestStatus) -> ChangeRequestStatus:
-    """``status``, the next one of the change, which keeps what was covered if that has changed since a decision."""
+    """Return ``status``, the change's next one, with the covers that approvers saw if those have changed since."""
     before, decisions = change.status, max((each.index + 1 for each in change.status.observed), default=0)
     former = list(_former_covers(change))
     was_decided = decisions > (former[-1].decisions if former else 0)
@@ -106,7 +107,7 @@ def covers_at(change: ChangeRequest, decision: int) -> tuple[Coverage, ...]:
 
 
 def covers_on_record(change: ChangeRequest) -> tuple[Coverage, ...]:
-    """What it covers now or, if it has ended unused, what it covered at the last decision."""
+    """Return what the change covers now or, if it has ended unused, what it covered at the last decision."""
     status = change.status
     is_past = status.has_ended and not status.used_by and status.approvals
     return covers_at(change, len(status.approvals) - 1) if is_past else status.covers
@@ -152,7 +153,7 @@ def _edit(change: ChangeRequest, seen: SeenVersion, now: datetime | None) -> Rev
 
 
 def _editors(meta: Meta) -> list[str]:
-    """In the order of their first edits: the API server only appends."""
+    """Return the editors in the order of their first edits: the API server only appends."""
     return meta.annotations.get(EDITORS_ANNOTATION, "").splitlines()
 
 
@@ -166,7 +167,7 @@ def _new_plan(change: ChangeRequest, before: SeenVersion, seen: SeenVersion, now
 
 
 def _differences(old: Mapping[str, Any], new: Mapping[str, Any], path: str = "") -> Iterator[Mapping[str, Any]]:
-    """An object that is added or removed is told field by field."""
+    """Yield the differences between two specs. An object that is added or removed is listed field by field."""
     for each in json_differences(old, new, path):
         before: Any = each.get("from", {})
         after: Any = each.get("to", {})
@@ -175,7 +176,7 @@ def _differences(old: Mapping[str, Any], new: Mapping[str, Any], path: str = "")
 
 
 def _field(difference: Mapping[str, Any]) -> EditedField:
-    """Long texts are cut to where they begin to differ."""
+    """Describe an edited field. Long texts are cut to where they begin to differ."""
     old, new = (_text(difference.get(side)) for side in ("from", "to"))
     same = next((n for n, (a, b) in enumerate(zip_longest(old or "", new or "")) if a != b), 0)
     start = max(same - _CONTEXT, 0) if max(len(old or ""), len(new or "")) > MAX_EDITED_TEXT else 0

@@ -1,4 +1,8 @@
-"""Computes the risk of a change, from what it changes and how earlier promotions went."""
+"""Computes the risk of a change (Low, Medium, or High), which can raise the number of approvals that it needs.
+
+Points are added for what the plan changes, such as a major version or new permissions, and for how earlier promotions
+went. The last part plans activities: changes without a release, such as a failover exercise.
+"""
 
 from collections.abc import Collection, Iterable, Iterator, Mapping
 from dataclasses import dataclass, replace
@@ -65,11 +69,9 @@ _SUMMARY: Final = 2048
 
 @dataclass(frozen=True, slots=True)
 class RiskFacts:
-    """The facts that determine the computed risk."""
-
     tier: Tier
     delta: PlanDifference | str
-    """An explanation if it is not known what would change."""
+    """How the plan differs from what runs, or an explanation if that is not known."""
     irreversible: tuple[str, ...] = ()
     """Components that cannot be rolled back."""
     failed: int = 0
@@ -80,7 +82,7 @@ class RiskFacts:
     immutable: tuple[ImmutableChange, ...] = ()
     """Objects that cannot be updated."""
     digest_version: int = DIGEST_VERSION
-    """That of the plan. People approved it with the risk that this version computes."""
+    """The version of the plan's format. People approved it with the risk that this version computes."""
     unhealthy: bool = False
     """Whether this release has failed a watch period here."""
     removals: tuple[Removal, ...] = ()
@@ -88,8 +90,6 @@ class RiskFacts:
 
 @dataclass(frozen=True, slots=True)
 class Risk:
-    """A risk level with its reasons."""
-
     level: RiskLevel
     reasons: tuple[str, ...]
     unhealthy: bool = False
@@ -268,7 +268,7 @@ def _delta_factors(difference: PlanDifference) -> Iterator[tuple[int, str]]:
 
 
 def _add_on_factors(difference: PlanDifference) -> Iterator[tuple[int, str]]:
-    """What stays the same counts, too: the new version runs with these rights, and its objects are not guarded."""
+    """Yield points for wildcard roles and objects in further namespaces. Unchanged ones are a risk, too."""
     roles, further = difference.wildcard_roles, difference.further_objects
     if roles.changed or roles.kept:
         yield (HIGH_FROM if roles.changed else 2), f"roles with wildcards: {roles}"
@@ -347,7 +347,6 @@ def running_base(s: GateInput) -> str:
 
 
 def used_environments(change: ChangeRequest) -> frozenset[str]:
-    """Return the environments in which the change was already used."""
     return frozenset(use.environment for use in change.status.used_by)
 
 

@@ -1,7 +1,8 @@
-"""Which rollback strategies can take back a deployment. Gate RollbackPlan, drafts, and back-outs all ask here.
+"""Decides which strategies of a rollback plan, such as HelmRollback or Uninstall, can take back a deployment.
 
-They are judged by the state after the deployment, which can take away the Helm history or the name that a rollback
-needs.
+For example, HelmRollback is impossible for a first deployment. A ``Reversal`` has the facts about one target, as they
+will be after the deployment, because that can take away the Helm history or the name that a rollback needs. Gate
+RollbackPlan, drafts of changes, and covered rollbacks all ask here.
 """
 
 from collections.abc import Collection, Iterable, Sequence
@@ -46,9 +47,9 @@ class Reversal:
     removes: bool
     adopts: bool = False
     foreign: Sequence[str] = ()
-    """The Helm releases that it takes over from somebody else. Taking it back would uninstall them."""
+    """The Helm releases that the deployment takes over from somebody else. Taking it back would uninstall them."""
     former_name: str | None = None
-    """The application whose Helm releases it takes over. No rollback leads to the releases of that."""
+    """The application whose Helm releases the deployment takes over. No rollback leads to its releases."""
     moves_from: TargetStatus | None = None
     """What runs in the place from which the target has moved."""
     runs_in_other_clusters: bool = False
@@ -72,9 +73,9 @@ class Reversal:
         deploys: Release | None = None,
         environment: Environment | None = None,
     ) -> Reversal:
-        """``undoing`` are the UIDs of the promotions that would be taken back.
+        """Build it from Helm's history. ``undoing`` are the UIDs of the promotions that would be taken back.
 
-        With the release that they deploy, and the environment, it is about the state after that deployment.
+        With ``deploys`` (their release) and the environment, it describes the state after that deployment.
         """
         installed = deploys.spec.helm_releases(history.environment) if deploys else None
         way = way_back(history, undoing=undoing, installed=installed)
@@ -88,7 +89,7 @@ class Reversal:
 
     @classmethod
     def expected(cls, history: HelmHistory, deploys: Release, environment: Environment) -> Reversal:
-        """The same for people, who know Helm's history only from the status of the environment's selected cluster."""
+        """Build it for people, who know Helm's history only from the environment's status for one cluster."""
         shown, installed = history.shown, deploys.spec.helm_releases(history.environment)
         is_empty = is_target_empty(deploys, environment)
         before = history.releases.get(shown.release) if shown is not None and shown.verified_at else None
@@ -111,7 +112,7 @@ class Reversal:
         return _with_surroundings(reversal, deploys, environment, ())
 
     def objection(self, strategy: Strategy) -> ImpossibleStrategy | None:
-        """None if the strategy is possible. The message follows its name."""
+        """Return why the strategy is impossible, or None. The message continues "… has strategy X, "."""
         if strategy not in (Strategy.HELM_ROLLBACK, Strategy.UNINSTALL):
             return None
         if self.adopts:
@@ -175,7 +176,7 @@ def _is_foreign(history: HelmHistory, helm_release: str) -> bool:
 def _with_surroundings(
     reversal: Reversal, release: Release, environment: Environment, undoing: Collection[str]
 ) -> Reversal:
-    """With what Helm's history of one namespace does not tell."""
+    """Add what Helm's history of one namespace does not show: a former name, a move, and other clusters."""
     application = release.spec.application
     elsewhere = (row for row in environment.targets_of(application) if not environment.concerns(row))
     return replace(

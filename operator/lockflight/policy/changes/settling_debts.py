@@ -1,4 +1,7 @@
-"""The next step for each debt of a change. Never used to decide."""
+"""Words the advice on how to settle each debt of an emergency: a skipped gate, the ratification, or the review.
+
+These texts only go into messages. ``emergency.py`` and ``lapsed_debts.py`` decide whether a debt is settled.
+"""
 
 from collections.abc import Iterable
 
@@ -32,7 +35,7 @@ def how_to_decide(debt: Debt, change: ChangeRequest, ratification: Ratification 
 
 
 def how_to_replace_lost_release(debt: Debt, change: ChangeRequest, digest: str) -> str:
-    """Return what settles a test of a release that was lost with the hub."""
+    """Say how to settle a skipped test if its release is missing after a restore from a backup."""
     accept = f"{review_command_for(change)} --accept {debt.gate}"
     return f"create {change.spec.release} again with digest {digest}, and test it, or accept the debt: {accept}"
 
@@ -45,7 +48,7 @@ def how_to_make_up(verdict: Verdict, s: PartialInput) -> str | None:
 
 
 def how_successor_settles(debt: Debt, departure: Departure, changes: Iterable[ChangeRequest]) -> str | None:
-    """Return where to go on if one of the successor's ``changes`` owes the same test."""
+    """Point to the change of the release that runs instead, if one of its ``changes`` owes the same test."""
     for change in changes:
         if any(each.settled_by is None for each in same_debts(debt, [change])):
             why = f"lockflight -n {change.metadata.namespace} why {change.metadata.name}"

@@ -1,4 +1,9 @@
-"""Decides whether a StandardChange can be used, and whether a change stays within its pattern."""
+"""Decides whether a StandardChange can be used, and whether a change stays within its pattern.
+
+A StandardChange is a pattern that was approved in advance, such as "patch versions of checkout that only change the
+image tag". A change that fits needs no approvals of its own. The pattern stops working when it expires, is used up, or
+too many of its "uses" (the promotions under it) have failed.
+"""
 
 from collections.abc import Iterator, Sequence
 from dataclasses import dataclass, field, replace
@@ -215,7 +220,7 @@ def _exceeding_changes(pattern: Pattern, changes: PlanDifference, risk: RiskLeve
 
 
 def is_unfit(change: ChangeRequest) -> bool:
-    """Whether it is a standard change that exceeds its pattern, and so gives way to another change.
+    """Whether the change exceeds its pattern, and so gives way to another change.
 
     One that is on hold does not, because that would be a way around the hold.
     """
@@ -227,7 +232,7 @@ def is_unfit(change: ChangeRequest) -> bool:
 
 
 def with_uses(standard: StandardChange, uses: Sequence[StandardUse]) -> StandardChangeStatus:
-    """Its status with these uses, oldest first. Failures of the version in force and running uses leave last."""
+    """Return the status with as many ``uses`` as fit. Running ones and failures of this version are dropped last."""
     status, generation = standard.status, generation_in_force(standard)
     known = {use.promotion_uid for use in status.uses}
     new = sum(use.promotion_uid not in known and not _has_left(standard, use) for use in uses)
@@ -244,7 +249,7 @@ def with_uses(standard: StandardChange, uses: Sequence[StandardUse]) -> Standard
 
 
 def is_missing_use(standard: StandardChange, use: StandardUse) -> bool:
-    """Whether a use that only its change knows belongs in the status. One that has left returns if it has failed."""
+    """Whether a use that only its change knows belongs in the status. A dropped one returns if it has failed."""
     if not _has_left(standard, use):
         return True
     status, generation = standard.status, generation_in_force(standard)

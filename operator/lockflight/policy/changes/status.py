@@ -1,4 +1,8 @@
-"""Computes the status of a ChangeRequest, from people's decisions and the promotions that used it."""
+"""Computes the status of a ChangeRequest, from people's decisions and its "uses": the promotions under it.
+
+``change_status`` counts the approvals, gets the phase from ``lifecycle.py``, and says who is asked next. Each
+``with_…`` function then adds one finding, such as a schedule that lies inside a freeze.
+"""
 
 from collections.abc import Iterable, Mapping, Sequence
 from dataclasses import dataclass, replace
@@ -274,7 +278,7 @@ def _lacks_override(change: ChangeRequest, state: ChangeState, count: Count, fre
 def _open_decisions(
     change: ChangeRequest, state: ChangeState, count: Count, ratified: Ratification | None, *, may_start: bool
 ) -> tuple[tuple[RoleCount, ...], tuple[UncountedDecision, ...]]:
-    """The roles to ask, and the approvals whose authors have to know that they do not count."""
+    """Return the roles to ask, and the approvals whose authors have to be told that they do not count."""
     if change.status.plan_digest is None:
         # Whether an approval is for this plan will only be known with the plan.
         return (), ()
@@ -303,12 +307,12 @@ def _may_start(change: ChangeRequest, phase: ChangePhase, count: Count, promotio
 
 
 def _ends_with_count(change: ChangeRequest, phase: ChangePhase) -> bool:
-    """Whether it is rejected or expires just now. Canceling is an edit, but that is not why its approvals end."""
+    """Whether the change is rejected or expires in this pass. If it is canceled, that edit is not noted as a cause."""
     return phase in (ChangePhase.REJECTED, ChangePhase.EXPIRED) and phase is not change.status.phase
 
 
 def with_gates(change: ChangeRequest, status: ChangeRequestStatus, gates: Verdict) -> ChangeRequestStatus:
-    """``status`` of an approved change that says whether it may start now; ``gates`` is the condition Authorized."""
+    """Add to an approved change's ``status`` whether it may start now. ``gates`` is the condition Authorized."""
     phases = (ChangePhase.SCHEDULED, ChangePhase.IMPLEMENT) if change.spec.activity else (ChangePhase.SCHEDULED,)
     if status.phase not in phases or gates.reason in (reasons.NOT_AUTHORIZED, reasons.SCHEDULE_NOT_STARTED):
         return status
@@ -320,7 +324,7 @@ def with_gates(change: ChangeRequest, status: ChangeRequestStatus, gates: Verdic
 def with_unseen_crashes(
     change: ChangeRequest, status: ChangeRequestStatus, promotions: Iterable[Promotion]
 ) -> ChangeRequestStatus:
-    """``status`` that asks for the further approval for which gate Soak holds one of these promotions."""
+    """Ask in ``status`` for the further approval that gate Soak demands of one of these promotions."""
     if status.missing_approvals or status.phase not in (ChangePhase.SCHEDULED, ChangePhase.IMPLEMENT):
         return status
     waiting = (each.status for each in promotions if each.status.phase in (Phase.WAITING, Phase.ON_HOLD))
@@ -340,7 +344,7 @@ def with_impossible_schedule(
     status: ChangeRequestStatus,
     environments_with_calendars: Iterable[tuple[EffectiveEnvironment, ReleaseCalendar]],
 ) -> ChangeRequestStatus:
-    """``status`` that says so if freezes or the lead time leave no time in the schedule."""
+    """Say in ``status`` if freezes or the lead time leave no time in the change's schedule."""
     schedule = change.spec.schedule
     if schedule is None or status.phase not in (*_UNDECIDED, ChangePhase.SCHEDULED):
         return status
@@ -377,7 +381,7 @@ def with_impossible_schedule(
 def with_train(
     change: ChangeRequest, status: ChangeRequestStatus, train: TrainWindow | None, now: datetime
 ) -> ChangeRequestStatus:
-    """``status`` with its train. Nobody is asked for an approval that would end before the train comes."""
+    """Add the train to ``status``. Nobody is asked for an approval that would expire before the train comes."""
     if train is None or status.phase is ChangePhase.REVIEW or status.phase in ENDED:
         return status.with_fields(train=None)
     shown, schedule = ChangeTrain(name=train.name, start=train.start, end=train.end), change.spec.schedule
@@ -401,7 +405,7 @@ def with_train(
 def with_impossible_rollback(
     change: ChangeRequest, status: ChangeRequestStatus, irreversible: Sequence[str]
 ) -> ChangeRequestStatus:
-    """``status`` that says so if gate RollbackPlan will refuse the strategy because of ``irreversible`` components."""
+    """Say in ``status`` if gate RollbackPlan will refuse the strategy for ``irreversible`` components."""
     plan, is_undecided = change.spec.rollback_plan, status.phase in (*_UNDECIDED, ChangePhase.ON_HOLD)
     if not irreversible or not is_undecided or plan is None or change.spec.type is not ChangeType.NORMAL:
         return status
@@ -419,7 +423,7 @@ def with_impossible_rollback(
 def _why_service_is_gone(
     change: ChangeRequest, release: Release | None, environments: Mapping[str, EffectiveEnvironment]
 ) -> str | None:
-    """Only if it has left all environments of the change. In each of them, gate ChangeControl refuses it."""
+    """Say why the application has left all environments of the change; None if it is still in any."""
     answers = []
     for name in change.spec.environments:
         environment = environments[name].environment if name in environments else None
@@ -430,7 +434,7 @@ def _why_service_is_gone(
 
 
 def with_overtaken_release(change: ChangeRequest, status: ChangeRequestStatus) -> ChangeRequestStatus:
-    """``status`` that asks the requester, and no approver, because production has left the release behind."""
+    """Ask the requester in ``status``, and no approver, because production already runs a higher version."""
     is_undecided = change.spec.type is ChangeType.NORMAL and status.phase is ChangePhase.AUTHORIZE
     if not is_undecided or change.spec.removes:
         return status
@@ -440,7 +444,7 @@ def with_overtaken_release(change: ChangeRequest, status: ChangeRequestStatus) -
 
 
 def _needs_edit(status: ChangeRequestStatus, field: str, problem: str) -> ChangeRequestStatus:
-    """An edit voids all approvals, so the requester is asked instead of the approvers."""
+    """Ask the requester for an edit, and stop asking the approvers, because the edit would void their approvals."""
     statements = (*(status.missing_statements or ()), MissingStatement(field=field, message=problem[:MAX_MESSAGE]))
     edits_first = sorted(statements, key=lambda each: not each.field.startswith("spec."))
     return status.with_fields(missing_statements=tuple(edits_first), missing_approvals=(), how_to_approve=None)

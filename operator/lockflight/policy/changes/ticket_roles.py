@@ -1,9 +1,9 @@
-"""In which roles people decide in a change system, and who holds those roles.
+"""Maps the approvers of a ticket in ServiceNow or Jira to Lockflight's roles, such as "CAB Approval" to ``cab``.
 
-Being asked proves nothing: in Jira, whoever may edit a request chooses its approvers. So each role needs groups or a
-list of accounts. Only in ServiceNow, the group that is asked is also a group of people. A relayed approval counts only
-while the latest reading lists its person with the role. Withdrawing it instead would record a decision that nobody
-made.
+Being asked for an approval does not prove a role: in Jira, whoever may edit a request chooses its approvers. So the
+ChangeSystem has to name groups or accounts for each role, except in ServiceNow, which asks real groups. The connector
+copies ("relays") a decision into the change, where it counts only while the last reading of the ticket lists that
+person with the role. Withdrawing it instead would record a decision that nobody made.
 """
 
 from collections.abc import Iterable, Mapping
@@ -42,7 +42,7 @@ class Holders:
 
 
 def roles_of(spec: ChangeSystemSpec, group: str) -> tuple[str, ...]:
-    """The roles in which those decide who are asked as ``group``."""
+    """Return the roles in which people decide whom the change system asks as ``group``."""
     roles = tuple(each.role for each in _group_roles(spec) if each.group.casefold() == group.casefold())
     return roles or ((spec.default_role,) if spec.default_role else ())
 
@@ -53,7 +53,7 @@ def relayed_roles(spec: ChangeSystemSpec) -> tuple[str, ...]:
 
 
 def holders_of(spec: ChangeSystemSpec, role: str) -> Holders | None:
-    """None if nothing says who holds the role."""
+    """Return the groups and accounts that hold the role; None if nothing says who does."""
     if named := next((each for each in spec.members or () if each.role == role), None):
         return Holders(named.groups, named.accounts)
     groups = tuple(each.group for each in _group_roles(spec) if each.role == role)
@@ -66,7 +66,7 @@ def unprovable_roles(spec: ChangeSystemSpec) -> tuple[str, ...]:
 
 
 def how_to_name_members(spec: ChangeSystemSpec, roles: Iterable[str]) -> str:
-    """The line that the ChangeSystem lacks."""
+    """Return the advice to add the members of these roles to the ChangeSystem."""
     entries = ", ".join(f"{{role: {role}, groups: [GROUP]}}" for role in roles)
     line = f"{entries} to its spec.members" if spec.members else f"`members: [{entries}]` to its spec"
     return f"add {line}, where GROUP is the group in {spec.type} whose members hold the role"

@@ -1,8 +1,9 @@
-"""The tickets of a change: which one stands for its plan, whether it needs one, and which link may be shown.
+"""Decides whether a change needs a ticket in ServiceNow or Jira, which ticket is current, and which link may be shown.
 
-A start needs a fresh reading. The operator asks for one by writing its own time, which the connector copies into the
-reading, so its age is known on one clock, and waiting costs no writes. With one heartbeat for all tickets, a ticket
-that cannot be read would either close all gates or be vouched for wrongly.
+The connector, another process, opens tickets and copies their state into the change's status as a "reading". A start
+needs a recent one. The operator asks for it by writing its own time, which the connector copies into the reading, so
+the age is measured on one clock, and waiting costs no writes. With one heartbeat for all tickets instead, an unreadable
+ticket would either close all gates or be vouched for wrongly.
 """
 
 from collections.abc import Iterable, Mapping, Sequence

@@ -1,4 +1,8 @@
-"""Records of unauthorized changes: one ChangeRequest for each target, to which findings are added while it is open."""
+"""Records what people have changed in a target by hand, without permission.
+
+The operator creates one ChangeRequest (the "record") for each target, which has to be reviewed. While that is open,
+each further modification is added to it as a "finding", such as a Deployment whose image was replaced.
+"""
 
 from collections.abc import Collection, Iterable, Sequence
 from dataclasses import dataclass
@@ -15,7 +19,7 @@ from lockflight.policy.targets.drift.manifest_comparison import Difference
 MAX_FINDINGS: Final = 64
 """How many findings a record can list."""
 WRITTEN_UNTIL: Final = "until "
-"""How the revision of a finding begins that was made when emergency access ended. No comparison sees it again."""
+"""The prefix of ``revision`` in a finding from the end of emergency access, which no comparison sees again."""
 _TITLE, _TEXT = 256, 1024
 _PODS_OF: Final = "Pods of "
 _ROLLOUT: Final = timedelta(minutes=10)
@@ -175,7 +179,6 @@ def finding_outcome(
 
 
 def record_is_full(record: ChangeRequest) -> bool:
-    """Return whether the record has reached its limit of findings."""
     return len(record.status.findings) >= MAX_FINDINGS
 
 

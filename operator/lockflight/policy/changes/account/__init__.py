@@ -1,7 +1,8 @@
-"""The one account of a change: what it permits, what it contains, and how its release has fared.
+"""Builds the account of a change: labeled statements that describe it to people, such as "Risk: Low".
 
-Commands, pages, the agenda, the minutes, the record, notifications, and tickets select statements from it and format
-them. They derive nothing themselves, so a new field is described here and nowhere else. No gate reads an account.
+The account says what the change permits, what it contains, and how its release did in tests. Commands, pages, the CAB's
+agenda and minutes, notifications, and tickets only select and format these statements, so a new field is described here
+and nowhere else. No gate reads an account.
 """
 
 from collections.abc import Iterable

@@ -1,6 +1,8 @@
-"""What follows from a deployment, a rollback, or a removal. Commands, forms, and changes all take it from here.
+"""Finds the side effects of a deployment, a rollback, or a removal, to warn whoever orders or approves it.
 
-No gate reads a consequence, and no approval is bound to one.
+For example: "checkout-2.4.0 runs in production and requires ledger >=3.0.0, so going back to 2.9.0 breaks it."
+Commands, forms, and changes all take their warnings from here. No gate reads a consequence, and no approval is bound to
+one.
 """
 
 import shlex
@@ -34,40 +36,40 @@ from lockflight.policy.targets.drift.routine import scaled_by_hand_in
 
 
 class Surroundings(Protocol):
-    """A stack, as far as its reader may see it. The operator only watches what is asked for."""
+    """Read access to a stack's objects, within the reader's rights. The operator only watches what it asks for."""
 
     @property
     def stack(self) -> str:
-        """Its namespace."""
+        """The stack's namespace."""
 
     def environments(self) -> Mapping[str, EffectiveEnvironment]:
-        """By name."""
+        """Return the stack's environments by name."""
 
     def running(self, environment: str, application: str) -> Sequence[TargetStatus]:
         """What runs of an application there, the latest deployment first. Clusters may differ."""
 
     def release(self, name: str) -> Release | None:
-        """That of any application."""
+        """Return the release with that name, of any application."""
 
     def releases(self, application: str) -> Mapping[str, Release]:
-        """By name."""
+        """Return the application's releases by name."""
 
     def dependents(self, application: str) -> Iterable[str]:
-        """The other applications of which some release requires it."""
+        """Return the other applications that have a release which requires this application."""
 
     def outcomes(self, application: str) -> Outcomes:
-        """What became of its deployments."""
+        """Return how the application's deployments have ended, such as by a rollback."""
 
     def open_changes(self) -> Iterable[ChangeRequest]:
-        """Those that deploy a release of the stack. Of a bulk change, the part for the stack."""
+        """Return the open changes for the stack's releases. Of a bulk change, only this stack's part."""
 
     def command(self, rest: str) -> str:
-        """A command for this stack."""
+        """Return a whole command line for this stack, which ends with ``rest``."""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Order:
-    """What somebody is about to ask for, or to approve."""
+    """A deployment, rollback, or removal that somebody is about to ask for, or to approve."""
 
     action: Action
     release: Release
@@ -87,17 +89,16 @@ class Order:
 
     @property
     def application(self) -> str:
-        """That of the release."""
         return self.release.spec.application
 
     @property
     def result(self) -> Release | None:
-        """What runs afterward."""
+        """The release that runs afterward; None after a removal."""
         return None if self.action is Action.REMOVE else self.release
 
 
 def consequences_of(order: Order, around: Surroundings, now: datetime, zone: tzinfo | None) -> list[Consequence]:
-    """All that whoever orders it has to know, the gravest first."""
+    """Return all warnings for the person who gives the order, the gravest first."""
     target = _Target.of(order, around, zone)
     if target is None:
         return []
@@ -108,7 +109,7 @@ def consequences_of(order: Order, around: Surroundings, now: datetime, zone: tzi
 
 
 def consequences_for_approvers(order: Order, around: Surroundings) -> list[Consequence]:
-    """Those that a change does not have in its history or in its plan."""
+    """Return only the warnings that approvers do not already see in the change's history or plan."""
     target = _Target.of(order, around, UTC)
     if target is None:
         return []
@@ -116,7 +117,7 @@ def consequences_for_approvers(order: Order, around: Surroundings) -> list[Conse
 
 
 def hold_of(effective: EffectiveEnvironment, subject: Release | str) -> Iterator[Consequence]:
-    """The hold of an environment, or of a release's or an application's service there."""
+    """Yield a warning if the environment is on hold, as a whole or for the application of ``subject``."""
     hold, environment = hold_in_force(effective, subject), effective.environment
     if hold is None or environment is None:
         return
@@ -128,7 +129,7 @@ def hold_of(effective: EffectiveEnvironment, subject: Release | str) -> Iterator
 
 
 def left_running(release: Release, environment: str, around: Surroundings) -> Iterator[Consequence]:
-    """If the release still runs there, although another environment of production has rolled it back since."""
+    """Yield a warning if the release still runs here, although another production has since rolled it back."""
     name, application = release.metadata.name, release.spec.application
     others = _other_productions(around, environment)
     if not others or not (outcomes := _rollbacks(around.outcomes(application), around.stack, name, others)):
@@ -154,13 +155,13 @@ def _consequence(
 
 
 def _other_productions(around: Surroundings, environment: str) -> list[str]:
-    """Empty unless the environment is one of production, too."""
+    """Return the other environments of tier Production; none unless ``environment`` has that tier, too."""
     names = [name for name, each in around.environments().items() if each.spec.tier is Tier.PRODUCTION]
     return sorted(name for name in names if name != environment) if environment in names else []
 
 
 def _rollbacks(outcomes: Outcomes, stack: str, release: str, environments: Iterable[str]) -> list[Outcome]:
-    """Where somebody, or its watch period, has rolled it back, and it has not returned."""
+    """Return the release's rollbacks in those environments, by people or by a watch period, if it is still gone."""
     found = (outcomes.of_release(stack, release, name) for name in environments)
     return [each for each in found if each is not None and each.state is State.ROLLED_BACK]
 
@@ -190,7 +191,7 @@ class _Target:
 
     @cached_property
     def running(self) -> TargetStatus | None:
-        """If clusters differ, what the order replaces. An ordinary change never asks, and so does not watch it."""
+        """The deployment that the order replaces. It is read lazily, so that an ordinary change does not watch it."""
         rows, own = (
             self.around.running(self.order.environment, self.order.application),
             self.order.release.metadata.name,
@@ -222,7 +223,7 @@ class _Target:
         return hold_of(self.effective, self.order.release)
 
     def broken_dependents(self) -> Iterator[Consequence]:
-        """A deployment breaks nothing, because gate Requires stops it, and says why."""
+        """Warn of running releases that need what is taken away. Gate Requires stops such a deployment."""
         order, environment = self.order, self.order.environment
         for application in self.around.dependents(order.application) if order.action is not Action.DEPLOY else ():
             for dependent in self._releases_running(application):
@@ -239,7 +240,7 @@ class _Target:
                 yield self._found(Kind.BREAKS_DEPENDENT, message, self._same_for(application, environment), name)
 
     def requirements(self) -> Iterator[Consequence]:
-        """What the release requires and lacks. For a deployment, that is only news after a rollback."""
+        """Warn of requirements that the release would lack. For a deployment, only of those that were taken back."""
         release, environment, stack = self.order.result, self.order.environment, self.around.stack
         for need in release.spec.requires if release else ():
             running = self._releases_running(need.application)
@@ -262,7 +263,7 @@ class _Target:
                 yield self._found(Kind.LACKS_REQUIREMENT, f"{text}, but {environment} runs {versions}, so {effect}")
 
     def other_regions(self) -> Iterator[Consequence]:
-        """Where production keeps the release that a rollback, a removal, or an emergency fix takes away."""
+        """Warn where production keeps the release that a rollback, a removal, or an emergency fix takes away."""
         order = self.order
         if (order.action is Action.DEPLOY and not order.is_emergency) or self.running is None or self._only_values:
             return
@@ -298,7 +299,7 @@ class _Target:
                     yield self._found(Kind.CONTAINS_ROLLED_BACK, message, None, outcome.release)
 
     def lost_fixes(self) -> Iterator[Consequence]:
-        """The change of an emergency names them, with the command that accepts their loss."""
+        """Warn of fixes that a rollback undoes. For an emergency, its change names them instead."""
         order, environment = self.order, self.environment
         if order.action is not Action.ROLLBACK or order.is_emergency or self._only_values:
             return
@@ -349,7 +350,7 @@ class _Target:
             yield self._found(Kind.UNDOES_SCALING, message)
 
     def stopped_changes(self, now: datetime) -> Iterator[Consequence]:
-        """The changes that wait once what runs is rolled back."""
+        """Warn of open changes that need a further approval once the running release is rolled back."""
         order, running, to, name = self.order, self.running, self.order.result, self.order.environment
         is_rollback = order.action is Action.ROLLBACK or order.uninstalls
         if running is None or not is_rollback or self.effective.spec.tier is not Tier.PRODUCTION:

@@ -1,4 +1,9 @@
-"""What a change contains: its release, all releases since the running one, and what production would lose."""
+"""Builds the statements that tell approvers what a change contains, as part of its description (its "account").
+
+They name the source of its release, all releases since the running one (its "coverage"), the data and fixes that
+production would lose, and the results of reviews, signatures, and scans. Each statement is ``unusual`` (a warning),
+``key`` (on the first screen), or a ``detail``.
+"""
 
 from collections.abc import Iterable, Iterator
 from dataclasses import replace
@@ -18,7 +23,7 @@ from lockflight.policy.supply_chain.scans.summary import scan_rows, scan_topics
 
 
 def content_statements(change: ChangeRequest, release: Release | None, stack: str | None) -> Iterator[Statement]:
-    """``release`` adds its source, and what it may do to objects that exist."""
+    """Yield those statements. ``release`` adds its source, and what it may do to existing objects."""
     status = change.status
     yield from _release(release) if release is not None else ()
     covers = [each for each in covers_on_record(change) if is_in_stack(each.environment, stack)]
@@ -47,7 +52,7 @@ def content_statements(change: ChangeRequest, release: Release | None, stack: st
 
 
 def _checked(lines: Iterable[tuple[str, str]], topics: tuple[str, ...]) -> Iterator[Statement]:
-    """The results of reviews, signatures, or scans belong to the checklist, unless they have to be discussed."""
+    """Turn results of reviews, signatures, or scans into statements: warnings if there are ``topics`` to discuss."""
     return (unusual(Part.WAY, label, text, *topics) if topics else key(Part.WAY, label, text) for label, text in lines)
 
 

@@ -1,4 +1,9 @@
-"""Who did what under a change, and when: from the build of its release to its review."""
+"""Builds the timeline of a change for auditors: who did what and when, from the build of its release to its review.
+
+Each line is an ``Act``, such as "Signed off in uat" by quinn. The acts come from the change's status, its promotions,
+and the audit trail. A "stage" is the build or one deployment of the release, and a "use" is a promotion under this
+change.
+"""
 
 from collections import defaultdict
 from collections.abc import Iterable, Iterator, Mapping, Sequence
@@ -89,7 +94,7 @@ def course_of(account: Account, promotions: Sequence[Promotion], records: Iterab
 
 
 def seen_in(record: AuditRecordSpec) -> Seen:
-    """When the operator saw what a record is about."""
+    """Return when the operator saw the event that an audit record describes."""
     return Seen(record.instant, Event.of(record).not_before)
 
 
@@ -98,7 +103,7 @@ def _seen(at: datetime | None) -> Seen | None:
 
 
 def edits_of(change: ChangeRequest, records: Sequence[AuditRecordSpec]) -> list[Act]:
-    """The holds on its release and its train, and its own edits, holds, and cancellation."""
+    """Return the holds on the change's release and train, and the change's own edits, holds, and cancellation."""
     of_release = [_hold_act(each) for each in holds_of(change, records)]
     own = list(_edit_acts(descriptions_of(change, records) if change.metadata.generation > 1 else ()))
     return [
@@ -109,7 +114,7 @@ def edits_of(change: ChangeRequest, records: Sequence[AuditRecordSpec]) -> list[
 
 
 def _train_holds(change: ChangeRequest, records: Iterable[AuditRecordSpec]) -> Iterator[Act]:
-    """Those that its history has. Each is a FreezeWindow, whose records say who has ended it."""
+    """Yield the holds of trains in the change's history. Each is a FreezeWindow, whose records say who ended it."""
     held = {(each.train, each.by) for each in (change.status.history or ChangeHistory()).events if each.train}
     versions = defaultdict[str, list[RulesChanged]](list)
     for record in (each for each in records if held and each.subject.kind == "FreezeWindow"):
@@ -132,7 +137,7 @@ def _with_ends(acts: Sequence[Act], hold: str, end: str) -> Iterator[Act]:
 
 
 def descriptions_of(change: ChangeRequest, records: Iterable[AuditRecordSpec]) -> Iterator[tuple[ChangeRequest, Seen]]:
-    """The change in each of its records Described that can be read, oldest first."""
+    """Yield each version of the change that a readable audit record Described has, oldest first."""
     for each in records:
         if each.action is AuditAction.DESCRIBED and each.subject.uid == change.metadata.uid:
             with suppress(UnreadableRecordError):
@@ -140,7 +145,7 @@ def descriptions_of(change: ChangeRequest, records: Iterable[AuditRecordSpec]) -
 
 
 def _edit_acts(versions: Iterable[tuple[ChangeRequest, Seen]]) -> Iterator[Act]:
-    """What each recorded version has changed. Of the edits before the first, only a hold or a cancellation shows."""
+    """Yield what each recorded version has changed. Of edits before the first, only a hold or a cancellation shows."""
     before: ChangeRequest | None = None
     since: datetime | None = None
     for change, recorded in versions:
@@ -187,7 +192,7 @@ def _hold_act(record: AuditRecordSpec) -> Act:
 
 
 def _sign_offs(promotions: Iterable[Promotion], records: Iterable[AuditRecordSpec]) -> _SignOffs:
-    """Only the records have their times."""
+    """Collect the sign-offs from promotions and from audit records. Only the records have their times."""
     found = defaultdict[str, dict[int, Act]](dict)
     for promotion in promotions:
         for index, entry in enumerate(promotion.status.sign_offs):
@@ -205,7 +210,7 @@ def _asked_by(stage: StageResult) -> str:
 
 
 def _asked_for_rollback(account: Account, started_at: datetime) -> str:
-    """A rollback deploys another release, so only the history knows of it."""
+    """Return who ordered a rollback. It deploys another release, so only the change's history knows that."""
     events = (concern.event for concern in account.story.concerns if not concern.event.predecessor)
     rollback = next((each for each in events if each.promotion and each.at and each.at >= started_at), None)
     if rollback is not None and rollback.automatic:

@@ -1,7 +1,8 @@
-"""The decisions on a change, each with its person, its time, and what has ended it.
+"""Turns the decisions on a change into lines of its timeline: who approved, rejected, or deferred it, and when.
 
-An entry has no time of its own, so its time is when the operator first saw it. Its end is a later entry, the use or the
-end of the change, or what the operator noted when it stopped counting. Nothing here is read from a digest or a message.
+Each line (an ``Act``) also says what ended the decision, such as "withdrawn by alice" or "void because the change was
+edited". An entry in ``status.approvals`` has no time of its own, so it gets the time at which the operator first saw
+it. Nothing here is inferred from a digest or a message.
 """
 
 from collections.abc import Iterable, Iterator, Mapping
@@ -49,7 +50,7 @@ class Seen:
     """After an outage of the operator: when that began."""
 
     def describe(self, zone: tzinfo | None) -> str:
-        """One time, or after an outage both bounds."""
+        """Return the time, or after an outage the two times between which it happened."""
         if self.not_before is None:
             return moment(self.at, zone)
         return f"between {moment(self.not_before, zone)} and {moment(self.at, zone)}"
@@ -63,10 +64,9 @@ class End:
     """Such as "withdrawn by alice"."""
     seen: Seen | None
     is_use: bool = False
-    """Whether it is the result of a deployment, or an approval has served its purpose."""
+    """Whether this end is the result of a deployment, or says that an approval has served its purpose."""
 
     def describe(self, zone: tzinfo | None) -> str:
-        """The cause with its time."""
         return f"{self.cause}, {self.seen.describe(zone)}" if self.seen else self.cause
 
 
@@ -83,19 +83,19 @@ class Act:
     terms: str = ""
     """What qualifies a decision, such as its condition."""
     comment: str = ""
-    """Their own words, or the results."""
+    """The person's own words, or the results of tests."""
     index: int | None = None
     """For a decision on the change: its place in ``status.approvals``."""
     ends: tuple[End, ...] = ()
-    """Its own, and that of its condition."""
+    """What has ended the act, and what has ended its condition if it is a conditional approval."""
 
     def describe_ends(self, zone: tzinfo | None) -> str:
-        """Empty while it stands."""
+        """Return what has ended the act; empty while it still stands."""
         return "; ".join(each.describe(zone) for each in self.ends)
 
 
 def times_of(observed: Iterable[SeenDecision]) -> dict[int, Seen]:
-    """By the index of the entry."""
+    """Return when each decision was first seen, by its index in its list."""
     return {each.index: Seen(each.at, each.not_before) for each in observed}
 
 
@@ -157,7 +157,7 @@ def _terms(change: ChangeRequest, index: int) -> Iterator[str]:
 
 
 def _ends_of_approval(change: ChangeRequest, index: int, word: str, overridden: str | None) -> Iterator[End]:
-    """An approval can serve one start, and be void before the next. Otherwise, the first of these causes applies."""
+    """Yield how an approval was used, and why it stopped counting. It can serve one start and then be void."""
     status = change.status
     uses = [use.at for use in status.used_by if index in (use.approvals or ())]
     if uses:
@@ -176,7 +176,7 @@ def _ends_of_approval(change: ChangeRequest, index: int, word: str, overridden: 
 
 
 def _later_decision(change: ChangeRequest, index: int) -> int | None:
-    """The next one of the same person in that role, unless that itself does not count."""
+    """Return the index of the same person's next decision in that role, skipping a deputy's void entries."""
     status, entry = change.status, change.status.approvals[index]
     own = _person(entry), entry.role
     # What a deputy may not write leaves the decision as it is.
@@ -196,7 +196,7 @@ def _end_by_decision(change: ChangeRequest, index: int) -> End:
 
 
 def _end_with_change(change: ChangeRequest, index: int) -> Iterator[End]:
-    """For an approval of which the operator has noted nothing. Earlier versions never did."""
+    """Infer how an approval ended if the operator has noted nothing about it, as earlier versions never did."""
     status, entry = change.status, change.status.approvals[index]
     if status.used_by:
         # A use does not list the approvals that only overrode a freeze.
@@ -220,7 +220,7 @@ def _end_with_change(change: ChangeRequest, index: int) -> Iterator[End]:
 
 
 def _why_void(change: ChangeRequest, void: VoidApproval) -> str:
-    """The operator notes an edit or a new plan in the same pass in which the approval stops counting."""
+    """Say why an approval is void. An edit or a new plan that caused this has the same time as ``void``."""
     revisions = [each for each in revisions_of(change) if each.at == void.at]
     edit = next((each for each in revisions if each.former_generation is not None), None)
     plan = next((each for each in revisions if each.causes), None)
@@ -240,7 +240,7 @@ def _end_of_condition(change: ChangeRequest, index: int) -> Iterator[End]:
 
 
 def _end_of_deferral(change: ChangeRequest, index: int, answers: list[Act]) -> Iterator[End]:
-    """Its first answer, or the decision that its author had put off, whichever came first."""
+    """Yield what ended a deferral first: an answer, or the decision that its author had put off."""
     deferral = next(each for each in all_deferrals(change) if each.index == index)
     ends = [End(f"answered by {each.who}", each.seen) for each in answers[:1]]
     ends += (_end_by_decision(change, n) for n, each in enumerate(change.status.approvals) if each is deferral.decision)

@@ -1,4 +1,8 @@
-"""What was done under a change: its deployments, what they skipped, and what became of them."""
+"""Builds the statements that say what was done under a change, for its reviewers and for auditors.
+
+They name each "use" (a promotion that started under the change), whether it applied the approved plan, the gates that
+an emergency skipped and still owes (its debts), later rollbacks, and what people changed by hand.
+"""
 
 from collections.abc import Iterable, Iterator, Sequence
 from datetime import datetime, tzinfo
@@ -61,7 +65,7 @@ def outcome_statements(
 
 
 def untold_setbacks(outcomes: Iterable[Outcome], story: Story) -> list[Outcome]:
-    """The rollbacks of what it deployed that its history lacks: that is no longer written once the change has ended."""
+    """Return the rollbacks and removals that the change's history lacks, because that stops when the change ends."""
     told = {concern.event.promotion for concern in story.concerns}
     # Audit records give an outcome no promotion.
     moments = {(each.event.type.value, each.event.environment, each.event.at) for each in story.concerns}
@@ -70,13 +74,13 @@ def untold_setbacks(outcomes: Iterable[Outcome], story: Story) -> list[Outcome]:
 
 
 def later_statements(outcomes: Iterable[Outcome], story: Story, zone: tzinfo | None) -> Iterator[Statement]:
-    """One for each of the ``untold_setbacks``."""
+    """Yield a warning for each of the ``untold_setbacks``."""
     for outcome in untold_setbacks(outcomes, story):
         yield unusual(Part.OUTCOME, f"{outcome.release} in {outcome.environment}", outcome.explain(zone))
 
 
 def describe_use(change: ChangeRequest, use: Use) -> str:
-    """Such as "deployment to production"."""
+    """Name a use, such as "deployment to production"."""
     if use.rollback:
         is_back_out = any(each.environment == use.environment and not each.rollback for each in change.status.used_by)
         before = [
@@ -90,7 +94,7 @@ def describe_use(change: ChangeRequest, use: Use) -> str:
 
 
 def began_at(use: Use, stage: StageResult | None) -> datetime:
-    """When it began in the first cluster. The use itself has the time of the last one."""
+    """Return when a use began in its first cluster. ``use.at`` is the time of the last one."""
     return min(use.at, stage.at) if stage is not None and stage.at is not None else use.at
 
 
@@ -156,7 +160,7 @@ def _describe_skipped(debt: Debt, stages: Sequence[StageResult]) -> str:
 
 
 def _debt_of_board(debt: Debt, zone: tzinfo | None) -> Statement:
-    """The ratification or the review. One that came in time is no news, and the course of the change has it."""
+    """Describe a ratification or a review that is owed. One that came in time is only a detail."""
     if debt.settled_at is not None and debt.settled_at > debt.due_by:
         return unusual(Part.OUTCOME, debt.gate, _state_of(debt, zone))
     return (detail if debt.settled_by else key)(Part.OUTCOME, debt.gate, _state_of(debt, zone))

@@ -1,4 +1,9 @@
-"""What a change asks for: what and why, what its approval permits, its risk, its way back, and its time."""
+"""Builds the statements that describe to approvers what a change asks for, such as "Reason: …" or "May skip: …".
+
+They cover its subject and reason, all that an approval permits besides the deployment, who raised it, its risk, its
+rollback plan, and its schedule. Each statement is ``unusual`` (a warning), ``key`` (on the first screen), or a
+``detail``. Its ``topics`` are reasons to discuss the change instead of approving it together with others.
+"""
 
 from collections.abc import Iterator, Sequence
 from dataclasses import replace
@@ -66,7 +71,7 @@ def subject(change: ChangeRequest, stack: str | None = None) -> str:
 
 
 def request_statements(change: ChangeRequest, zone: tzinfo | None, stack: str | None) -> Iterator[Statement]:
-    """What, why, and on which route."""
+    """Yield what the change is for, why, what it permits, and its route to production."""
     spec = change.spec
     yield key(Part.REQUEST, "What", subject(change, stack))
     yield key(Part.REQUEST, "Reason", spec.reason)
@@ -94,7 +99,7 @@ def request_statements(change: ChangeRequest, zone: tzinfo | None, stack: str | 
 
 
 def _consequences(change: ChangeRequest, stack: str | None) -> Iterator[Statement]:
-    """What the operator has found. Each is a reason to discuss the change."""
+    """Yield the side effects that the operator has found. Each is a reason to discuss the change."""
     for each in change.status.consequences or ():
         if stack in (None, each.stack):
             text = f"in {each.stack}, {each.message}" if change.spec.releases else each.message
@@ -103,7 +108,7 @@ def _consequences(change: ChangeRequest, stack: str | None) -> Iterator[Statemen
 
 
 def _permissions(change: ChangeRequest) -> Iterator[Statement]:
-    """What an approval permits besides deploying the release."""
+    """Yield what an approval permits besides deploying the release."""
     spec = change.spec
     if spec.removes:
         effects = "; ".join(removal_effects(spec.release, spec.removal))
@@ -133,7 +138,7 @@ def _permissions(change: ChangeRequest) -> Iterator[Statement]:
 
 
 def describe_access(access: TemporaryAccess) -> str:
-    """Level, place, duration, and who gets it."""
+    """Describe temporary access by its level, environment, duration, and who gets it."""
     names = (f"{each.kind} {f'{each.namespace}/' if each.namespace else ''}{each.name}" for each in access.subjects)
     return f"{access.level} in {access.environment} for {access.duration}: {', '.join(names)}"
 
@@ -154,7 +159,7 @@ def _route(change: ChangeRequest) -> Iterator[Statement]:
 
 
 def _departures(change: ChangeRequest, zone: tzinfo | None) -> Iterator[Statement]:
-    """Where a late fix leaves what was agreed for its candidate. The conditions are among its setbacks."""
+    """Warn if a late fix lacks the schedule, group, or rollback plan of the change for the release that it replaces."""
     spec, terms = change.spec, change.status.history.candidate if change.status.history else None
     if terms is None or spec.replaces is None:
         return
@@ -190,7 +195,7 @@ def _references(change: ChangeRequest) -> Iterator[Statement]:
 
 
 def people_statements(change: ChangeRequest, zone: tzinfo | None) -> Iterator[Statement]:
-    """Who has raised it. Only the names that the API server has stamped are certain."""
+    """Yield who has raised, edited, and submitted the change. Only the names from the API server are certain."""
     spec, meta = change.spec, change.metadata
     names = {
         "Requested by (as stated)": spec.requested_by,
@@ -230,7 +235,7 @@ def risk_caveat(change: ChangeRequest, story: Story) -> str:
 
 
 def risk_reasons(change: ChangeRequest) -> list[str]:
-    """Why the risk is what it is."""
+    """Return the reasons for the change's risk level."""
     risk, plans = change.status.risk, change.status.plans
     if risk is None:
         return []
@@ -242,7 +247,7 @@ def risk_reasons(change: ChangeRequest) -> list[str]:
 def risk_statements(
     change: ChangeRequest, risk: str, pattern: StandardChange | None, stack: str | None
 ) -> Iterator[Statement]:
-    """Its risk and its impact. ``pattern`` is the StandardChange that it follows, if the reader has that."""
+    """Yield the change's risk and impact. ``pattern`` is the StandardChange that it follows, if that was read."""
     spec, computed, declared = change.spec, change.status.risk, change.spec.risk
     is_high = computed is not None and computed.effective is RiskLevel.HIGH
     yield replace(key(Part.RISK, "Risk", risk), topics=(HIGH_RISK,) if is_high else ())
@@ -269,7 +274,7 @@ def risk_statements(
 
 
 def way_back_statement(change: ChangeRequest, zone: tzinfo | None) -> Statement:
-    """Its rollback plan."""
+    """Describe the change's rollback plan."""
     plan = change.spec.rollback_plan
     if plan is None:
         return key(Part.WAY_BACK, "Rollback", NOT_STATED)
@@ -282,7 +287,7 @@ def way_back_statement(change: ChangeRequest, zone: tzinfo | None) -> Statement:
 
 
 def time_statements(change: ChangeRequest, zone: tzinfo | None) -> Iterator[Statement]:
-    """When it may start, and what else happens then."""
+    """Yield when the change may start, and the holds, conflicts, and freezes that affect that."""
     spec, status = change.spec, change.status
     schedule = schedule_of(change, zone)
     # Once it was used, people want to know when it ran.
@@ -302,7 +307,7 @@ def time_statements(change: ChangeRequest, zone: tzinfo | None) -> Iterator[Stat
 
 
 def schedule_of(change: ChangeRequest, zone: tzinfo | None) -> str:
-    """Its schedule and its train; empty if it has neither."""
+    """Describe the change's schedule and train; empty if it has neither."""
     schedule, train = change.spec.schedule, change.status.train
     parts = [period(schedule.start, schedule.end, zone)] if schedule else []
     if train is not None:
@@ -313,7 +318,6 @@ def schedule_of(change: ChangeRequest, zone: tzinfo | None) -> str:
 
 
 def period(start: datetime, end: datetime | None, zone: tzinfo | None) -> str:
-    """A period in a time zone."""
     if end is None:
         return f"{moment(start, zone)} until lifted"
     begins, ends = start.astimezone(zone), end.astimezone(zone)
@@ -321,7 +325,7 @@ def period(start: datetime, end: datetime | None, zone: tzinfo | None) -> str:
 
 
 def conflicts(change: ChangeRequest, zone: tzinfo | None) -> str:
-    """Other changes at the same time, and the next free slot."""
+    """Describe the other changes at the same time, and the next free slot."""
     texts = [
         f"{each.change} in {each.environment}, {period(each.start, each.end, zone)}"
         f"{', which goes first' if each.goes_first else ''}"
@@ -334,7 +338,7 @@ def conflicts(change: ChangeRequest, zone: tzinfo | None) -> str:
 
 
 def freezes_in_schedule(change: ChangeRequest, zone: tzinfo | None) -> Sequence[str]:
-    """Each freeze during its schedule."""
+    """Describe each freeze during the change's schedule."""
     return [
         f"{each.freeze} ({each.reason}) in {each.environment}, {period(each.start, each.end, zone)}"
         f"{'; NOTHING CAN START IN THIS SCHEDULE' if each.closes_schedule else ''}"

@@ -1,4 +1,8 @@
-"""What has happened to a change since somebody approved it: who has edited which fields, and why its plan changed."""
+"""Tells approvers why earlier approvals of a change no longer count.
+
+An approval is bound to one version of the change and to one plan. These statements name each edit since, with its
+author and fields, and each cause of a new plan, such as a failure that was reported for the release.
+"""
 
 from collections.abc import Iterable, Iterator
 from dataclasses import replace
@@ -65,7 +69,7 @@ def _describe_field(edited: EditedField) -> str:
 
 
 def describe_causes(revision: Revision) -> str:
-    """Why there was a new plan."""
+    """Say why the change got a new plan."""
     causes = revision.causes or ()
     settings = [each for each in causes if each != FAILURES]
     texts = [f"the settings of its environment changed: {', '.join(settings)}"] if settings else []

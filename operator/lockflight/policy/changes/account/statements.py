@@ -1,4 +1,8 @@
-"""The types of an account, and how its statements are selected and laid out."""
+"""Defines the account of a change: the labeled statements that describe it to people, such as "Risk: Low".
+
+Each statement has a ``Part``, which is its subject, and a ``Weight``, which says how prominent it is. A channel (a
+command, a page, a mail, or a ticket) selects statements by these two, and shortens them with the functions here.
+"""
 
 from collections.abc import Iterable, Sequence
 from dataclasses import dataclass, replace
@@ -61,13 +65,13 @@ class Statement:
 
     @property
     def whole(self) -> str:
-        """Its text with its address and all further lines, on one line, so that none can pass for another statement."""
+        """The text, URL, and further lines on one line, so that no part can pass for another statement."""
         first = f"{self.text} {self.url}" if self.url else self.text
         return " ".join("; ".join((first, *self.more)).split())
 
     @property
     def line(self) -> str:
-        """The same after its label. An event of the history needs none."""
+        """``whole`` after the label. An event of the history needs no label."""
         return self.whole if self.label == HISTORY else f"{self.label}: {self.whole}"
 
 
@@ -88,12 +92,12 @@ class Account:
         return [each for part in parts for each in self.statements if each.part is part]
 
     def key(self, *parts: Part) -> list[Statement]:
-        """Those of them that belong on the first screen of every change."""
+        """Return the statements of these parts that belong on the first screen of every change."""
         return [each for each in self.of(*parts) if each.weight is Weight.KEY]
 
     @property
     def unusual(self) -> list[Statement]:
-        """What sets it apart from an ordinary change."""
+        """The statements that set this change apart from an ordinary one."""
         return [each for each in self.statements if each.weight is Weight.UNUSUAL]
 
     @property
@@ -109,7 +113,7 @@ class Account:
 
     @property
     def topics(self) -> tuple[str, ...]:
-        """Why it has to be discussed instead of being approved together with others; empty for most changes."""
+        """The reasons to discuss the change instead of approving it together with others; empty for most."""
         history_last = sorted(self.statements, key=lambda each: each.label == HISTORY)
         return tuple(dict.fromkeys(topic for each in history_last for topic in each.topics))
 
@@ -165,5 +169,5 @@ def within(statements: Sequence[Statement], max_lines: int) -> tuple[list[Statem
 
 
 def moment(instant: datetime, zone: tzinfo | None) -> str:
-    """A time in a time zone. None is the local one."""
+    """Format a time in a time zone. None is the local one."""
     return f"{instant.astimezone(zone):%Y-%m-%d %H:%M %Z}"

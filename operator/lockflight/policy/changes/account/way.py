@@ -1,4 +1,8 @@
-"""How the releases of a change have fared: their setbacks, and their tests and sign-offs as a checklist."""
+"""Builds the statements that tell approvers how a change's release did on its way through the test environments.
+
+Setbacks are failures, rollbacks, and people's objections. The checklist has a line for the build and for each
+deployment (each a "stage"), such as "In uat: regression Passed; signed off by quinn (qa)".
+"""
 
 from collections.abc import Collection, Iterable, Iterator, Sequence
 from dataclasses import replace
@@ -43,7 +47,7 @@ _RESULTS: Final = {
 def setback_statements(
     change: ChangeRequest, story: Story, release: Release | None, zone: tzinfo | None, stack: str | None
 ) -> Iterator[Statement]:
-    """What has gone wrong, and what people have said against it."""
+    """Yield a warning for all that has gone wrong with the releases, and all that people have said against them."""
     status = change.status
     concerns = story.concerns if len(story.concerns) <= _MAX_IN_ORDER else story.foremost(len(story.concerns))
     for concern in concerns:
@@ -71,7 +75,7 @@ def standing_deferral(change: ChangeRequest, concern: Concern) -> Deferral | Non
 
 
 def _topics(change: ChangeRequest, concern: Concern, zone: tzinfo | None) -> list[str]:
-    """A deferral that still stands is named with its answers."""
+    """Return why an event has to be discussed. A deferral that still stands is named with its answers."""
     if (deferral := standing_deferral(change, concern)) is not None:
         return [str(deferral)]
     return [concern.describe(zone)] if concern.needs_discussion else []
@@ -123,7 +127,7 @@ def _describe_waivers(waivers: Iterable[CheckResult]) -> str:
 
 
 def _deciding(change: ChangeRequest, stages: Iterable[StageResult]) -> Collection[StageResult]:
-    """Of the deployments to one environment: the last, the last that passed, and the last before the change's use."""
+    """Select for each environment the last deployment, the last that passed, and the last before the change's use."""
     last: dict[tuple[object, ...], StageResult] = {}
     for stage in stages:
         roles = {"last": True, "passed": stage.result == PASSED, "before": not _is_afterward(change, stage)}

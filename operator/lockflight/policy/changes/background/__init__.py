@@ -1,1 +1,1 @@
-"""What approvers have to know about the releases of a change: their way, what people decided, and what went wrong."""
+"""The history that approvers see with a change: the tests of its releases, people's objections, and failures."""

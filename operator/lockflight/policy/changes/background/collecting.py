@@ -57,7 +57,7 @@ def releases_of(change: ChangeRequest) -> list[ReleaseName]:
 
 
 def subjects_of(change: ChangeRequest) -> list[tuple[str, ...]]:
-    """What a change asks for. Changes that have a subject in common are in each other's history."""
+    """Return keys for what a change asks for. Changes with a key in common appear in each other's history."""
     activity = change.spec.activity
     if activity is not None:
         return [(change.metadata.namespace, activity.kind.value, *activity.description.casefold().split())]
@@ -132,7 +132,7 @@ class BackgroundIndex:
         return for_status(stages_of(change, releases, promotions, now)) or None
 
     def _can_tell_end(self, event: HistoryEvent, changes: Iterable[ChangeRequest]) -> bool:
-        """Whether it is a hold in an object that still exists: deleting that ends none."""
+        """Whether the event is a hold in an object that still exists. Deleting the object does not end a hold."""
         if event.type not in _HOLDS:
             return False
         if event.change is not None:
@@ -156,14 +156,17 @@ class BackgroundIndex:
             yield from self._rollbacks(name, environment)
 
     def _rollbacks(self, name: ReleaseName, environment: str) -> Iterator[HistoryEvent]:
-        """How other promotions took the release back. Its own back-out is among its failures."""
+        """Yield how other promotions took the release back. Its own back-out is among its failures."""
         for outcome in self._outcomes.setbacks(*name, environment):
             if outcome.ended_by is not None and outcome.ended_by is not outcome.promotion:
                 yield rollback_event(name[0], outcome, outcome.ended_by)
 
 
 def _train(change: ChangeRequest) -> str | None:
-    """``status.train`` says when the change may start, so it is gone once the change was used or has ended."""
+    """Return the name of the change's train.
+
+    ``status.train`` is gone after a use or an end, so the history keeps it.
+    """
     status = change.status
     if status.train is not None:
         return status.train.name
@@ -172,12 +175,11 @@ def _train(change: ChangeRequest) -> str | None:
 
 
 def stamped(user: str | None) -> str | None:
-    """A name from an annotation can be longer than a status allows."""
+    """Cut a user name from an annotation to the length that a status allows."""
     return user[:_MAX_NAME] if user else None
 
 
 def hold_event(release: Release, hold: StatedReason) -> HistoryEvent:
-    """That the release is on hold."""
     meta = release.metadata
     by = stamped(meta.last_editor) if release.spec.hold else None
     return HistoryEvent(type=EventType.HELD, stack=meta.namespace, release=meta.name, by=by, comment=hold.reason)
@@ -214,7 +216,7 @@ def decision_events(change: ChangeRequest) -> list[HistoryEvent]:
 
 
 def _has_something_to_tell(change: ChangeRequest) -> bool:
-    """Most changes do not. Leaving them out keeps many changes for one release from being compared in pairs."""
+    """Whether the change has events for other histories. Most do not, and need not be compared in pairs."""
     return any((*decision_events(change), *bad_reviews(change), *_holds(change), *_lasting(change)))
 
 
@@ -229,7 +231,7 @@ def _decider(entry: Approval) -> str | None:
 
 
 def bad_reviews(change: ChangeRequest) -> Iterator[HistoryEvent]:
-    """Its reviews with any outcome but success."""
+    """Yield the change's reviews with any outcome but success."""
     seen_at = {each.index: each.at for each in change.status.observed_reviews}
     for index, review in enumerate(change.status.review):
         if review.outcome is not ReviewOutcome.SUCCESSFUL:
@@ -248,13 +250,13 @@ def _holds(change: ChangeRequest) -> Iterator[HistoryEvent]:
 
 
 def _lasting(change: ChangeRequest) -> list[HistoryEvent]:
-    """Its stored events without sign-offs, which only count while their promotion says so."""
+    """Return the change's stored events without sign-offs, which only count while their promotion says so."""
     history = change.status.history
     return [event for event in history.events if event.type is not EventType.SIGNED_OFF] if history else []
 
 
 def _remembered(change: ChangeRequest, others: Iterable[ChangeRequest]) -> Iterator[HistoryEvent]:
-    """What is stored in the change and in others about its releases. The objects in which it happened may be gone."""
+    """Yield the events that this change and others have stored about its releases. Their sources may be deleted."""
     releases = {*releases_of(change), (change.metadata.namespace, None)}
     for other in others:
         of_releases = (event for event in _lasting(other) if (event.stack, event.release) in releases)
@@ -272,13 +274,13 @@ def _remembered(change: ChangeRequest, others: Iterable[ChangeRequest]) -> Itera
 
 
 def promotion_events(promotion: Promotion, release: Release | None) -> Iterator[HistoryEvent]:
-    """Its failures, and its sign-offs."""
+    """Yield the failures and the sign-offs of a promotion."""
     yield from _failures(promotion)
     yield from _sign_offs(promotion, release)
 
 
 def rollback_event(stack: str, outcome: Outcome, ended_by: Promotion) -> HistoryEvent:
-    """That another promotion has taken a release back."""
+    """Return the event that another promotion, ``ended_by``, has taken a release back."""
     return HistoryEvent(
         type=EventType(outcome.state.value),
         stack=stack,
@@ -305,7 +307,7 @@ def _in_promotion(promotion: Promotion, event_type: EventType) -> HistoryEvent:
 
 
 def _failures(promotion: Promotion) -> Iterator[HistoryEvent]:
-    """The messages of Helm are left out: they may contain values, and the history goes into mails and tickets."""
+    """Yield the failures without Helm's messages: those may contain values, and this goes into mails and tickets."""
     status, execution = promotion.status, promotion.status.execution
     has_begun = execution is not None or status.phase is not Phase.ABORTED
     if status.phase is not None and status.phase in _FAILURES and has_begun:
@@ -375,7 +377,7 @@ def recorded_rejections(
 
 
 def recorded_resumption(release: Release, last: AuditRecordSpec) -> Iterator[HistoryEvent]:
-    """That a release was on hold, if the ``last`` record of it says that this has ended."""
+    """Yield that a release was once on hold, if ``last``, its latest record of holds, says that this has ended."""
     if last.action is AuditAction.RESUMED:
         meta = release.metadata
         yield HistoryEvent(type=EventType.RESUMED, stack=meta.namespace, release=meta.name, at=last.instant, by=last.by)
@@ -385,7 +387,7 @@ def recorded_resumption(release: Release, last: AuditRecordSpec) -> Iterator[His
 
 
 def _identity(event: HistoryEvent) -> tuple[str, ...]:
-    """The same for all accounts of one event, also after a restore, which changes the UIDs."""
+    """Return a key that is equal for all reports of one event, also after a restore, which changes the UIDs."""
     place = event.type, event.stack, event.release, event.environment, event.change, event.promotion
     if event.type in _FAILURES.values():
         # A promotion can be deleted and created again under its name.
@@ -398,18 +400,18 @@ def _identity(event: HistoryEvent) -> tuple[str, ...]:
 
 
 def _without_vague(events: Sequence[HistoryEvent]) -> list[HistoryEvent]:
-    """Without the rejections by nobody in particular in changes of which it is known who rejected them."""
+    """Drop each anonymous rejection of a change for which another event names who rejected it."""
     named = {event.change for event in events if event.type is EventType.REJECTED and event.by}
     return [event for event in events if event.type is not EventType.REJECTED or event.by or event.change not in named]
 
 
 def in_order(events: Iterable[HistoryEvent]) -> list[HistoryEvent]:
-    """Oldest first, then those without a time."""
+    """Sort events oldest first, and those without a time last."""
     return sorted(events, key=lambda event: (event.at or _UNDATED, _identity(event)))
 
 
 def _limited(events: Sequence[HistoryEvent]) -> ChangeHistory:
-    """Of too many, rejections are kept first and sign-offs last, and otherwise the latest."""
+    """Keep at most ``MAX_EVENTS``: rejections first, sign-offs last, and otherwise the latest."""
     ranks = {EventType.REJECTED: 3, EventType.PREDECESSOR_REJECTED: 2, EventType.SIGNED_OFF: 0}
     ranked = sorted(in_order(events), key=lambda event: ranks.get(event.type, 1))
     left_out = sum(event.type is not EventType.SIGNED_OFF for event in ranked[:-MAX_EVENTS])

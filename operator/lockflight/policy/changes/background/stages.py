@@ -1,7 +1,7 @@
-"""The way of a change's releases: who built them, and which tests and sign-offs they got in each environment.
+"""Computes the stages of a change's releases: the build, and each deployment with its tests and sign-offs.
 
-The operator stores it in ``status.history.stages``, because agendas, notifications, and tickets have only the change,
-and because promotions are deleted. Whoever can read the objects computes it again, and so sees the latest results.
+The operator stores them in ``status.history.stages``, because agendas, notifications, and tickets have only the change,
+and because promotions are deleted. Whoever can read the objects computes them again, and so sees the latest results.
 """
 
 from collections.abc import Iterable, Iterator, Sequence
@@ -58,7 +58,7 @@ def _of_release(
     stored: Sequence[StageResult],
     now: datetime | None,
 ) -> list[StageResult]:
-    """A name can be given to other content. A change that was used stays with the content that it has deployed."""
+    """Return one release's stages. If its name now has other content, a used change keeps what it has deployed."""
     uses = {use.promotion_uid for use in change.status.used_by}
     digest = release.status.digest if release else None
     deployed_digest = next((each.release_digest for each in stored if each.promotion_uid in uses), None)
@@ -95,7 +95,7 @@ def for_status(stages: Sequence[StageResult]) -> tuple[StageResult, ...]:
 
 
 def _with_fewer_checks(stage: StageResult, limit: int) -> StageResult:
-    """Passed tests are left out first."""
+    """Cut a stage to ``limit`` checks. Passed tests are left out first."""
     checks = sorted(stage.checks, key=lambda check: check.result == PASSED)
     more_checks = (stage.more_checks or 0) + len(checks[limit:])
     return stage.with_fields(checks=tuple(checks[:limit]), more_checks=more_checks or None)
@@ -116,7 +116,7 @@ def _check(name: str, result: str, by: str | None, at: datetime | None, *comment
 
 
 def _with_times(build: StageResult, stored: StageResult | None, now: datetime | None) -> StageResult:
-    """Attested evidence carries no time. What arrives while the change exists gets the time at which it was seen."""
+    """Date the evidence that arrives while the change exists by when it was first seen: it has no time of its own."""
     if stored is None or stored.more_checks:
         return build
     known = {(each.name, each.result, each.by): each.at for each in stored.checks}
@@ -144,7 +144,7 @@ def _build(change: ChangeRequest, release: Release, promotions: Sequence[Promoti
 
 
 def _evidence(change: ChangeRequest, release: Release, promotions: Sequence[Promotion]) -> Iterator[CheckResult]:
-    """Each account's last word on each type of evidence, and then what the gate has to say against it."""
+    """Yield each reporter's last result for each type of evidence, and then the objections of gate Evidence."""
     meta = release.metadata
     for claim in release.spec.evidence:
         yield _check(claim.type, claim.result, meta.creator, meta.creation_timestamp, claim.url)
@@ -175,7 +175,7 @@ def _evidence(change: ChangeRequest, release: Release, promotions: Sequence[Prom
 
 
 def _from_deployment_record(release: Release, deployment_record: DeploymentRecord) -> StageResult:
-    """What the release itself knows of a deployment. Its checks were in the promotion."""
+    """Build a stage from the release's own record of a deployment. Only the promotion had its checks."""
     return StageResult(
         stack=release.metadata.namespace,
         release=release.metadata.name,
@@ -224,7 +224,7 @@ def _result(promotion: Promotion, release: Release | None) -> Literal["Passed", 
 
 
 def _tests(promotion: Promotion) -> Iterator[CheckResult]:
-    """The messages of Helm and of pods are left out: they may contain values, and this goes into mails and tickets."""
+    """Yield the results without messages of Helm and pods: those may contain values, and this goes into mails."""
     status = promotion.status
     for step in (each for each in status.steps if each.state in ("Done", "Failed")):
         entries = (each for each in status.attestations if (each.step, each.role) == (step.name, step.role))
@@ -270,7 +270,7 @@ def standing_sign_offs(promotion: Promotion) -> set[int]:
 
 
 def _sign_offs(promotion: Promotion) -> Iterator[CheckResult]:
-    """Objections are events of the history."""
+    """Yield the sign-offs that were given or are missing. Rejections and deferrals are in the history instead."""
     status, standing = promotion.status, standing_sign_offs(promotion)
     for index, entry in enumerate(status.sign_offs):
         if entry.decision == "Approved":

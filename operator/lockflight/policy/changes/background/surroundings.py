@@ -1,4 +1,9 @@
-"""What has happened around the release of a change: to its train, its group, and the releases that it contains."""
+"""Finds the events for a change's history that did not happen to its own release, but still matter to approvers.
+
+These are holds of its train, releases that left the group with which it was to go live ("companions"), and setbacks of
+the earlier releases that it contains ("predecessors"). For a late fix, it also keeps the terms of the change for the
+release that it replaces on the train (the "candidate").
+"""
 
 from collections.abc import Iterable, Iterator, Mapping, Sequence
 from datetime import datetime
@@ -36,7 +41,7 @@ def train_holds(
 
 
 def former_companions(change: ChangeRequest) -> list[str]:
-    """The releases that its group had when its history was last written, and has no longer."""
+    """Return the releases that have left the change's group since its history was last written."""
     before = change.status.history.together if change.status.history else None
     return sorted({*(before or ())} - {change.spec.release, *(change.spec.together or ())})
 

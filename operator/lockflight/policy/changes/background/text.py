@@ -1,4 +1,8 @@
-"""The history of a change in words: the same on the pages, on the command line, in mails, and in the ticket."""
+"""Puts the history of a change into words, which are the same on pages, in commands, in mails, and in the ticket.
+
+Each event that approvers have to know of is a ``Concern``, such as "Sign-off rejected by quinn: totals are wrong (in
+uat)". The ``Story`` has all of them, and the sign-offs.
+"""
 
 from collections import defaultdict
 from collections.abc import Iterator
@@ -62,7 +66,7 @@ class Concern:
     """Whether it is a decision of those who ratify this change, after it had begun as an emergency."""
 
     def title(self, zone: tzinfo | None = UTC, now: datetime | None = None) -> str:
-        """Such as "Rejected by alice". A rollback has the words of all other pages, and so its time."""
+        """Return a title such as "Rejected by alice". That of a rollback has the same words and time as elsewhere."""
         event = self.event
         if event.predecessor:
             return (
@@ -86,9 +90,9 @@ class Concern:
 
     @property
     def needs_discussion(self) -> bool:
-        """The hold of a whole train says nothing about one release on it.
+        """Whether the event is a reason to discuss the change. The hold of a whole train is not.
 
-        Nor does a tester's "no" to an earlier release: the next one is the usual answer, and needs its own sign-off.
+        Nor is a tester's "no" to an earlier release: the next one is the usual answer, and needs its own sign-off.
         """
         is_answered = self.event.predecessor and self.event.type is EventType.SIGN_OFF_REJECTED
         return self.event.type is not EventType.TRAIN_HELD and not is_answered
@@ -104,7 +108,7 @@ class Concern:
         )
 
     def describe(self, zone: tzinfo | None = UTC, max_comment: int | None = None) -> str:
-        """All of it on one line, so that nobody's comment can pass for another event."""
+        """Return the event on one line, so that nobody's comment can pass for another event."""
         event, comment = self.event, " ".join((self.event.comment or "").split())
         if max_comment is not None and len(comment) > max_comment:
             comment = f"{comment[:max_comment]}…"
@@ -126,14 +130,14 @@ class Story:
     sign_offs: tuple[str, ...]
     """One sentence for each environment."""
     gaps: tuple[str, ...]
-    """Why there may be more."""
+    """Sentences that say why the history may be incomplete."""
 
     def warnings(self, zone: tzinfo | None = UTC) -> tuple[str, ...]:
         """All that whoever decides has to know; empty for most changes."""
         return (*(concern.describe(zone) for concern in self.concerns), *self.gaps)
 
     def foremost(self, limit: int) -> list[Concern]:
-        """Where space is limited: rejections first, then the conditions of this change, then the latest."""
+        """Return the ``limit`` gravest concerns: rejections first, then this change's conditions, then the latest."""
 
         def rank(concern: Concern) -> tuple[bool, ...]:
             event_type = concern.event.type
