@@ -1,7 +1,8 @@
-"""Assigns each release to a train: the first one whose cut-off it makes, or a later one on request.
+"""Assigns each release to a release train: the first one whose cut-off it makes, or a later one on request.
 
-The status of a release says which train that is. The times come from the calendar, and only ``with_current_times``
-derives them. The status repeats them for those who read it.
+The result is a ``Boarded`` entry ("row") in the release's status. A release keeps that train until it has left, even if
+people move it or change the calendar's cadence, and then takes the next. The times come from the calendar, and only
+``with_current_times`` derives them. The status repeats them for those who read it.
 """
 
 from collections.abc import Iterator
@@ -129,9 +130,10 @@ def _first_train_for(calendar_trains: Trains, created: datetime) -> Train:
 def board_late(
     calendar: ReleaseCalendar, replacement: Replacement, now: datetime, release: Release | None
 ) -> Boarded | None:
-    """The place of the candidate that is replaced; None if the calendar has no such train. Raises InvalidTime.
+    """Return the entry with which a late fix takes another release's train; None without that train.
 
-    If ``release`` has taken that place, it keeps it when a new cadence gives the name to another train.
+    If ``release`` has taken that place, it keeps it when a new cadence gives the name to another train. Raises
+    InvalidTime.
     """
     if calendar.spec.sprint is None:
         return None

@@ -1,4 +1,9 @@
-"""Decides which promotions a freeze does not stop: exempt ones, and those whose change has an approved override."""
+"""Decides which freezes apply to a promotion, and whether it may pass one: as exempt, or with an approved override.
+
+A freeze can exempt hotfixes, or types of changes. Any other change can ask to override it, which needs the approvals
+that the freeze names. Critical dates in the calendar, such as the year's end, count as freezes. A freeze that names
+something unknown applies more widely, through "stand-ins" (see ``unplaced.py``). ``s`` is the gates' input.
+"""
 
 from collections.abc import Sequence
 from dataclasses import dataclass, replace
@@ -77,7 +82,7 @@ def freezes_for_promotion(s: PartialInput, target: Target, now: datetime) -> Fre
 def unplaced_freezes(s: PartialInput) -> list[UnplacedStop]:
     """Return the FreezeWindows with a wrong name, except those that a forecast has assumed to be lifted.
 
-    What is being deployed has left with its train, so it is too late for a hold of a train, whichever it means.
+    Holds of trains are left out once the promotion has started, because its release has then left with its train.
     """
     is_waiting = s.request.status.phase in (None, Phase.WAITING, Phase.ON_HOLD)
     freezes = (

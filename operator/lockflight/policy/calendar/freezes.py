@@ -1,4 +1,8 @@
-"""Which freezes hold a target now, which come next, and which trains and scheduled changes lie inside them."""
+"""Works out which freezes apply to a target now, which come next, and which trains and scheduled changes they cover.
+
+A freeze (a FreezeWindow) stops deployments for a period, once or recurring, unless somebody "lifts" it. A target is one
+application in one environment. While an edit of a freeze waits for approval, both versions are in force.
+"""
 
 from collections import OrderedDict
 from collections.abc import Callable, Iterable, Iterator, Sequence

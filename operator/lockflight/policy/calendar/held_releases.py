@@ -1,4 +1,4 @@
-"""What a freeze holds back: changes that are planned during it, and promotions that wait."""
+"""Lists the releases that a freeze holds back: those of changes scheduled during it, and of promotions that wait."""
 
 from collections.abc import Iterable, Iterator, Mapping, Sequence
 from itertools import product

@@ -1,4 +1,7 @@
-"""Meetings of the change advisory board, and the deadline for changes on their agenda."""
+"""Computes the meetings of the change advisory board (CAB), and by when a change has to be raised.
+
+Two deadlines apply: that for a meeting's agenda, and the "lead time", for which a change must exist before it starts.
+"""
 
 from collections.abc import Sequence
 from dataclasses import dataclass
@@ -25,8 +28,6 @@ _STEP: Final = timedelta(hours=1)
 
 @dataclass(frozen=True, slots=True)
 class Meeting:
-    """One meeting."""
-
     name: str
     at: datetime
     submit_by: datetime
@@ -69,7 +70,7 @@ def end_of_lead_time(calendar: ReleaseCalendar, change: ChangeRequest) -> dateti
 
 
 def after_lead_time(calendar: ReleaseCalendar, kind: ChangeType, raised: datetime) -> datetime | None:
-    """The same for a change that is only supposed to be ``raised``."""
+    """Return the earliest start of a change of that type if it is ``raised`` then; None without a lead time."""
     cab = calendar.spec.cab
     if cab is None or (lead_time := cab.min_lead_time.get(kind)) is None:
         return None
@@ -86,7 +87,7 @@ def latest_to_raise(calendar: ReleaseCalendar, kind: ChangeType, start: datetime
 
 @lru_cache(maxsize=256)
 def _latest_before(calendar_trains: Trains, lead_time: str, start: datetime) -> datetime:
-    """All releases of a train ask this at each of their steps.
+    """Search backward for the deadline. It is cached, because all releases of a train ask at each of their steps.
 
     On a day off, the lead time counts from the same time of the next business day. So Monday morning can be in time
     although Sunday evening is not, and the deadline is then the end of Friday.

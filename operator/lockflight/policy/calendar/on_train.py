@@ -1,7 +1,9 @@
-"""Who is on a train: the train of a release, and whether people have held that train or dropped the service from it.
+"""Says which release train a release is on, and whether people have held that train or dropped the application from it.
 
-Gates, forecasts, commands, and pages all ask ``place_of``. A hold is a FreezeWindow with ``spec.train``. A hold on each
-release would miss what joins later, and a list in the calendar would need the CAB's approval.
+Gates, forecasts, commands, and pages all ask ``place_of``. Holds and drops ("stops") are FreezeWindows with
+``spec.train``: a hold on each release would miss what joins later, and a list in the calendar would need the CAB's
+approval. Trains can be moved or renamed, so compare them with ``is_same_train``. A "service" is an application under
+all of its names.
 """
 
 from collections.abc import Collection, Iterable, Iterator
@@ -31,7 +33,7 @@ class Place:
 
     @cached_property
     def assignment(self) -> TrainAssignment:
-        """Its train, with notes for its owner."""
+        """The release's train, with notes for its owner."""
         return assign_train(self.release, self.calendar, self.now)
 
     @property
@@ -46,7 +48,10 @@ class Place:
 
     @cached_property
     def recorded(self) -> Boarded | None:
-        """The train in its status. That stays behind if no promotion waits, so it tells which train it went with."""
+        """The train in the release's status.
+
+        It is only updated while a promotion waits, so it is the one that it took.
+        """
         return next((row for row in self.release.status.trains if row.calendar == calendar_key(self.calendar)), None)
 
     @cached_property
@@ -56,7 +61,7 @@ class Place:
         return tuple(each for each in holds if self.is_on(each) or self._has_missed(self.train, each))
 
     def drop_from(self, train: AnyTrain) -> FreezeWindow | None:
-        """What keeps its service off that train."""
+        """Return the FreezeWindow that drops the release's application from that train, if there is one."""
         return next((each for each in self.stops if is_drop(each) and is_same_train(self.calendar, each, train)), None)
 
     def is_on(self, train: AnyTrain) -> bool:

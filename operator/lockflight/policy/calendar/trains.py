@@ -1,7 +1,8 @@
-"""Sprints and release trains of a ReleaseCalendar.
+"""Computes the sprints and release trains of a ReleaseCalendar, with their names and times.
 
-A sprint lasts whole days and ends at midnight after its last day. The offsets of a train, such as ``-3bd 17:00``, count
-from the day after its last sprint.
+A train collects some sprints, and has three times: the cut-off, before which a release has to exist; the "candidate"
+time, from which it may enter UAT; and the start of production. They are offsets, such as ``-3bd 17:00`` (three business
+days before), from the day after its last sprint. A sprint lasts whole days, and ends at midnight after its last day.
 """
 
 import re
@@ -93,7 +94,6 @@ class Trains:
 
     @property
     def sprint_days(self) -> int:
-        """Days in a sprint."""
         text = self._sprints.length or api.DEFAULT_LENGTH
         return int(text[:-1]) * (7 if text[-1] == "w" else 1)
 

@@ -1,8 +1,8 @@
-"""Stops that cannot be placed: a freeze or a hold names something that its scope does not have, and never had.
+"""Handles a freeze or a hold (a "stop") that names an environment, an application, or a train which never existed.
 
-Somebody meant to stop something, and nobody knows what. So the selector with the mistake matches all planned work in
-UAT and Production. The stop itself always applies as it is written, too. Therefore, a correction only takes back what
-the mistake has added, and needs no approval.
+Such a stop is "unplaced", as with a freeze for "prodution". Somebody meant to stop something, and nobody knows what. So
+a widened copy (a "stand-in") applies to all planned work in UAT and Production, with the wrong selector left out. The
+stop also applies as it is written. A correction thus only takes back what the mistake has added, and needs no approval.
 """
 
 from collections import defaultdict
@@ -229,7 +229,7 @@ def selected_names(stop: Stop) -> set[tuple[NameKind, str]]:
 
 
 def names_to_remember(stop: Stop, found: Collection[KnownName]) -> tuple[KnownName, ...] | None:
-    """``status.knownNames``. With them, a removal raises no alarm, and commands need not read other stacks."""
+    """Return ``status.knownNames``. With them, a removal raises no alarm, and commands need not read other stacks."""
     selected, train = selected_names(stop), _train_of(stop.spec) if isinstance(stop, FreezeWindow) else None
     known = (each for each in {*found, *(stop.status.known_names or ())} if (each.kind, each.name) in selected)
     kept = (each for each in known if each.kind is not NameKind.TRAIN or each == train)

@@ -1,4 +1,8 @@
-"""When freeze windows, change windows, and the freezes around critical dates take place."""
+"""Computes when freezes and change windows take place, and the freezes around a calendar's critical dates.
+
+A freeze forbids deployments, and a change window is a time in which changes of some type may start. A critical date,
+such as the year's end, is turned into a FreezeWindow that only exists in memory.
+"""
 
 import calendar as months
 from collections import OrderedDict

@@ -1,1 +1,1 @@
-"""Releases: their versions, evidence, and services, which belong together, and which are past."""
+"""Decisions about releases: their versions, evidence, routes to production, and groups, and which are past."""

@@ -1,8 +1,8 @@
-"""Which releases are history, so that the operator can put all other work first.
+"""Decides which releases are "at rest": nothing is going on with them, so the operator can put all other work first.
 
-The answer only decides when a release is reconciled, never whether: gates do not depend on it. None can be left out,
-because a release has no final phase. Whatever only a resync notices, and cannot wait for an hour, has to be a condition
-here.
+An example is an old build that runs nowhere, and that no promotion or change waits for. The answer only decides when a
+release is reconciled, never whether, because a release has no final phase. No gate depends on it. If only the periodic
+resync would notice something, and that cannot wait for an hour, it has to be checked here.
 """
 
 from collections.abc import Iterable, Mapping, Sequence
@@ -49,7 +49,7 @@ def is_at_rest(
 def seems_at_rest(
     release: Release, promotions: Iterable[Promotion], changes: Sequence[ChangeRequest], now: datetime
 ) -> bool:
-    """The part of ``is_at_rest`` that takes no more than the release, and its own promotions and changes."""
+    """Check the part of ``is_at_rest`` that needs only the release, and its own promotions and changes."""
     have_ended = all(each.status.has_ended for each in changes)
     return is_settled(release) and have_ended and not is_moving(release, promotions, now)
 
@@ -63,14 +63,14 @@ def is_moving(release: Release, promotions: Iterable[Promotion], now: datetime) 
 
 
 def waits_for_train(release: Release, environments: Mapping[str, EffectiveEnvironment], now: datetime) -> bool:
-    """Whether it was in UAT, and its train can still take it to production."""
+    """Whether the release was in UAT, and its train can still take it to production."""
     tiers = {environments[each.name].spec.tier for each in release.status.environments if each.name in environments}
     has_train = any(now < each.production_until and not each.missed for each in release.status.trains)
     return has_train and Tier.UAT in tiers and Tier.PRODUCTION not in tiers
 
 
 def is_settled(release: Release) -> bool:
-    """Whether its status describes its spec, and shows nothing that is under way, owed, or follows what runs."""
+    """Whether the release's status is current, and shows no use, no scan, no open back-merge, and no lost fix."""
     status, owed = release.status, release.status.back_merge
     is_current = status.digest is not None and status.observed_generation == release.metadata.generation
     is_under_way = status.in_use or status.bulk_changes or status.scan_reports

@@ -1,4 +1,9 @@
-"""How a release relates to what production runs: whether it is based on that, is that, or is older."""
+"""Compares a release with what production runs: whether it is based on that, is that, or is older.
+
+A hotfix or a Config release (new values for an existing build) names its base in ``spec.basedOn``. It gets its faster
+route only if production runs that base, or if the base is an irreversible release that has failed there (a "failed
+migration"). ``s`` is the gates' input.
+"""
 
 from collections.abc import Collection, Iterable, Iterator, Mapping
 from datetime import datetime
@@ -87,7 +92,7 @@ def fixes_failed_migration(s: PartialInput) -> bool:
 
 
 def _what_runs_instead(s: PartialInput, base: Release, hotfix: Release) -> str | None:
-    """What Helm's storage shows in place of the base or the hotfix; None if it shows those."""
+    """Return the versions that Helm's storage shows in place of the base or the hotfix; None if it shows those."""
     if runs_in_any_cluster(s, (base, hotfix)):
         return None
     releases, expected = (
@@ -135,13 +140,13 @@ def is_behind_production(s: PartialInput, release: Release) -> bool:
 
 
 def all_deployment_records(release: Release) -> Iterator[DeploymentRecord]:
-    """Its own, and then those of a deleted release with its version and content, which only permit rollbacks."""
+    """Yield the release's records, then those of a deleted one with its content, which only permit rollbacks."""
     yield from release.status.environments
     yield from (each.as_deployment_record() for each in release.status.earlier_passages or ())
 
 
 def is_live(release: Release, production: Collection[str]) -> bool:
-    """Whether it was verified in each of these environments, and still runs there."""
+    """Whether the release was verified in each of these environments, and still runs there."""
     running = {each.name for each in release.status.environments if each.verified_at and each.running_since}
     return bool(production) and running.issuperset(production)
 
@@ -219,6 +224,6 @@ def with_base_failures(
 
 
 def _environments_in(change: ChangeRequest, stack: str) -> list[str]:
-    """Those of a bulk change may have the stack before them."""
+    """Return the change's environments in that stack. A bulk change may write them as ``stack/environment``."""
     parts = (each.rpartition("/") for each in change.spec.environments)
     return [name for where, _, name in parts if where in ("", stack)]

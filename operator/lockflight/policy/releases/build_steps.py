@@ -1,4 +1,8 @@
-"""The steps with which a release gets what the gates ask of the build itself: tests upstream, its base, evidence."""
+"""Builds the next steps for gates that find something missing in the release itself: a test, its base, or evidence.
+
+A step tells a person what to do, with the command, such as "promote checkout-2.4.0 to uat". A "blocker" is another
+object, such as a change, whose own steps have to be taken first.
+"""
 
 from collections.abc import Sequence
 from dataclasses import replace
@@ -21,10 +25,10 @@ from lockflight.policy.common.verdicts import Verdict
 
 
 def with_steps_of(verdict: Verdict, parts: Sequence[Verdict]) -> Verdict:
-    """The verdict that joins these closed ``parts``, with their steps and blockers.
+    """Return ``verdict``, which sums up these closed ``parts``, with the steps and blockers of the parts.
 
-    After a denial, the steps of the other parts would be in vain. A part that follows from another gate only counts if
-    all do. Of several parts, each step has the message of its own part as its reason.
+    After a denial, the steps of the other parts would be in vain. A part that is only closed because of another gate
+    counts only if all are. Of several parts, each step has the message of its own part as its reason.
     """
     if verdict.outcome is Outcome.DENIED:
         parts = [each for each in parts if each.outcome is Outcome.DENIED]
@@ -45,18 +49,18 @@ def with_steps_of(verdict: Verdict, parts: Sequence[Verdict]) -> Verdict:
 
 
 def environment_named(request: Request, name: str) -> StepObject:
-    """An environment of the stack, as a blocker."""
+    """Return a reference to an environment of the stack, to name it as a blocker."""
     return StepObject.model_construct(kind="Environment", namespace=request.stack, name=name)
 
 
 def pass_first(request: Request, upstream: str) -> NextStep:
-    """The release has yet to pass ``upstream``, and how it gets there depends on its route."""
+    """Return the step of taking the release through ``upstream``. Its command shows the way on the release's route."""
     command = plan_command(request.stack, request.release, request.environment)
     return team_repairs(request, f"take {request.release} through {upstream}", command)
 
 
 def promote_to(release: Release, environment: str, *, again: bool = True) -> NextStep:
-    """Deploying the release to another environment than the one whose gate is closed."""
+    """Return the step that deploys the release to another environment than the one whose gate is closed."""
     stack, name = release.metadata.namespace, release.metadata.name
     spec = {"releaseRef": {"name": name}, "environmentRef": {"name": environment}}
     return step(
@@ -70,14 +74,14 @@ def promote_to(release: Release, environment: str, *, again: bool = True) -> Nex
 
 
 def after_ill_health(release: Release, environment: str) -> NextStep:
-    """It was unhealthy there. Only people can tell whether the release or the environment was at fault."""
+    """Return the step for a release that was unhealthy there. Only people can tell whether it was at fault."""
     again = promote_to(release, environment)
     what = f"release a fixed version or, only if the release was not at fault, {again.what}"
     return again.with_fields(action=StepAction.REPAIR, what=what, instead_of=release.metadata.name)
 
 
 def fixed_version(release: Release, remark: str) -> NextStep:
-    """Building a version in place of one that people could still take further. ``remark`` follows a comma."""
+    """Return the step of building a new version instead of going on with this one. ``remark`` follows a comma."""
     meta, application = release.metadata, release.spec.application
     what, command = (
         f"release a fixed version of {application}, {remark}",
@@ -87,13 +91,13 @@ def fixed_version(release: Release, remark: str) -> NextStep:
 
 
 def restore_base(request: Request, base: str) -> NextStep:
-    """The release in spec.basedOn does not exist."""
+    """Return the step that brings back the release in ``spec.basedOn``, which does not exist."""
     what = f"restore {base} from the archive, or create it again; otherwise, release a new version"
     return team_repairs(request, what, f"lockflight -n {request.stack} release restore {base}")
 
 
 def attest(release: Release, kind: str, *, is_signed: bool = False) -> NextStep:
-    """Adding one type of evidence, which takes the permission to attest that type."""
+    """Return the step that reports one type of evidence, which takes the permission to attest that type."""
     meta, options = release.metadata, "--attestation FILE" if is_signed else _result_options(kind)
     return step(
         StepAction.REPORT,
@@ -106,7 +110,7 @@ def attest(release: Release, kind: str, *, is_signed: bool = False) -> NextStep:
 
 
 def replace_failure(release: Release, kind: str, account: str, *, is_signed: bool) -> NextStep:
-    """Only the ``account`` that has reported a failure can replace it."""
+    """Return the step that replaces a failed result. Only the ``account`` that has reported it can do that."""
     meta, result = release.metadata, "--attestation FILE" if is_signed else "--result RESULT"
     reviewer = " --reviewer NAME" if kind == PULL_REQUEST else ""
     return step(
@@ -122,7 +126,7 @@ def replace_failure(release: Release, kind: str, account: str, *, is_signed: boo
 
 
 def _how_to_attest(release: Release, kind: str, **more: str) -> str | None:
-    """None until the release has the digest to which evidence is bound."""
+    """Return the kubectl command that adds evidence; None until the release has the digest to which that is bound."""
     if release.status.digest is None:
         return None
     reviewers = {"reviewers": ["NAME"]} if kind == PULL_REQUEST else {}
@@ -139,12 +143,12 @@ def _result_options(kind: str) -> str:
 
 
 def edit_rules(request: Request, what: str, environment: str | None = None) -> NextStep:
-    """The platform team edits an Environment: by default, the one that is asked for."""
+    """Return the step in which the platform team edits an Environment: by default, the one that is asked for."""
     return platform_repairs(request, what, edit_environment_command(request.stack, environment or request.environment))
 
 
 def unhold_step(release: Release) -> NextStep:
-    """Ending the hold of a release."""
+    """Return the step that ends the hold of a release."""
     meta, kubectl = release.metadata, patch_spec(release, {"hold": None})
     if release.spec.hold is None:
         # Only an edit ends the hold of a deleted release, so the release makes it its own first.

@@ -1,6 +1,8 @@
-"""Which releases are the same build. A Config release is, and one with the same digest but a moved tag is not.
+"""Decides whether two releases are the same build, so that a rejection or a failure of one counts for the other.
 
-Images in the digest would void stored approvals, and are only known once a chart has been rendered.
+A release's digest does not cover the images behind its tags: they are only known once a chart has been rendered, and
+adding them would void stored approvals. So two versions with one digest are different builds if a tag has moved in
+between. A Config release, which only changes values, has the code of its base.
 """
 
 from collections.abc import Iterable, Mapping
@@ -52,7 +54,7 @@ def _hash(text: str) -> str:
 
 
 def bases_of(release: Release, releases: Mapping[str, Release]) -> list[Release]:
-    """Its ``basedOn``, and theirs, as far as they exist."""
+    """Return the release's base (``spec.basedOn``), the base of that, and so on, as far as they exist."""
     chain = {release.metadata.name: release}
     while (base := release.spec.based_on) and base.name in releases and base.name not in chain:
         chain[base.name] = release = releases[base.name]

@@ -1,4 +1,9 @@
-"""Evaluates evidence on a release: which entries count, which are signed, and whether each required type passed."""
+"""Evaluates a release's evidence: which entries count, which are signed, and whether each required type has passed.
+
+Evidence is a reported result, such as "unit-tests Passed". The release's creator can claim it in the spec, and others
+add entries to the status. An entry counts if its author has the right to attest that type. A "waiver" is an entry
+NotApplicable, with which an authorized person excuses the release from that type.
+"""
 
 import json
 from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
@@ -177,7 +182,7 @@ class _Entry:
 
     @property
     def claim(self) -> bool:
-        """Whether it comes from the release's spec, and so from the release's creator."""
+        """Whether the entry comes from the release's spec, and so from the release's creator."""
         return isinstance(self.entry, Evidence)
 
     @property
@@ -195,7 +200,7 @@ def required_evidence(spec: EnvironmentSpec) -> tuple[str, ...]:
 
 
 def comes_from_git_server(spec: EnvironmentSpec, kind: str) -> bool:
-    """Whether no claim is needed for this type, and none is enough. A failure still counts."""
+    """Whether the Git server proves this type, so that no report is needed, or enough. A failure still counts."""
     entry = spec.entry
     return kind == PULL_REQUEST and entry is not None and entry.reviews is not None and kind not in (entry.signed or ())
 
@@ -206,7 +211,7 @@ def counted_waivers(release: Release, spec: EnvironmentSpec, kind: str, rights: 
 
 
 def ignored_waivers(release: Release, spec: EnvironmentSpec, kind: str, rights: Rights) -> tuple[str, ...]:
-    """The others, with the reasons."""
+    """Return who has waived that type without effect, and why."""
     return tuple(f"{waiver.by} {objection}" for waiver, objection in _waivers(release, spec, kind, rights) if objection)
 
 

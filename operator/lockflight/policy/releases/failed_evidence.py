@@ -1,8 +1,8 @@
-"""Failed results: which of them stand, and which were replaced, with what reason.
+"""Finds the failed results of tests that still stand against a release, and those that were replaced with a reason.
 
 A failure stands until the account that reported it adds another result with a reason. The API server refuses a
 replacement without one; here, such an entry has no effect. A withdrawal needs a reason, too: otherwise it would be a
-way around the rule.
+way around the rule. Approvers are shown the replaced failures.
 """
 
 from collections.abc import Iterable, Sequence

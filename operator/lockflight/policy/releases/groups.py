@@ -1,4 +1,8 @@
-"""Which releases belong together, and how far each of them is in an environment. See ADR 0300."""
+"""Finds the releases that have to go live together, and how far each of them is in an environment. See ADR 0300.
+
+A change names other releases in ``spec.together``, such as a frontend and its API. None of this "group" starts until
+all may. Seen from one release, the others are its "companions". Gate Together decides with what is found here.
+"""
 
 from collections.abc import Callable, Collection, Iterable, Mapping, Sequence
 from dataclasses import dataclass, field
@@ -55,7 +59,7 @@ class Companions:
 
 
 def can_wait_for_others(change: ChangeRequest) -> bool:
-    """Whether it is an ordinary normal change. Emergencies, hotfixes, patterns, and removals wait for nobody."""
+    """Whether a change can be in a group. Emergencies, hotfixes, standard changes, and removals cannot."""
     spec = change.spec
     return spec.type is ChangeType.NORMAL and bool(spec.release) and spec.hotfix is None and not spec.removes
 
@@ -97,8 +101,7 @@ def find_companion(
     """Return how far another application of the group has got in the environment, and with which release.
 
     A release that ``stands_in`` for the ``named`` one, such as a late fix, counts as it. ``promotions`` and ``targets``
-    are those of the application in the environment. ``stands_in`` is ``stands_in_for`` of policy.changes.fixes.undoing,
-    which this module cannot import.
+    are those of the application in the environment. Pass ``stands_in_for`` of ``fixes/undoing.py`` as ``stands_in``.
     """
 
     def counts(name: str) -> bool:
@@ -159,7 +162,7 @@ def _has_passed(promotion: Promotion) -> bool:
 
 
 def closed_gates(gates: Iterable[GateStatus]) -> list[GateStatus]:
-    """The gates that keep a release from starting once its turn has come. The order answers for gate Requires."""
+    """Return the gates that keep a release from starting in its turn. The group's order takes care of Requires."""
     closed = (each for each in gates if each.outcome not in (Outcome.PASSED, Outcome.NOT_APPLICABLE))
     return [each for each in closed if each.name != reasons.REQUIRES or each.reason == reasons.CANNOT_EVALUATE]
 
@@ -172,5 +175,5 @@ def opening_time(gate: GateStatus) -> datetime | None:
 
 
 def has_opened(gate: GateStatus, now: datetime) -> bool:
-    """Whether the time at which it may open has come since the status was written. No step counts for that."""
+    """Whether the time at which a waiting gate may open has come since its status was written."""
     return gate.outcome is Outcome.WAITING and gate.retry_at is not None and gate.retry_at <= now

@@ -1,4 +1,7 @@
-"""What the audit trail keeps against a release, so that neither creating it again nor a restore removes it.
+"""Writes and reads what the audit trail keeps against a release: rejections, failed evidence, and holds.
+
+Rejections and failures are filed under the release's digest, and holds under its name, so neither deleting the Release
+and creating it again nor a restore removes them. The trail also proves where a deleted release had been verified.
 
 Refusing to delete the Release instead would block GitOps tools, and would not help after a restore. A hold returns in
 the status, because the operator may not change a spec. What is reported and deleted while no operator runs is lost.
@@ -127,7 +130,7 @@ def with_earlier_failures(release: Release, failures: Iterable[EvidenceFailure])
 def earlier_deployment_record(
     promotion: RecordedPromotion, environment: Environment, start: AuditRecordSpec | None
 ) -> EarlierDeploymentRecord:
-    """The proof of a verified promotion. ``start`` is the record with its plan, if that is still in the cluster."""
+    """Return the proof that a promotion was verified. ``start`` is the audit record with its plan, if at hand."""
     images = sorted(_images(start)) if start is not None else []
     return EarlierDeploymentRecord(
         name=promotion.environment,
@@ -151,7 +154,7 @@ def deployment_records_of_pruned(pruned: Release) -> tuple[EarlierDeploymentReco
 
 
 def _images(start: AuditRecordSpec) -> set[str]:
-    """Images that cannot be read count as unknown, like those of an archived record."""
+    """Return the images in the record of a start; none if it cannot be read, as if it were archived."""
     try:
         return set(Applied.of(start).images)
     except UnreadableRecordError:

@@ -1,4 +1,9 @@
-"""Which builds are past, so that an overview says the same without them."""
+"""Decides which builds are "past": so old that the board and other overviews say the same without reading them.
+
+A build is a release with its promotions and changes. It is present while it runs, waits, or is the last to which
+something has happened. Of the past ones, a "notable" one is still read for the view of the next train. The operator
+marks past builds with the labels in ``past_labels.py``, so that commands need not list thousands of objects.
+"""
 
 from collections import defaultdict
 from collections.abc import Callable, Collection, Iterable, Iterator, Mapping, Sequence
@@ -57,7 +62,7 @@ def with_origins(names: Iterable[str], releases: Mapping[str, Release]) -> set[s
 
 
 def last_deployments(promotions: Iterable[Promotion]) -> Iterator[Promotion]:
-    """Of one target: the last success and what was started since. With several clusters, all that are measured."""
+    """Yield a target's last success and all that started since. With several clusters, all that are measured."""
     successes, started = 0, (each for each in promotions if each.status.execution is not None)
     for promotion in sorted(started, key=start_order, reverse=True):
         if successes < (MAX_MEASURED if promotion.status.waves else 1):
@@ -67,7 +72,7 @@ def last_deployments(promotions: Iterable[Promotion]) -> Iterator[Promotion]:
 
 @dataclass(frozen=True, kw_only=True)
 class StackPast:
-    """What decides about the builds of a stack. Changes, calendars, and freezes include those for all stacks."""
+    """The objects that decide which builds of a stack are past. They include those that apply to all stacks."""
 
     name: str
     environments: Sequence[Environment]
@@ -77,7 +82,7 @@ class StackPast:
     now: datetime
 
     def past_builds(self, releases: Mapping[str, Release], promotions: Sequence[Promotion]) -> dict[str, Past]:
-        """Those of one application, by the name of the release, which may have been deleted."""
+        """Return one application's past builds, by the name of the release, which may have been deleted."""
         into = defaultdict[str, list[Promotion]](list)
         for promotion in promotions:
             into[promotion.spec.environment_ref.name].append(promotion)
@@ -87,7 +92,7 @@ class StackPast:
         return {name: Past.NOTABLE if name in notable else Past.ORDINARY for name in names}
 
     def _present(self, releases: Mapping[str, Release], into: Mapping[str, Sequence[Promotion]]) -> Iterator[str]:
-        """What runs or waits, and what the board needs to tell what happened last."""
+        """Yield the releases that run or wait, and those that the board needs to tell what happened last."""
         yield from self._in_use
         yield from (name for name, each in releases.items() if not is_quiet(each, self.now))
         yield from map(_name, _all_highest(releases.values(), _created))
@@ -101,7 +106,7 @@ class StackPast:
             yield from _last_events(environment, promotions, releases)
 
     def _notable(self, releases: Mapping[str, Release], into: Mapping[str, Sequence[Promotion]]) -> Iterator[str]:
-        """Who may be on the next train, and what gates look at for any release."""
+        """Yield the releases that may be on the next train, and those that gates look at for any other release."""
         yield from self._named_by_changes
         for environment, promotions in into.items():
             is_late = environment not in self._early_environments
@@ -195,7 +200,7 @@ def _is_special(release: Release) -> bool:
 
 
 def _all_highest[T](items: Iterable[T], key: Callable[[T], Any]) -> list[T]:
-    """With all ties, so that it does not matter how a reader breaks them."""
+    """Return all items with the highest key, so that it does not matter how a reader breaks ties."""
     keyed = [(key(each), each) for each in items]
     highest = max((value for value, _ in keyed), default=None)
     return [each for value, each in keyed if value == highest]

@@ -1,7 +1,8 @@
-"""The labels by which readers leave out past builds. No gate of the operator depends on them.
+"""Defines the labels with which commands and pages leave out old builds when they list objects.
 
-A build is a release with its promotions and changes. A label on the present objects would hide whatever the operator
-has not seen yet. A view that begins to show older builds has to extend policy/releases/past_builds.py.
+A build is a release with its promotions and changes, and ``past_builds.py`` decides when it is "past". A view that
+begins to show older builds has to extend that file. The past is labeled, and not the present, because that would hide
+whatever the operator has not seen yet. No gate depends on these labels.
 """
 
 from collections.abc import Iterable
@@ -17,7 +18,7 @@ from lockflight.policy.changes.debts import is_open_or_owes, named_releases
 PAST_LABEL: Final = f"{GROUP}/past"
 """Only on the objects of a past build. Its value is a ``Past``."""
 PAST_OF_LABEL: Final = f"{GROUP}/past-of"
-"""The application. It comes with ``PAST_LABEL``, and goes later, so that no object slips between two lists."""
+"""Names the application. It comes with ``PAST_LABEL``, and goes later, so that no object slips between two lists."""
 
 
 class Past(StrEnum):
@@ -40,7 +41,7 @@ def has_returned(meta: Meta) -> bool:
 
 
 def needed_releases(objects: Iterable[object]) -> set[tuple[str, str]]:
-    """Stack and name of what environments run or have to fix, promotions are about, and open or owing changes name."""
+    """Return stack and name of each release that runs, has to be fixed, or has a promotion or an unfinished change."""
     names: set[tuple[str, str]] = set()
     for obj in objects:
         match obj:

@@ -1,4 +1,8 @@
-"""Finds which releases of related applications run in an environment, for spec.requires."""
+"""Finds which releases of other applications run in an environment, so that ``spec.requires`` can be checked.
+
+If checkout requires ledger ">=3", each is the other's "neighbor". A release's status also records beside which
+neighbors it was verified, which shows whether two releases have been tested together.
+"""
 
 from collections.abc import Container, Iterable, Mapping, Sequence
 from dataclasses import dataclass, field, replace

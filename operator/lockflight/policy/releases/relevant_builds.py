@@ -13,7 +13,8 @@ from lockflight.policy.releases.versions import version_order
 class ApplicationHistory:
     """An index of all promotions and releases of one application. Build it again when one of them changes.
 
-    Proofs of passing, automatic promotions, and drafts are the same with what it selects as with everything.
+    Deciding where a release has passed, and which promotions and changes to create for it, gives the same result with
+    what this selects as with all objects.
     """
 
     def __init__(self, promotions: Iterable[Promotion], releases: Mapping[str, Release]) -> None:

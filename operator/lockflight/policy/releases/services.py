@@ -1,8 +1,9 @@
-"""Which service is this? The one answer: all of its names, and whether it has left an environment.
+"""Works out an application's identity in an environment: all the names that it has had, and whether it has left.
 
-Whatever restricts a service asks here. Whatever permits something goes by the name in the release alone. The
-Environment's status remembers this, because most people may not read the audit trail, and they would forget to declare
-former names.
+A "service" is an application across its renames. It is renamed when a new application takes over the Helm releases that
+the old one has handed over. It "leaves" by a removal or a handover. Restrictions, such as a freeze, apply under all of
+its names, and permissions only under the name in the release. The Environment's status remembers the names, because
+most people may not read the audit trail, and they would forget to declare former names.
 """
 
 from collections.abc import Collection, Iterable, Mapping, Sequence
@@ -27,17 +28,17 @@ class Service:
     names: tuple[str, ...]
     """Its own name, then its earlier and later ones, unless another service runs here under one of them."""
     all_names: tuple[str, ...]
-    """The same with those that were reused. For what is recorded about a digest, which tells services apart."""
+    """``names`` with those that another service has reused. For records about a digest, which tells them apart."""
     ran_as: Mapping[str, datetime]
     """Its earlier names in this environment, each with the time until which what happened under it is its past."""
     takes_over: tuple[str, ...]
     """The applications whose Helm releases the release would take, whether or not they are handed over yet."""
     handed_over_by: tuple[str, ...]
-    """Those of them that are."""
+    """Those of ``takes_over`` that have already handed their Helm releases over."""
     absence: Departure | None
     """How it has left under any of its names, unless it has been verified here since."""
     retirement: Departure | None
-    """The same, unless it was handed over to be renamed. It ends what waited here, and only people bring it back."""
+    """``absence``, unless it is a handover for a rename. It ends what waited here, and only people undo it."""
 
 
 def service_of(environment: Environment, subject: Release | str) -> Service:
@@ -65,7 +66,7 @@ def service_of(environment: Environment, subject: Release | str) -> Service:
 
 @lru_cache(maxsize=1024)
 def _without_past(application: str) -> Service:
-    """Most services have never been renamed and never left, and each evaluation asks for them dozens of times."""
+    """Return a cached service that was never renamed and never left: each evaluation asks dozens of times."""
     names = (application,)
     return Service(
         names=names, all_names=names, ran_as={}, takes_over=(), handed_over_by=(), absence=None, retirement=None
@@ -94,7 +95,7 @@ def describe_absence(absence: Departure, environment: str = "") -> str:
 
 
 def _previous_owners(environment: Environment, release: Release) -> tuple[tuple[str, ...], tuple[str, ...]]:
-    """Who has handed over a Helm release of ``release`` in any cluster; and the same with those who still have to."""
+    """Return who has handed over a Helm release of ``release``, and that list with those who still have to."""
     application = release.spec.application
     runs_here = bool(environment.targets_of(application))
     if not environment.status.removed_targets and (runs_here or not environment.status.targets):
@@ -110,7 +111,7 @@ def _previous_owners(environment: Environment, release: Release) -> tuple[tuple[
 
 
 def _without_reused(environment: Environment, renames: Sequence[Rename]) -> list[Rename]:
-    """One service cannot run twice, so an old name that runs beside a later one belongs to another service."""
+    """Drop renames whose old name runs beside a later one: a service cannot run twice, so that is another one."""
     running = {row.application for row in environment.status.targets} if renames else set()
     steps = [(each.former_name, each.application) for each in renames]
 
@@ -156,7 +157,7 @@ def _absence(environment: Environment, names: Sequence[str]) -> Departure | None
 
 
 def _is_for_rename(departure: Departure, application: str, renames: Iterable[Rename]) -> bool:
-    """What has waited under a name that the service has given up must not take it back by itself."""
+    """Whether the departure is a handover under another name, which is not one that came after ``application``."""
     is_other_name = departure.application != application
     return (
         bool(departure.handed_over)

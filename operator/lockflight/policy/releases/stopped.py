@@ -1,4 +1,8 @@
-"""Which releases people have stopped by way of another object, and which they have given up."""
+"""Finds the holds that a release inherits from another release, and decides whether people have given a release up.
+
+A Config release (new values for a build) inherits the hold of its base. A late fix inherits the hold of the release
+whose place on a train it takes. Otherwise, a new version would be a way around a hold. ``s`` is the gates' input.
+"""
 
 from collections.abc import Iterator, Sequence
 from datetime import datetime

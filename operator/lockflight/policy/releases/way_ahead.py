@@ -1,4 +1,8 @@
-"""The environments that a release really needs on its route. Never used to decide."""
+"""Lists the environments that a release still has to pass before the one that is asked for, such as uat.
+
+It assumes that the release's change will be approved, so it leaves out what a hotfix or an emergency may skip. Only
+forecasts and advice use this. Gate Order decides.
+"""
 
 from collections.abc import Iterator
 from dataclasses import replace
@@ -76,7 +80,7 @@ def missing_environments(inputs: GateInput, path: UpstreamPath, now: datetime, v
 
 
 def seen_from(inputs: GateInput, name: str) -> GateInput:
-    """Enough of the input for a promotion to an upstream environment to tell its route and its path."""
+    """Return the input as a promotion to the upstream environment ``name`` has it, enough for its route and path."""
     effective = inputs.objects.upstream[name]
     calendar = inputs.objects.calendar if effective.spec.calendar_ref is not None else None
     owed = inputs.owed.sign_offs if effective.spec.change_control is None else frozenset()

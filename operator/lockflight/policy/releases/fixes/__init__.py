@@ -1,1 +1,1 @@
-"""The fixes that production has, and what a release would undo of them."""
+"""Keeps track of the fixes and rollbacks in production, so that no later release undoes one unnoticed."""

@@ -1,7 +1,8 @@
-"""Whether the loss of a fix, of a rollback, or of values holds a release back, and who has accepted it.
+"""Decides whether what a release would undo holds it back, and who has accepted that loss.
 
-An approval names the loss, so the rules for approvals apply as they are. If all approvals were voided instead, one
-given out of habit would accept what nobody has read.
+A release can lose a fix that production has, bring back what was rolled back, or drop values. It then usually waits
+until an approver accepts the loss by name, with ``approve --accept-loss``, so the usual rules for approvals apply. If
+all approvals were voided instead, one given out of habit would accept what nobody has read. ``s`` is the gates' input.
 """
 
 from collections.abc import Iterable, Iterator, Mapping, Sequence
@@ -26,7 +27,7 @@ from lockflight.policy.rules.tightening import emergency_terms
 
 
 def undone_fixes(s: PartialInput, now: datetime) -> tuple[UndoneFix, ...]:
-    """What the promotion would undo, under its change. For a bulk change, the names are those that it uses."""
+    """Return the fixes and rollbacks that the promotion would undo. In a bulk change, names begin with the stack."""
     release, effective = s.release, s.effective
     if release is None or effective is None or s.request.action is Action.REMOVE or s.adopts:
         return ()
@@ -60,7 +61,7 @@ def _judge_rollbacks(
     change: ChangeRequest | None,
     now: datetime,
 ) -> Iterator[UndoneFix]:
-    """The rollbacks among the losses, each with who has approved the release since, or who still has to."""
+    """Yield the rollbacks among the losses, each with who has approved the release since, or who still has to."""
     release, roles = s.request.release, accepting_roles(effective)
     is_urgent = s.request.action is Action.ROLLBACK or (change is not None and change.is_emergency)
     for loss in losses:
@@ -146,15 +147,15 @@ class JudgedValues:
     lost: LostValues
     stops: bool
     row: UndoneFix
-    """The same for a status."""
+    """The same loss as an entry for a status."""
 
 
 def judged_values(
     s: PartialInput, found: Iterable[LostValues], now: datetime, upstream: str = ""
 ) -> list[JudgedValues]:
-    """The losses in the environment of ``s``, under its change. For a bulk change, the names are those that it uses.
+    """Decide which lost values hold the release back. In a bulk change, names begin with the stack.
 
-    ``upstream``: they are in that environment instead. It has no approvers, so those of this change decide.
+    With ``upstream``, they are lost in that environment instead. It has no approvers, so those of this change decide.
     """
     found = [each for each in found if not each.unless]
     if not found or s.release is None or s.effective is None:
@@ -193,7 +194,7 @@ def all_losses(s: PartialInput, now: datetime) -> tuple[UndoneFix, ...]:
 
 
 def accepting_roles(effective: EffectiveEnvironment) -> tuple[str, ...]:
-    """Those who approve normal changes there, or else patterns. Empty if the environment asks nobody."""
+    """Return the roles that may accept a loss: the approvers of normal changes, or else of patterns, if any."""
     control = effective.spec.change_control
     needs = normal_change_approvals(control.normal, RiskLevel.LOW) if control and control.normal else ()
     if control is not None and not needs:

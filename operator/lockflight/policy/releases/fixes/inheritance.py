@@ -1,6 +1,7 @@
-"""What a fix takes over from the release that it starts from. See docs/fixes.md.
+"""Copies the charts and values that a fix takes over from its base, the release that it repairs. See docs/fixes.md.
 
-Commands copy it, and the operator only stops a fix that lacks it. If the operator inherited through ``basedOn``, a
+So a hotfix that only gives a new image tag keeps all other values. Commands do the copying when they create the
+release, and the operator only stops a fix that lacks something. If the operator inherited through ``basedOn``, a
 Release would change its meaning when its base is deleted.
 """
 
@@ -24,7 +25,7 @@ def counterparts(spec: ReleaseSpec, earlier: ReleaseSpec, environment: str = "")
 
 
 def components_of(base: Release) -> tuple[Component, ...]:
-    """Its charts by digest, because their tags may have moved, and its external steps. Without names and values."""
+    """Return the base's components without Helm release names and values. Charts are pinned, because tags move."""
     digests = {each.name: each.chart_digest for each in base.status.components}
 
     def bare(part: Component) -> Component:

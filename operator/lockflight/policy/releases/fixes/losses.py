@@ -1,4 +1,7 @@
-"""What a release would take away that stops no deployment. The commands and the operator warn with the same words."""
+"""Words the warnings about what a release would take away without being stopped for it: Helm releases, and values.
+
+The commands and the operator warn with the same sentences.
+"""
 
 from collections.abc import Mapping
 

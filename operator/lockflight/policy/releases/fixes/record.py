@@ -1,9 +1,12 @@
-"""Keeps the record of fixes and rollbacks in a production environment up to date with what has happened there.
+"""Keeps the list of an application's fixes and rollbacks in a production environment (the "record") up to date.
 
-The record is in the status of the Environment, which cannot be deleted while something runs. Promotions and the audit
-trail continue it, and they begin it on an installation whose earlier operator kept none. The audit trail alone would
-not do, because most people may not read it. Builds are compared with the time at which a fix was built: the time of its
-deployment would stop every build that was made during its tests.
+``undoing.py`` compares each later release with it. A fix is an emergency, a hotfix, a standard change, or new values.
+An "arrival" is a deployment that has replaced what ran, and "taken back" is what a rollback or a back-out has removed.
+
+The record is in the status of the Environment, which cannot be deleted while something runs, because most people may
+not read the audit trail. Promotions and the audit trail continue it, or begin it if an earlier operator kept none.
+Builds are compared with the time at which a fix was built: that of its deployment would stop every build made during
+its tests.
 """
 
 from collections.abc import Iterable, Iterator, Mapping, Sequence
@@ -55,7 +58,6 @@ class Production:
 
     @property
     def releases(self) -> Mapping[str, Release]:
-        """Those of the application."""
         return self.history.releases
 
     @property
@@ -110,7 +112,7 @@ class Production:
         return tuple(sorted(found.values(), key=lambda each: each.at))
 
     def _outlasting(self, taken_back: Iterable[TakenBack], live: Deployment) -> Iterator[TakenBack]:
-        """What is still taken back after that release has gone live."""
+        """Yield the rollbacks that still count after the deployment ``live``. Mark those that its approvers knew."""
         release = self.releases.get(live.release)
         built_at = live.origin.created_at or (release.metadata.creation_timestamp if release else None) or _LONG_AGO
         is_approved = live.change_type in _APPROVED_BY_PERSONS
@@ -122,7 +124,7 @@ class Production:
                 yield each.with_fields(has_successor=True) if is_informed else each
 
     def with_running(self, record: ApplicationFixes | None, release: str, version: str) -> ApplicationFixes:
-        """The record if that release runs, although no promotion that is known has brought it."""
+        """Return the record continued with a release that runs, although no known promotion has brought it."""
         at, uid = (record.at, record.promotion_uid) if record else (_LONG_AGO, "")
         return self._after(record, Deployment(release=release, version=version, started_at=at, uid=uid))
 
@@ -280,7 +282,7 @@ def _taken_back_by(event: Deployment | TakenBack, came: Sequence[Deployment]) ->
 
 
 def _as_of(fix: Fix, version: str) -> Fix:
-    """The fix without what releases above that version have done to it."""
+    """Return the fix as it was at that version: without later releases having included, merged, or undone it."""
 
     def kept(successor: Successor | None) -> Successor | None:
         return successor if successor and version_order(successor.version) <= version_order(version) else None
@@ -302,17 +304,17 @@ def _as_arrival(each: Deployment) -> Deployment | None:
 
 
 def _is_unproven(arrival: Deployment) -> bool:
-    """Whether only records from after a restored backup tell of it. It can then add a fix, but settles none."""
+    """Whether only records from after a restored backup show the arrival. It can then add a fix, but settles none."""
     return arrival.summary is not None and bool(arrival.summary.is_unproven)
 
 
 def _is_failed_rollback(arrival: Deployment) -> bool:
-    """What it was meant to take back may still run. If it does not, the environment's targets say so."""
+    """Whether the arrival is a rollback that did not succeed, so that what it was to take back may still run."""
     return arrival.rolls_back and arrival.phase in (Phase.FAILED, Phase.ABORTED, None)
 
 
 def _knows_rollbacks(arrival: Deployment) -> bool:
-    """Whether it could undo rollbacks, and a person has approved or accepted it since all of them."""
+    """Whether the arrival could undo rollbacks, and a person has approved or accepted it since all of them."""
     permit = arrival.promotion and arrival.promotion.status.authorization
     accepted = [each.accepted_by for each in (permit and permit.undoes) or () if each.is_rollback]
     return bool(accepted) and None not in accepted

@@ -1,4 +1,9 @@
-"""What would this release undo? Gates, forecasts, commands, and pages all take the answer from ``undone_by``."""
+"""Finds the fixes and rollbacks in production that a release would undo. Gates, commands, and pages ask ``undone_by``.
+
+For example, 2.5.0 was built on Monday, and an emergency fix went live on Tuesday: deploying 2.5.0 would lose that fix.
+The ``record`` lists production's fixes and rollbacks (see ``record.py``). A build counts as having a fix if it declares
+that in ``spec.includes``, is based on it, has its commit or, except for a hotfix, is newer than it.
+"""
 
 from collections.abc import Iterable, Iterator, Mapping, Sequence
 from dataclasses import dataclass
@@ -68,7 +73,7 @@ class Loss:
 
 
 def describe_undeclared(release: str, hotfix: str, environment: str) -> str:
-    """That a release does not list a hotfix in ``includes``."""
+    """Say that a release does not list a hotfix in ``spec.includes``."""
     return f"{environment} runs hotfix {hotfix}, which {release} does not include"
 
 
@@ -211,13 +216,13 @@ def fixes_to_keep(contributions: Iterable[Contribution], releases: Mapping[str, 
 
 
 def is_fix(release: Release) -> bool:
-    """Whether it starts from an earlier release or from what runs, and not from the latest code."""
+    """Whether the release starts from an earlier release or from what runs, and not from the latest code."""
     route = release.status.route
     return release.spec.based_on is not None or (route is not None and route.kind in _NOUNS)
 
 
 def _known_fixes(releases: Mapping[str, Release]) -> Iterator[ContributedFix]:
-    """Those that exist, and the deleted ones that others keep on record."""
+    """Yield the fixes among the releases, and the deleted ones that other releases keep on record."""
     for name, release in releases.items():
         if is_fix(release):
             build, version = Build(release, releases), release.spec.version
@@ -259,7 +264,7 @@ class Build:
 
     @cached_property
     def bases(self) -> Sequence[Release]:
-        """The release, its ``basedOn``, and theirs, as far as they exist."""
+        """The release, its base (``spec.basedOn``), the base of that, and so on, as far as they exist."""
         return self.release, *bases_of(self.release, self.releases)
 
     @cached_property

@@ -1,4 +1,9 @@
-"""What a release would undo, in words: for gates, commands, pages, and messages."""
+"""Words what a release would undo, and the ways on, for gates, commands, pages, and messages.
+
+An ``UndoneFix`` is one loss: a fix that production has and the release lacks, a rolled-back release that it may bring
+back, or values that it drops. It blocks until somebody in its ``roles`` accepts it. If it is ``refused``, as for a
+missing hotfix, only a new version helps.
+"""
 
 from collections.abc import Iterable, Iterator, Sequence
 from typing import Final
@@ -23,7 +28,7 @@ def describe_undone(undone: UndoneFix) -> str:
 
 
 def undone_rows(change: ChangeRequest, stack: str | None = None) -> Iterator[tuple[str, str]]:
-    """What those who decide on the change are told. Of a bulk change, only what concerns ``stack``, if one is given."""
+    """Yield a label and a text for each loss, for approvers. Of a bulk change, only those in ``stack``, if given."""
     for each in change.status.undoes or ():
         if is_in_stack(each.environment, stack) and not _is_obstacle(change, each):
             label = "Values" if each.reason else "After a rollback" if each.is_rollback else "Undoes"
@@ -61,12 +66,12 @@ def waiting_reason(undone: Sequence[UndoneFix]) -> str:
 
 
 def what_is_undone(undone: Iterable[UndoneFix]) -> str:
-    """What follows "undo" in a title about the losses that hold a release back."""
+    """Return "a rollback" or "a fix", to follow "undo" in a title about the losses that hold a release back."""
     return "a rollback" if _only_rollbacks(undone) else "a fix"
 
 
 def what_it_would_do(undone: Sequence[UndoneFix]) -> str:
-    """What follows "may" in a question about the losses that hold a release back."""
+    """Return words such as "undo a fix", to follow "may" in a question about the losses that hold a release back."""
     if reason := _of_values(undone):
         return "go on without an effect" if reason == reasons.FIX_CHANGES_NOTHING else "drop values that run"
     return f"undo {what_is_undone(undone)}"
@@ -118,7 +123,7 @@ def describe_losses(undone: Sequence[UndoneFix]) -> str:
 
 
 def describe_blocking(release: Release, undone: Sequence[UndoneFix], change: ChangeRequest | None) -> str:
-    """The same with the ways on, where no steps are shown."""
+    """Return ``describe_losses`` with the ways on, for places that show no steps."""
     losses = describe_losses(undone)
     return losses and f"{losses}: {describe_ways_on(release, undone, change)}"
 
@@ -130,7 +135,7 @@ def includes_options(undone: Iterable[UndoneFix]) -> str:
 
 
 def _late_fix_note(release: Release) -> str:
-    """What follows the advice of a new version, if that may take this one's place on a train."""
+    """Return the end of the advice to build a new version, if that may take this one's place on a train."""
     is_candidate = release.status.trains and release.status.route is None
     return f"; after the cut-off, raise its change with --replaces {release.metadata.name}" if is_candidate else ""
 

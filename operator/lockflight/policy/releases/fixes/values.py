@@ -1,4 +1,8 @@
-"""The values that a fix has changed, as hashes, so that they can be compared after its Release was deleted."""
+"""Finds the Helm values that a fix has changed, so that a later release which sets them back is noticed.
+
+Each value is kept as its path, with hashes of what it was before and after. So it can still be compared after the fix's
+Release was deleted.
+"""
 
 from collections.abc import Iterable, Iterator, Mapping
 from hashlib import sha256
@@ -18,7 +22,7 @@ _ABSENT = sentinel("_ABSENT")
 
 
 def changed_values(fix: Release, earlier: Release, environment: str) -> tuple[FixedValue, ...]:
-    """What ``fix`` gives its components in place of what ``earlier`` did. Too many are kept as the maps around them."""
+    """Return the values in which ``fix`` differs from ``earlier``. Of too many, the enclosing maps are kept."""
     for depth in range(_MAX_DEPTH, 0, -1):
         if len(changed := tuple(_changed(fix, earlier, environment, depth))) <= MAX_FIXED_VALUES:
             return changed
@@ -26,7 +30,7 @@ def changed_values(fix: Release, earlier: Release, environment: str) -> tuple[Fi
 
 
 def with_originals(values: Iterable[FixedValue], earlier: Iterable[Fix]) -> tuple[FixedValue, ...]:
-    """The values with what they were before ``earlier`` fixes, which regular development may still have."""
+    """Add what each value was before the ``earlier`` fixes changed it: the main line may still have that."""
     unmerged = (value for fix in earlier if fix.merged_by is None and fix.undone_by is None for value in fix.values)
     originals = {(each.component, each.path, each.after): each.original or each.before for each in unmerged}
     return tuple(each.with_fields(original=originals.get((each.component, each.path, each.before))) for each in values)
@@ -52,7 +56,7 @@ def _shortened(path: ValuePath, depth: int) -> ValuePath:
 
 
 def hash_in(release: Release, value: FixedValue, environment: str, rules: EnvironmentSpec) -> str | None:
-    """The hash of what the release has in place of that value, under the environment's. None without the component."""
+    """Hash what the release, merged with the environment's values, has at that path. None if it lacks the component."""
     parts = release.spec.parts()
     part = parts[0] if len(parts) == 1 else next((each for each in parts if each.name == value.component), None)
     if part is None:

@@ -1,1 +1,1 @@
-"""The route of a release to production: with a train, as a hotfix, or in the place of a candidate."""
+"""The route of a release to production: its train, or a faster one, such as for a hotfix or an emergency."""

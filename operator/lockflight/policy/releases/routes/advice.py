@@ -1,4 +1,9 @@
-"""What people have to run so that a release gets a route. Only routes that the rules would grant are offered."""
+"""Advises people how to get a release onto a faster route to production, with the commands to run.
+
+The usual route is the next release train. A change can ask for another: as a hotfix, as a standard change, or as a late
+fix, which takes the "place" of an earlier release (the "candidate") on a train whose cut-off has passed. Only routes
+that the rules would grant are offered. ``s`` is the gates' input, and a "destination" is a production environment.
+"""
 
 from collections.abc import Iterator
 from datetime import datetime
@@ -44,7 +49,7 @@ def how_to_raise(s: GateInput, now: datetime) -> str | None:
 
 
 def unless_route_is_granted(verdict: Verdict, s: GateInput, route: Route) -> Verdict:
-    """Return the verdict behind the change that asks for another route, on which other things keep a release back."""
+    """Point a closed verdict to the change that asks for another route, which would make this gate irrelevant."""
     release, request = s.release, route.request
     if request is None or verdict.open:
         return verdict
@@ -84,7 +89,7 @@ def _places_to_take(s: GateInput, now: datetime) -> Iterator[tuple[Release, Dest
 
 
 def _place_to_take(s: GateInput, release: Release, destination: Destination, now: datetime) -> Replacement | None:
-    """Of the lower versions on an earlier train, the candidate is the one that came furthest."""
+    """Return the place of the candidate: the lower version on an earlier train that came furthest. None if taken."""
     own_train, own = current_train(release, destination.calendar, now), version_order(release.spec.version)
     if own_train is None:
         return None
@@ -158,10 +163,10 @@ _HOTFIX: Final = {"hotfix": {"defect": "DEFECT"}}
 
 
 def for_lack_of_route(closed: Verdict, inputs: GateInput, asked: RouteRequest) -> Verdict:
-    """The verdict with what gets the release the route that is ``asked`` for.
+    """Add to a closed verdict the step that gets the release the route that is ``asked`` for.
 
-    It is behind the change that asks, unless that change's own steps would not help: the base is wrong, the change does
-    not confirm the hotfix, or the rules lack the route.
+    The verdict points to the change that asks, unless that change's own steps would not help: the base is wrong, the
+    change does not confirm the hotfix, or the rules lack the route.
     """
     release = inputs.release
     needs_base = asked.kind in (RouteKind.HOTFIX, RouteKind.VALUES) or release.spec.type is ReleaseType.HOTFIX
@@ -189,7 +194,7 @@ def for_lack_of_route(closed: Verdict, inputs: GateInput, asked: RouteRequest) -
 
 
 def raise_for_route(release: Release, production: str) -> NextStep:
-    """The change for production is what lets a fix into the environments before it."""
+    """Return the step that raises the change for production, which also lets a fix into earlier environments."""
     stack, name = release.metadata.namespace, release.metadata.name
     more = _HOTFIX if release.spec.type is ReleaseType.HOTFIX else {}
     return step(
@@ -203,7 +208,7 @@ def raise_for_route(release: Release, production: str) -> NextStep:
 
 
 def step_to_right_base(inputs: GateInput) -> NextStep:
-    """The release is not based on what production runs, or on the migration that has failed there."""
+    """Return the step for a release that is not based on what production runs, or on its failed migration."""
     release = inputs.release
     if release.spec.based_on is not None and release.spec.based_on.name not in inputs.objects.releases_by_name:
         return restore_base(inputs.request, release.spec.based_on.name)

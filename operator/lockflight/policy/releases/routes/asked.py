@@ -1,6 +1,9 @@
-"""The route that a change asks for, as far as that does not depend on approvals.
+"""Finds which route to production a change asks for, and whether the rules offer it, before approvals are counted.
 
-``route_of`` adds the approvals. Those depend on the train, so the train of a change is derived from this part alone.
+A route is the usual release train, or a faster way: an emergency, a hotfix, a standard change, new values, or a late
+fix. ``route_of`` in ``route.py`` adds the approvals. Those depend on the train, so the train of a change is derived
+from this part alone. ``s`` is the gates' input, and a "destination" is a production environment with its rules for
+routes.
 """
 
 from collections.abc import Iterator
@@ -40,7 +43,7 @@ class AskedRoute:
 
     @classmethod
     def of(cls, s: PartialInput, change: ChangeRequest, *, is_own: bool) -> Self | None:
-        """None for an ordinary normal change."""
+        """Return the route that the change asks for; None for an ordinary normal change."""
         kind = requested_route(change, s.release) if s.release is not None else None
         if s.release is None or s.effective is None or kind is None:
             return None
@@ -57,12 +60,11 @@ class AskedRoute:
 
     @property
     def name(self) -> str:
-        """The name of the change."""
         return self.change.metadata.name
 
     @property
     def hotfix_rule(self) -> HotfixRule | None:
-        """That of this environment's calendar, or else of production's."""
+        """The rule for hotfixes in this environment's calendar, or else in production's."""
         calendars = (self.s.objects.calendar, self.destination.calendar if self.destination else None)
         return next((each.spec.hotfix for each in calendars if each is not None and each.spec.hotfix is not None), None)
 
@@ -75,7 +77,7 @@ class AskedRoute:
 
     @property
     def not_enabled(self) -> str:
-        """What the rules lack."""
+        """The message that the rules do not enable this route."""
         setting = "replacementApprovals" if self.kind is RouteKind.TRAIN else f"{self.kind} in the list enabled"
         return (
             f"change {self.name} is not for a production environment with this route: the platform team sets "
@@ -117,7 +119,7 @@ def has_only_new_values(s: PartialInput, release: Release) -> bool:
 
 
 def _is_lower(s: PartialInput, release: Release) -> bool:
-    """Such a change is for a rollback, even where ``goes_back`` lacks the proof. Its approvals count at once."""
+    """Whether the environment runs a higher version. The change is then for a rollback, which waits for no train."""
     # A test environment counts the approvals of a route under production's rules, without knowing what runs there.
     if s.environment is None or s.effective is None or s.environment.metadata.name != s.effective.name:
         return False

@@ -1,8 +1,9 @@
-"""The promotions with which a release follows its change (spec.routes.automatic). See docs/routes.md.
+"""Decides which promotions the operator creates once a change is raised, so that its release "follows" it.
 
-A change gets one promotion per environment, and only where its release has never been. Whatever ends that promotion,
-the next one is a person's decision. All are created at once, so that their closed gates show early. ``autoPromote``
-would send every build, with or without a change, and bar nobody from signing off.
+This applies with ``spec.routes.automatic`` (docs/routes.md). A change gets one promotion per environment on the way to
+production, and only where its release has never been. Whatever ends that promotion, the next one is a person's
+decision. All are created at once, so that their closed gates show early. ``autoPromote`` instead would send every
+build, with or without a change, and bar nobody from signing off.
 """
 
 from collections.abc import Collection, Iterator, Mapping, Sequence
@@ -66,7 +67,7 @@ def missing_change(in_stack: ReleaseInStack, name: str) -> str | None:
 
 
 def followed_changes(in_stack: ReleaseInStack) -> tuple[Followed, ...]:
-    """Where each open change has had its promotion. That outlasts the promotion, which may be deleted."""
+    """Return where each open change has had its promotion. The release's status keeps that beyond its deletion."""
     open_changes = {each.metadata.uid: each for each in in_stack.changes if _is_open(each)}
     rows = [each for each in in_stack.release.status.followed or () if each.change_uid in open_changes]
     rows += [
@@ -100,7 +101,7 @@ def following_promotions(in_stack: ReleaseInStack) -> Iterator[AutomaticPromotio
 
 
 def _environments_on_its_way(in_stack: ReleaseInStack) -> dict[str, ChangeRequest]:
-    """Each with the change that takes the release there. One that is for the environment itself has priority."""
+    """Map each environment to the change that takes the release there, preferring one that names it."""
     environments: dict[str, ChangeRequest] = {}
     for production in filter(is_followed_to, in_stack.environments.values()):
         change = _only_change(in_stack, production.name)
@@ -112,7 +113,7 @@ def _environments_on_its_way(in_stack: ReleaseInStack) -> dict[str, ChangeReques
 
 
 def _only_change(in_stack: ReleaseInStack, environment: str) -> ChangeRequest | None:
-    """Among several, people choose. An emergency is ordered together with its promotions."""
+    """Return the one change that the release can follow. Among several, people choose. Emergencies bring their own."""
     changes = [each for each in in_stack.changes if _is_open(each) and environment in each.spec.environments]
     changes = [each for each in changes if not is_unfit(each)] or changes
     if len(changes) != 1:
@@ -126,7 +127,7 @@ def _only_change(in_stack: ReleaseInStack, environment: str) -> ChangeRequest | 
 
 
 def _is_ahead_of(in_stack: ReleaseInStack, production: EffectiveEnvironment) -> bool:
-    """Otherwise, the change is for a rollback, for new values, or for a second attempt."""
+    """Whether the release is new to production. Otherwise, the change is for a rollback, values, or a retry."""
     spec = in_stack.release.spec
     running = production.environment.targets_of(spec.application) if production.environment else ()
     is_newer = all(version_order(each.version) < version_order(spec.version) for each in running)
@@ -184,7 +185,7 @@ def _is_stranded(in_stack: ReleaseInStack, promotion: Promotion, change: ChangeR
 
 
 def _is_manual(effective: EffectiveEnvironment) -> bool:
-    """Whether the environment or its baseline says so. The default of a tier does not."""
+    """Whether the environment or its baseline sets ``autoPromote: false``. The default of a tier does not count."""
     written = (each.spec.auto_promote for each in (effective.environment, effective.baseline) if each is not None)
     return next((each for each in written if each is not None), None) is False
 
@@ -204,7 +205,7 @@ def _is_open(change: ChangeRequest) -> bool:
 
 
 def _serves(promotion: Promotion, change: ChangeRequest) -> bool:
-    """Whether it is, or was, the change's promotion. One that expired is not, because an edit may revive the change."""
+    """Whether the promotion is, or was, the change's. An expired one is not, because an edit may revive the change."""
     spec, ended_at, raised_at = promotion.spec, promotion.status.finished_at, change.metadata.creation_timestamp
     if spec.action is not Action.DEPLOY or promotion.status.phase is Phase.EXPIRED:
         return False

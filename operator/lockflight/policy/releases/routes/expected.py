@@ -1,4 +1,8 @@
-"""The route that a release will have once people have done their part. For forecasts and advice, never to decide."""
+"""Predicts the route to production that a release will have once its change is raised and approved.
+
+For example, a hotfix without a change still waits for a train, but the forecast should show its faster way. So these
+functions add a made-up change to a copy of the gates' input ``s``. Use them for forecasts and advice, never to decide.
+"""
 
 from dataclasses import replace
 from datetime import datetime
@@ -75,7 +79,7 @@ def _with_missing_change[Input: PartialInput](s: Input, now: datetime) -> Input 
 
 
 def _as_assessed(change: ChangeRequest, now: datetime) -> ChangeRequest:
-    """A change that is new, on hold, or incomplete does not say which approvals it lacks. Conditions get met, too."""
+    """Return the change as if it were complete, not on hold, and its conditions met, so that only approvals lack."""
     if change.status.unmet_conditions:
         as_met = tuple(each.with_fields(enforces_condition=None) for each in change.status.observed)
         change = change.with_fields(status=change.status.with_fields(observed=as_met))

@@ -1,4 +1,8 @@
-"""Hotfixes: when a release counts as one, which releases contain it, and by when it must be merged back."""
+"""Decides when a release counts as a hotfix, which releases contain it, and by when it must be merged back.
+
+A hotfix repairs what production runs, apart from the main line of development. It is "merged back" once a later regular
+release lists it in ``spec.includes``. The calendar sets the deadline for that.
+"""
 
 from collections.abc import Collection, Iterable, Mapping
 from datetime import datetime

@@ -1,4 +1,8 @@
-"""The route in a change's status. Agendas, mails, and tickets have only the change; no gate reads this."""
+"""Computes ``status.route`` of a change: how its release goes to production if not by its train, and warnings about it.
+
+This copies what the release and its promotions say, because agendas, mails, and tickets have only the change. No gate
+reads it.
+"""
 
 from collections.abc import Iterator, Sequence
 
@@ -59,7 +63,7 @@ def _waits_under(promotion: Promotion, change: str) -> bool:
 
 
 def _warnings(change: ChangeRequest, releases: Sequence[Release]) -> Iterator[str]:
-    """Those of the releases that do not serve right now come first, because the list may be cut."""
+    """Yield the releases' warnings. Those of releases with a current outage come first, because the list may be cut."""
     for release in sorted(releases, key=lambda each: not any(map(current_interruption, each.status.environments))):
         prefix = f"{release.metadata.namespace}: " if change.spec.releases else ""
         yield from (f"{prefix}{each}"[:MAX_ROUTE_TEXT] for each in way_warnings(release))

@@ -1,4 +1,9 @@
-"""A release that takes the place of a train's candidate after the cut-off, and the candidate that it replaces."""
+"""Decides whether a late fix may take another release's place on a train whose cut-off has passed.
+
+The release that was built in time is the train's "candidate". If it turns out to be broken, a change with
+``spec.replaces`` asks for its "place" for a higher version, which would otherwise wait for the next train. ``s`` is the
+gates' input.
+"""
 
 from datetime import datetime
 
@@ -96,7 +101,7 @@ def replacement_of(candidate: Release, calendar: ReleaseCalendar | None, now: da
 def place_in(
     s: PartialInput, release: Release, calendar: ReleaseCalendar, late: Replacement | None, now: datetime
 ) -> Place:
-    """Return the place of the promotion's release. ``late`` is the one that its route permits. Raises InvalidTime."""
+    """Return the train of the promotion's release. ``late`` is a place that its route permits. Raises InvalidTime."""
     names = s.effective.names_of(release) if s.effective is not None else ()
     if release.status.earlier_passages and goes_back(s, release):
         release = _as_before_its_deletion(release)

@@ -1,6 +1,10 @@
-"""The route of a release to production: which one it takes, on whose authority, and what that exempts it from.
+"""Decides the route of a release to production: which one it takes, on whose authority, and what that exempts it from.
 
-Gates, the queue, forecasts, and advice all read this one answer. It is worked out anew for each input and time, so a
+The usual route is the release train. An approved change can grant another: an emergency, a hotfix, a standard change,
+new values, or a late fix, which replaces a release on a train after the cut-off. A hotfix, for example, may need no
+train, and may "displace" a higher version in a test environment. A "destination" is a production environment.
+
+Gates, the queue, forecasts, and advice all ask ``route_of``. It is worked out anew for each input ``s`` and time, so a
 route ends with its authority. See docs/routes.md and ADR 0258.
 """
 
@@ -67,7 +71,7 @@ class Route:
     may_displace: bool = False
     """Whether it may enter a test environment that runs any higher version."""
     is_confirmed_hotfix: bool = False
-    """Whether it passes the freezes that exempt hotfixes."""
+    """Whether the release passes the freezes that exempt hotfixes."""
     shorter_path: HotfixRule | None = None
     """The rule whose tiers are the only ones that it has to pass."""
     replaces: Replacement | None = None
@@ -193,7 +197,7 @@ def _without_change(s: PartialInput, release: Release, refused: Sequence[RouteRe
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class _Request(AskedRoute):
-    """A route that is asked for, with the two answers to it."""
+    """A route that is asked for, with methods that build the two possible answers."""
 
     def permitted(self, authority: str) -> Route:
         return Route(kind=self.kind, authority=authority, change=self.name, may_displace=self.destination is not None)
@@ -253,7 +257,7 @@ def _why_unusable(request: _Request) -> str | None:
 
 
 def _emergency(request: _Request, now: datetime) -> Route | RouteRequest:
-    """In its own environments, an emergency skips gates by ``bypass``, and owes them: see gates.bypass."""
+    """Decide on an emergency's route. In its own environments, it skips gates by ``bypass`` instead, and owes them."""
     is_hotfix = request.release.spec.type is ReleaseType.HOTFIX
     if request.s.objects.production_environments.isdisjoint(request.change.spec.environments):
         return request.refused(f"emergency {request.name} is not for an environment of tier Production")
@@ -314,7 +318,7 @@ def _replacement(request: _Request, now: datetime) -> Route | RouteRequest:
 
 
 def _between_trains(request: _Request) -> Route | RouteRequest:
-    """A standard change, or a normal one for a Config release of what production runs."""
+    """Decide on the route of a standard change, or of a normal one for a Config release of what production runs."""
     route = _approved_by_status(request)
     if isinstance(route, RouteRequest):
         return _before_approval(request, route, needs_train=request.needs_train)
@@ -371,7 +375,7 @@ def _has_rejection(change: ChangeRequest) -> bool:
 
 
 def _before_approval(request: _Request, refusal: RouteRequest, *, needs_train: bool) -> Route | RouteRequest:
-    """What holds in a test environment while the change is not approved."""
+    """Return the route if the rules let the release be tested before its change is approved; else the refusal."""
     destination = request.destination
     if destination is None or is_production(request.s) or _has_rejection(request.change):
         return refusal

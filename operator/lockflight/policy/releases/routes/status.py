@@ -1,4 +1,8 @@
-"""Reads the routes that the operator has written into a status. Pages, commands, mails, and tickets all say this."""
+"""Reads and words the route to production that the operator has written into a status, for pages, commands, and mails.
+
+The usual route is a release train. A "late fix" replaces a release on a train (the "candidate") after the cut-off, and
+takes its "place". The last part collects warnings about a release, such as a crash in a test environment.
+"""
 
 from collections.abc import Iterable, Iterator, Mapping
 from datetime import datetime
@@ -20,7 +24,7 @@ if TYPE_CHECKING:
 
 
 def takes_train(release: Release) -> bool:
-    """Whether its ``status.trains`` say when it goes live."""
+    """Whether the release goes live with the train in its ``status.trains``."""
     route = release.status.route
     return route is None or route.kind is RouteKind.TRAIN or bool(route.needs_train)
 
@@ -92,7 +96,7 @@ def earlier_candidates(release: Release, wanted: Replacement, releases: Mapping[
 
 
 def describe_lateness(replaces: Replacement) -> str:
-    """What follows the word "late"."""
+    """Return the words that follow "late" in a message about a late fix."""
     return f"in place of {replaces.release} on train {replaces.train}, after the cut-off"
 
 

@@ -1,4 +1,8 @@
-"""Two lines of versions share the test environments: who may displace a higher version, and who has to wait."""
+"""Decides who gets a test environment when two versions of an application want it, such as hotfix 2.3.1 and 2.4.0.
+
+Normally, no lower version may replace a higher one. A release on a faster route or on an earlier train may "displace"
+it, and its test is then protected from being cut short. ``s`` is the gates' input.
+"""
 
 from collections.abc import Iterable, Iterator, Sequence
 from datetime import datetime
