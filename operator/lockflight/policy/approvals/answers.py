@@ -1,4 +1,8 @@
-"""Deferrals, rejections, and inherited holds of a change, and what its authors have answered."""
+"""Reads the objections to a change from its status, and how its requester has answered them.
+
+A deferral is an approver's "not yet". It stops the change until the requester answers it, or the same approver decides
+after all. A change also inherits the deferrals and holds of other changes for its release (see ``pauses.py``).
+"""
 
 from collections.abc import Iterable, Iterator
 from dataclasses import dataclass
@@ -43,7 +47,7 @@ class Deferral:
 
 
 def all_deferrals(change: ChangeRequest) -> Iterator[Deferral]:
-    """Its own deferrals, and those that it has inherited."""
+    """Yield the change's own deferrals, and those that it has inherited."""
     status = change.status
 
     def deferral(index: int, entry: Approval, start: int, source: str | None = None) -> Deferral:
@@ -82,7 +86,7 @@ def rejecting_entry(change: ChangeRequest) -> Approval | None:
 
 
 def quoted_objection(change: ChangeRequest) -> str:
-    """The reason for its rejection, to follow the name of who gave it; empty if there is none."""
+    """Return the comment of the change's rejection in quotes, to follow the person's name; empty without one."""
     entry = rejecting_entry(change)
     return f' ("{shorten(entry.comment, _MAX_QUOTE, placeholder="…")}")' if entry and entry.comment else ""
 

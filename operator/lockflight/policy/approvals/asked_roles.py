@@ -1,4 +1,7 @@
-"""Whom a change asks for a decision, from when and until when, and who of a role's members is not asked."""
+"""Decides which roles a change asks for a decision, from when and until when, and which of their members are not asked.
+
+Notifications, the CAB's agenda, and the pages use this. ``counting.py`` decides whether an approval counts.
+"""
 
 from collections.abc import Mapping
 from dataclasses import dataclass
@@ -35,8 +38,7 @@ def why_approval_is_useless(change: ChangeRequest) -> str | None:
 
 
 def roles_to_accept_rejections(change: ChangeRequest) -> list[str]:
-    """Those who approve it, if it is an open, normal change that deploys one release. They can accept a rejected
-    sign-off of that release."""
+    """Return the roles that can accept a rejected sign-off: the approvers of an open, normal change of one release."""
     spec = change.spec
     deploys_one = spec.release and not spec.removes and not spec.releases
     is_normal = spec.type is ChangeType.NORMAL and change.is_open
@@ -44,7 +46,7 @@ def roles_to_accept_rejections(change: ChangeRequest) -> list[str]:
 
 
 def asks_again(change: ChangeRequest) -> bool:
-    """Whether it has its approvals, and asks for one more. Then those who have approved are asked, too.
+    """Whether the change has its approvals, and asks for one more. Then those who have approved are asked, too.
 
     A standard change has its approval from its pattern, so it asks people for the first time, to override a freeze.
     """
@@ -99,7 +101,7 @@ class DecisionRequest:
 
 
 def only_adopts(change: ChangeRequest) -> bool:
-    """Whether it takes over what already runs in all of its environments."""
+    """Whether the change only takes over what already runs, in all of its environments."""
     return bool(change.status.plans) and all(plan.adoption for plan in change.status.plans)
 
 

@@ -1,7 +1,9 @@
-"""Which approvals of a change have a condition, and how people confirm one. ``Ballot`` decides whether it is met.
+"""Reads the conditions of approvals, such as "Condition: only after the backup", and whether they were confirmed.
 
-A confirmation is an approval with ``confirms``, so all policies for approvals apply, and nobody starts a deployment
-without standing behind it. A condition stays a comment, because a field would leave those of older commands unenforced.
+A condition holds the change back until somebody in the same role confirms it, or its author takes it back. A
+confirmation is an approval with ``confirms``, so all policies for approvals apply, and nobody starts a deployment
+without standing behind it. ``Ballot`` decides whether it counts. A condition stays a comment, because a field would
+leave those of older commands unenforced.
 """
 
 from collections.abc import Iterable, Iterator, Mapping
@@ -36,7 +38,10 @@ def remark_of(entry: Approval) -> str | None:
 
 
 def is_enforced_when_seen(change: ChangeRequest, entry: Approval) -> bool:
-    """Whether an approval that is seen now holds the change back. A ratification comes too late for that."""
+    """Whether the condition of an approval that is seen now holds the change back.
+
+    That of a ratification is too late.
+    """
     is_used_emergency = change.spec.type is ChangeType.EMERGENCY and bool(change.status.used_by)
     approving_roles = {need.role for need in change.status.required_approvals or ()}
     return condition_of(entry) is not None and (not is_used_emergency or entry.role in approving_roles)
@@ -79,7 +84,7 @@ def conditions_to_count(change: ChangeRequest) -> Iterator[tuple[ApprovalConditi
 def conditions_on_record(
     change: ChangeRequest, counted: Iterable[ApprovalCondition], *, confirmations_can_lapse: bool
 ) -> tuple[ApprovalCondition, ...]:
-    """``status.approvalConditions``. Once nothing can start anymore, what was confirmed stays confirmed."""
+    """Return ``status.approvalConditions``. Once nothing can start anymore, what was confirmed stays confirmed."""
     stored = {each.index: each for each in change.status.approval_conditions or () if each.ended_by}
     return tuple(each if confirmations_can_lapse else stored.get(each.index, each) for each in counted)
 

@@ -1,6 +1,7 @@
-"""What approvers of a change rely on besides what would be applied: how it is watched, and what has failed.
+"""Computes the "context" of a plan: a digest of what approvers rely on besides the objects that would be applied.
 
-The context of each plan is part of the change's digest, so approvals end with it. See ADR 0217.
+That is how the release is measured after its deployment, and which failures were reported for it. The context is part
+of the digest to which approvals are bound, so a shorter watch period or a new failure voids them. See ADR 0217.
 """
 
 from collections.abc import Collection, Iterable, Sequence
@@ -27,7 +28,7 @@ RULES_IN_CONTEXT: Final[dict[str, Any]] = {
 
 
 def rules_in_context(spec: EnvironmentSpec) -> dict[str, Any]:
-    """Those of these fields that are set."""
+    """Return the fields of ``RULES_IN_CONTEXT`` that the environment sets."""
     rules = spec.model_dump(mode="json", by_alias=True, exclude_none=True, include=RULES_IN_CONTEXT)
     return {name: rule for name, rule in rules.items() if rule}
 

@@ -1,4 +1,8 @@
-"""The approvals that counted, according to the status of a change or to an audit record."""
+"""Reads which approvals have counted for a change, from its status or from an audit record, for pages and documents.
+
+``counting.py`` decides that anew each time, with people's current rights. This file only reports what was stored then.
+An approval is "void" once it has stopped counting, for example after an edit.
+"""
 
 from collections import Counter
 from collections.abc import Iterable, Sequence
@@ -78,7 +82,7 @@ def approvals_in_status(change: ChangeRequest) -> Sequence[RecordedDecision]:
 
 
 def describe_count(change: ChangeRequest) -> str:
-    """Such as "1/2 cab". While something may still start under the change, that is the operator's count.
+    """Return the approvals as "1/2 cab". While something may still start under the change, that is the operator's.
 
     After that, it counts the approvals that documents name. Earlier versions kept a text that could be outdated.
     """
@@ -89,12 +93,12 @@ def describe_count(change: ChangeRequest) -> str:
 
 
 def describe_count_at(change: ChangeRequest, instant: datetime) -> str:
-    """The same at an earlier time, by what was recorded until then."""
+    """Return ``describe_count`` for an earlier time, by what was recorded until then."""
     return _describe_count(*_count_at(change, instant))
 
 
 def had_approvals_at(change: ChangeRequest, instant: datetime) -> bool:
-    """Whether that count was complete."""
+    """Whether the change had all required approvals at that time."""
     given, needs = _count_at(change, instant)
     return bool(given) and all(given.count(need.role) >= need.count for need in needs)
 
@@ -158,6 +162,6 @@ def decider(entry: RecordedDecision) -> str:
 
 
 def person_id(name: str | None) -> str:
-    """By the built-in forms of names. The name of a program stands for itself."""
+    """Return the ID of the person behind a name, without the company's settings. A program keeps its name."""
     identity = BUILT_IN.identify(str(name))
     return identity.id if identity.is_person else str(name)

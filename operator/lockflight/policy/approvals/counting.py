@@ -200,7 +200,10 @@ class Ballot[E: Entry]:
         )
 
     def _with_conditions(self, count: Count, rights: Rights) -> Count:
-        """A condition outlasts the approval that set it: edits, new plans, and expiry do not remove it."""
+        """Add the conditions to the count.
+
+        Each outlasts its approval: edits, new plans, and expiry do not remove it.
+        """
         if not self.conditions:
             return count
         objections = {*self._objections(rights), *(e.index for e in count.uncounted if e.reason is _EXPIRED.reason)}

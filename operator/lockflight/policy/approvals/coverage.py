@@ -1,7 +1,9 @@
-"""Which releases a deployment covers, who made them, and what they contain.
+"""Works out which releases a deployment "covers", who made them, and which work items they contain.
 
-A release contains all lower versions of its application, except that a hotfix contains only its base and what that
-contains. A deployment covers its release, and whatever that contains and a running release lacks. See ADR 0187.
+If production runs 2.1.0, deploying 2.4.0 also brings 2.2.0 and 2.3.0. Approvers are shown all of them, and none of
+their authors may approve. A release contains all lower versions of its application, except that a hotfix contains only
+its base and what that contains. Running releases keep the authors of other versions in their status ("contributions"),
+so that deleting a release frees nobody. See ADR 0187.
 """
 
 from bisect import bisect_left
@@ -45,7 +47,7 @@ class UndoneDeployments:
 
     versions: Collection[str]
     covers: Sequence[Coverage]
-    """What they had brought, as far as their changes and promotions are still in the cluster."""
+    """What those deployments had brought, as far as their changes and promotions are still in the cluster."""
 
 
 def running_versions(*targets: Iterable[Revision]) -> tuple[str, ...]:
@@ -162,7 +164,7 @@ def listed_per_environment(environments: int) -> int:
 
 
 def deciding_environments(environments: Iterable[EffectiveEnvironment]) -> frozenset[str]:
-    """The names of those in which people approve or sign off."""
+    """Return the names of the environments in which people approve or sign off."""
     return frozenset(
         each.name for each in environments if each.spec.change_control or (each.spec.exit and each.spec.exit.sign_offs)
     )
@@ -216,7 +218,7 @@ def contributions_to_keep(
 
 
 def _fitted(authors: Sequence[Contribution], optional: Sequence[Contribution] = ()) -> tuple[Contribution, ...]:
-    """The first that fit, with one entry for the versions of all others. ``optional`` ones only fill up the list."""
+    """Cut the authors to the limit, with one entry for the versions of all others. ``optional`` ones only fill up."""
     if len(authors) <= MAX_AUTHORS:
         return (*authors, *optional)[:MAX_AUTHORS]
     first = [each for each in authors if each.name != UNLISTED_AUTHORS][: MAX_AUTHORS - 1]
@@ -226,7 +228,10 @@ def _fitted(authors: Sequence[Contribution], optional: Sequence[Contribution] = 
 
 
 class _Steps:
-    """The versions that have been where people decide. A deployment there covers whole steps from one to another."""
+    """Divides versions into steps. Each ends with a version that was deployed where people approve or sign off.
+
+    A deployment there covers whole steps, so it is enough to remember an author's lowest and highest version in each.
+    """
 
     def __init__(self, releases: Iterable[Release], deciding: Collection[str]) -> None:
         decided = (
@@ -253,12 +258,12 @@ class KnownAuthors:
         self._releases, self._deciding = releases, deciding
 
     def has(self, name: str, version: str) -> bool:
-        """Whether they name that author for the version, or for a lower and a higher one of the same step."""
+        """Whether running releases name that author for the version, or for a lower and a higher one of its step."""
         kept = self._kept.get((name, self._steps.of(version)))
         return kept is not None and kept[0] <= _order(version) <= kept[1]
 
     def covers(self, release: Release) -> bool:
-        """Whether they have all that the release knows about authors."""
+        """Whether the running releases keep all that this release knows about authors."""
         return all(self.has(name, version) for version, names in _names_by_version([release]).items() for name in names)
 
     @cached_property
@@ -406,7 +411,7 @@ def _order(version: str) -> _Order:
 
 
 def describe_authors(covers: Coverage) -> str:
-    """Each person once, by the longest of their names."""
+    """List each author once, by the longest of their names."""
     shown: set[str] = set()
     known: set[str] = set()
     for name in sorted((each.name for each in covers.authors), key=len, reverse=True):

@@ -1,4 +1,7 @@
-"""The steps with which people decide on a change. Its status and the gates ask for the same ones."""
+"""Builds the next steps that ask people to approve, ratify, confirm a condition of, or review a change.
+
+Each step names the role and has the command. The status of a change and the gates ask for the same ones.
+"""
 
 from collections.abc import Sequence
 from datetime import datetime
@@ -22,7 +25,7 @@ from lockflight.policy.common.steps import step
 
 
 def approval_step(change: ChangeRequest, role: str, count: int, *, ratifies: bool = False) -> NextStep:
-    """``count`` more people approve the current plan in this role."""
+    """Return the step in which ``count`` more people approve the current plan in this role."""
     return step(
         StepAction.RATIFY if ratifies else StepAction.APPROVE,
         role,
@@ -36,7 +39,7 @@ def approval_step(change: ChangeRequest, role: str, count: int, *, ratifies: boo
 
 
 def confirmation_step(change: ChangeRequest, role: str, unmet: Sequence[ApprovalCondition]) -> NextStep:
-    """Somebody confirms those of the ``unmet`` conditions that were set in this role."""
+    """Return the step that confirms those of the ``unmet`` conditions that were set in this role."""
     own = [each for each in unmet if each.role == role]
     return step(
         StepAction.CONFIRM,
@@ -89,5 +92,5 @@ def review_step(
 
 
 def is_settled_by_decisions(debt: Debt) -> bool:
-    """Whether the ratification or the review settles it, so that it needs no step of its own."""
+    """Whether the ratification or the review settles an emergency's debt, so that it needs no step of its own."""
     return debt.gate in (RATIFICATION, REVIEW, *SETTLED_BY_REVIEW)

@@ -1,6 +1,7 @@
-"""Builds the ballot for each list of decisions: what entries refer to, who is barred, and which right they require.
+"""Builds the ballot for each list of decisions: approvals of changes and rules, reviews, sign-offs, and attestations.
 
-All ballots are counted the same way: see ``ballot``.
+A ballot says which version and plan the entries must refer to, who is barred (such as the release's authors), which
+right they need, and when they expire. ``counting.py`` counts all ballots in the same way. ``s`` is the gates' input.
 """
 
 from collections.abc import Collection, Iterator, Mapping, Sequence
@@ -111,7 +112,7 @@ def _shortest_validity(controls: Sequence[ChangeControl | None]) -> timedelta:
 
 
 def _not_for_train(change: ChangeRequest, train: TrainWindow | None) -> dict[int, Objection]:
-    """These do not end the change: people are asked again, and a move of the train may make them count again."""
+    """Object to approvals that the train cannot use. People are asked again, and a move may make them count again."""
     return {
         seen.index: Objection(UncountedReason.EXPIRED, cause)
         for seen in change.status.observed
@@ -128,7 +129,7 @@ def _given_for_lower_risk(change: ChangeRequest, risk: RiskLevel, base: str | No
 
 
 def _given_before_restore(change: ChangeRequest) -> dict[int, Objection]:
-    """A backup restores the status with the object, but the old approvals were for the deleted object."""
+    """Object to approvals that a backup has restored with the status: they were for the deleted object."""
     created = change.metadata.creation_timestamp
     if created is None:
         return {}
@@ -169,7 +170,7 @@ def _connectors(change: ChangeRequest) -> frozenset[str]:
 def _refused_in_ticket(
     change: ChangeRequest, ticket: TicketRecord | None, barred: Mapping[str, str]
 ) -> Iterator[tuple[int, Objection]]:
-    """As with rights in the cluster, a relayed approval counts while its person holds the role, by the last reading."""
+    """Object to approvals relayed from a ticket if, by its last reading, the person lacks the role or is barred."""
     if ticket is None or ticket.reading is None or ticket.reading.approvers is None:
         return
     holders = {(each.person, each.role): each for each in ticket.reading.approvers if each.refusal is None}
@@ -252,7 +253,6 @@ def reviews(change: ChangeRequest, release: Release | None) -> Ballot[Review]:
 
 
 def sign_offs(promotion: Promotion, effective: EffectiveEnvironment | None, release: Release) -> Ballot[SignOff]:
-    """Sign-offs of a promotion."""
     exit_rules = effective.spec.exit if effective else None
     return Ballot(
         entries=promotion.status.sign_offs,

@@ -1,9 +1,10 @@
-"""Holds, conditions, and deferrals say "not yet". Such a pause belongs to the release, and ends only by name.
+"""Passes a change's "pauses" on to the other changes of its release: its hold, unmet conditions, and open deferrals.
 
-A change shows its pauses as adverse events, which the audit trail keeps when the change is canceled or deleted. Every
-other change for that release and environment inherits them in its status, and so do the changes for its Config releases
-and its late fixes. People end them there as they would end the change's own, and that lifts the event for all changes.
-Only the hold of a change that is still open has to be ended in that change, because it can be set there again.
+Each of them says "not yet". Raising another change must not be a way around that, so a pause belongs to the release,
+and lasts until somebody ends it by name. A change shows its pauses as adverse events, which the audit trail keeps when
+the change is canceled or deleted. Every other change for that release and environment inherits them in its status, and
+so do the changes for its Config releases and its late fixes. People end them there as they would end the change's own,
+which "lifts" the event for all changes. Only the hold of a change that is still open has to be ended in that change.
 """
 
 from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
@@ -39,9 +40,10 @@ _AsAdverse = Callable[[ChangeRequest, HistoryEvent, int | None], AdverseEvent]
 
 
 def pause_events(change: ChangeRequest, release: Release, adverse: _AsAdverse) -> Iterator[AdverseEvent]:
-    """Its own pauses, lifted or not, and its word on the inherited ones. Canceling a change lifts nothing.
+    """Yield the change's own pauses, lifted or not, and whether it has ended each inherited one.
 
-    ``adverse`` makes the adverse event of one of them, which its index tells from the others.
+    Canceling a change lifts nothing. ``adverse`` makes the adverse event of a pause, which its index tells from the
+    others.
     """
     for event, index, state in (*_own_hold(change), *_own_conditions(change), *_own_deferrals(change)):
         yield adverse(change, event, index).with_fields(at=_ended_at(change), **state)
@@ -92,7 +94,7 @@ def _own_conditions(change: ChangeRequest) -> _Shown:
 
 
 def _own_deferrals(change: ChangeRequest) -> _Shown:
-    """One that comes after the deployment, such as that of a ratification, has nothing left to stop."""
+    """Yield the change's deferrals. One after the deployment, such as of a ratification, counts as lifted."""
     for each in (each for each in all_deferrals(change) if each.change is None):
         said = {"role": each.entry.role, "comment": each.entry.comment, "by": each.by, "deputy": each.entry.deputy}
         state = {"lifted": each.ended_by is not None or is_carried_out(change), "lifted_by": each.ended_by}
@@ -127,13 +129,13 @@ def is_carried_out(change: ChangeRequest) -> bool:
 
 
 def is_planned_work(change: ChangeRequest) -> bool:
-    """Whether it has yet to be carried out, and its status shows that it is neither an emergency nor a rollback."""
+    """Whether the change has yet to be carried out, and is neither an emergency nor, by its status, a rollback."""
     is_rollback = change.status.route is not None and change.status.route.kind is RouteKind.ROLLBACK
     return not (change.spec.type is ChangeType.EMERGENCY or is_rollback or is_carried_out(change))
 
 
 def _environments(change: ChangeRequest) -> list[str]:
-    """While a bulk change is planned, each has its stack before it."""
+    """Return the names of the change's environments, without the stack that a bulk change puts before them."""
     return list(dict.fromkeys(name.rpartition("/")[2] for name in change.spec.environments))
 
 
@@ -177,9 +179,9 @@ def with_open_holds(events: Mapping[str, AdverseEvent], shown: Iterable[AdverseE
 
 
 def forerunners(release: Release, wanted: Replacement | None, releases: Mapping[str, Release]) -> list[Release]:
-    """The releases whose pauses it inherits: those of which it only changes the values, and those that it replaces.
+    """Return the releases whose pauses this one inherits: the bases of a Config release, and what a late fix replaces.
 
-    ``wanted`` is the place that its change asks for. Any other later build inherits nothing.
+    ``wanted`` is the place on a train that its change asks for. Any other later build inherits nothing.
     """
     bases = config_bases(release, releases)
     places = [
@@ -192,7 +194,7 @@ def forerunners(release: Release, wanted: Replacement | None, releases: Mapping[
 
 
 def passed_on_by(forerunner: Release, events: Iterable[AdverseEvent]) -> Iterator[AdverseEvent]:
-    """The pauses among its events, except where it has gone live. New values bring it no further there."""
+    """Yield the pauses among a forerunner's events, except where it is live: new values bring it no further there."""
     live = {each.name for each in forerunner.status.environments if each.verified_at and not each.rolled_back_at}
     for each in events:
         environments = tuple(name for name in each.environments if name not in live)
@@ -227,7 +229,7 @@ def with_inherited_pauses(
 
 
 def _rolls_back_under(promotion: Promotion, change: ChangeRequest) -> bool:
-    """A change does not say that it is for a rollback. The promotion that waits for it does."""
+    """Whether the promotion is an open rollback under the change. The change itself does not say that it is for one."""
     spec, ref = promotion.spec, promotion.spec.change_request_ref
     is_under = ref.name == change.metadata.name if ref else spec.environment_ref.name in change.spec.environments
     return spec.action is Action.ROLLBACK and is_under and not promotion.status.has_ended
@@ -297,7 +299,7 @@ def held_or_deferred(change: ChangeRequest) -> Verdict | None:
 
 
 def unhold_step(change: ChangeRequest | StepObject, why: str) -> NextStep:
-    """Ending the change's own hold."""
+    """Return the step that ends the change's own hold."""
     held = name_of(change)
     return step(
         StepAction.UNHOLD,

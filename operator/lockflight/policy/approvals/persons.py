@@ -1,11 +1,12 @@
-"""Who is behind a name: a person, a program, or nobody in particular. See docs/persons.md.
+"""Decides who is behind a user name or a Git author: a person, a program, or nobody in particular.
+
+Only persons may decide, and nobody may approve their own work under another name. So ``oidc:sam@bank.example`` and
+``Sam <sam@bank.example>`` are one person, and ``kubernetes-admin`` is nobody. See docs/persons.md.
 
 ``admission/persons.py`` generates the same function in CEL from the tables here, so their regular expressions use only
-what Python and RE2 have in common. They apply to names in lower case.
-
-Additions are chart values: policies cannot read a rule object, and have to enforce four eyes without trusting the
-operator. Their patterns know only ``*``, because CEL in Kubernetes 1.30 has no capture groups, and Python's regular
-expressions can take exponential time. Names are compared in pairs, since ``sam`` may be either of two persons.
+what Python and RE2 have in common. They apply to names in lower case. A company adds its own names as chart values,
+because admission policies cannot read a rule object, and must not trust the operator. Those patterns know only ``*``,
+because CEL in Kubernetes 1.30 has no capture groups, and Python's regular expressions can take exponential time.
 """
 
 import re

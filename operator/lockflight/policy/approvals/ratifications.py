@@ -1,6 +1,7 @@
-"""Tells ratifications from approvals. Both are entries in the approvals of a change, and recorded as Approved.
+"""Tells ratifications from approvals, so that documents call each decision on an emergency by its right name.
 
-An approval lets an emergency start. A ratification lets nothing start: the CAB accepts what was done.
+An approval lets an emergency start. With a ratification, the CAB accepts afterward what was done. Both are recorded as
+Approved in ``status.approvals``, so only the role and the time tell them apart.
 """
 
 from collections.abc import Iterable, Sequence
@@ -18,15 +19,15 @@ WITHDRAWN: Final = "Ratification withdrawn"
 DEFERRED: Final = "Ratification deferred"
 REFUSED: Final = "Refused to ratify"
 NOT_COUNTED: Final = "Ratification not counted"
-"""Whoever approved an emergency cannot ratify it."""
+"""The word for a ratification by somebody who has approved the emergency, and so cannot ratify it."""
 VOID_WITHDRAWAL: Final = "Withdrawal not counted"
-"""Somebody wrote it for another person, without a delegation."""
+"""The word for a withdrawal that somebody wrote for another person, without a delegation."""
 _WORDS: Final = {"Approved": RATIFIED, "Rejected": REFUSED, "Withdrawn": WITHDRAWN, "Deferred": DEFERRED}
 
 
 @dataclass(frozen=True, slots=True)
 class UsedEmergency:
-    """An emergency change that was used."""
+    """An emergency change under which a promotion has started."""
 
     counted: Sequence[RecordedDecision]
     """The approvals that counted for its starts."""

@@ -1,8 +1,9 @@
-"""Which rejected sign-offs stand against a release, and how they end.
+"""Works out which rejected sign-offs stand against a release, and how they end.
 
-The audit trail has one adverse event for each promotion in which somebody rejected the sign-off. Later revisions of
-that event list all who rejected it, and who has ended each rejection. The event is never lifted, because the end of a
-rejection only permits a new test: the release still needs a normal change, and approvals that were given since.
+When a tester rejects a release, it stays stopped until that person takes the rejection back, or an approver accepts it.
+The audit trail has one adverse event for each promotion with a rejection, and later revisions of that event list all
+who rejected it, and who has ended each rejection. The event is never lifted, because the end of a rejection only
+permits a new test: the release still needs a normal change, and approvals that were given since.
 """
 
 from collections.abc import Collection, Iterable, Mapping, Sequence
@@ -59,7 +60,7 @@ def rejection_events(events: Iterable[AdverseEvent], promotions: Collection[Prom
 
 
 def _source(adverse: AdverseEvent, promotions: Iterable[Promotion]) -> Promotion | None:
-    """The promotion in which it happened, unless that was deleted."""
+    """Return the promotion in which the event happened, unless that was deleted."""
     event = adverse.event
     for each in promotions:
         rejections = [(entry.by, entry.comment) for entry in each.status.sign_offs if entry.decision == "Rejected"]
@@ -70,7 +71,7 @@ def _source(adverse: AdverseEvent, promotions: Iterable[Promotion]) -> Promotion
 
 
 def _on_record(adverse: AdverseEvent) -> tuple[SignOffRejection, ...]:
-    """The event itself tells only of the first rejection in its promotion."""
+    """Return the event's recorded rejections. Without a list, the event itself tells of the first one."""
     event = adverse.event
     first = SignOffRejection(
         release=event.release or "?",
@@ -167,5 +168,5 @@ def shown_rejections(
 
 
 def for_status(rejections: Sequence[SignOffRejection]) -> tuple[SignOffRejection, ...] | None:
-    """One that stands is never cut off for one that has ended."""
+    """Cut the rejections to what a status holds. One that stands is never dropped for one that has ended."""
     return tuple(sorted(dict.fromkeys(rejections), key=lambda each: each.end is not None))[:MAX_REJECTIONS] or None

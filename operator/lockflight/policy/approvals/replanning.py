@@ -1,4 +1,7 @@
-"""Notes that a change or a rule has had another plan. The API server then refuses approvals that name none."""
+"""Notes in the status of a change or a rule that it has had more than one plan.
+
+The API server then refuses an approval that does not name its plan, because the approver may have read the other one.
+"""
 
 from lockflight.api.changerequest import ChangeRequestStatus
 from lockflight.api.governance import RuleStatus

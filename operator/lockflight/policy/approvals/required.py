@@ -1,4 +1,8 @@
-"""Which roles must approve, how many people each, and who may not (separation of duties)."""
+"""Says which roles must approve, how many people in each, and who may not decide (separation of duties).
+
+``Count`` is the result of counting approvals against these needs, such as "1/2 cab". A baseline's ``governance`` says
+who approves edits of rules. The ``barred_from_…`` functions list those who made or asked for the thing to be decided.
+"""
 
 from collections.abc import Callable, Iterable, Mapping, Sequence
 from dataclasses import dataclass

@@ -1,4 +1,9 @@
-"""Permissions of users, as answered by the API server, and trusted signatures."""
+"""Defines the questions about users' permissions that the operator asks the API server, and holds the answers.
+
+Decisions are pure, so the operator asks beforehand, and passes the answers in as ``Rights``. A role is an RBAC
+permission, such as ``approve`` on ``approvalroles/cab``. The last classes are the results of checking a signature on
+evidence.
+"""
 
 from collections.abc import Mapping
 from dataclasses import dataclass, field

@@ -1,4 +1,8 @@
-"""The rejected sign-offs that stop a release, and the commands that end them: for gates, commands, and pages."""
+"""Reads from a release's status which rejected sign-offs still stop it, for gates, commands, and pages.
+
+An approver of its change can end one with ``approve --accept-loss NAME``. ``rejected_sign_offs.py`` computes that
+status.
+"""
 
 from collections.abc import Collection, Iterable
 
@@ -7,12 +11,12 @@ from lockflight.api.release import Release
 
 
 def standing_rejections(release: Release | None) -> list[SignOffRejection]:
-    """Those that nobody has ended."""
+    """Return the release's rejected sign-offs that nobody has ended."""
     return [each for each in (release.status.rejections if release else None) or () if each.end is None]
 
 
 def is_rejected(release: Release) -> bool:
-    """Whether its last test somewhere was rejected, and nobody has ended that. Earlier versions only kept the first."""
+    """Whether the release's last test somewhere was rejected, and nobody has ended that rejection."""
     has_ended = release.status.rejections and not standing_rejections(release)
     return not has_ended and any(each.rejected_in for each in release.status.environments)
 
@@ -23,7 +27,7 @@ def names_to_accept(rejections: Iterable[SignOffRejection]) -> list[str]:
 
 
 def describe_accepted(names: Collection[str]) -> str:
-    """What follows "accepts" for the names in an approval's ``acceptsLossOf``."""
+    """Return the words that follow "accepts" for the names in an approval's ``acceptsLossOf``."""
     fixes = [name for name in names if not name.startswith(REJECTION_PREFIX)]
     rejected = [name.removeprefix(REJECTION_PREFIX) for name in names if name not in fixes]
     parts = (("the loss of", fixes), ("the rejection of the sign-off in", rejected))

@@ -1,8 +1,11 @@
-"""The train that a change takes, and what that means for its approvals.
+"""Finds the release train that a change takes, and what that means for how long its approvals count.
 
-The gates and the status of a change both compute this from the release and the calendar. No gate reads it from the
-change's status. If the train's time were in ``spec.schedule``, moving a train would void approvals. A missed train does
-not expire the change, because expiry is final, and the train may still be moved.
+Approvals usually expire after a week, so one that is given three weeks before the train is of no use. With
+``validForTrain``, they last until that train has left instead, but do not count for the next one.
+
+The gates and the status of a change both compute this from the release and the calendar. If the train's time were in
+``spec.schedule``, moving a train would void approvals. A missed train does not expire the change, because expiry is
+final, and the train may still be moved.
 """
 
 from collections.abc import Sequence
@@ -32,7 +35,7 @@ _TIME_TO_START: Final = timedelta(hours=1)
 
 @dataclass(frozen=True, slots=True)
 class TrainWindow:
-    """When its train lets a change start."""
+    """The time in which a change may start with its train."""
 
     name: str
     start: datetime

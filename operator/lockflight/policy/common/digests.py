@@ -110,7 +110,6 @@ def _manifests(release: Release) -> dict[str, list[str]]:
 
 
 def _steps(release: Release) -> list[Any]:
-    """The external steps, with their positions."""
     return [[after, step.name, step.external.dump()] for after, step in release.spec.steps() if step.external]
 
 

@@ -1,4 +1,7 @@
-"""The kinds of steps that several gates return. Each gate says in its own words what to do."""
+"""Builds the next steps that several gates return, such as a repair, a wait, or raising a change.
+
+A step tells people who has to do what so that a closed gate opens, with the command. Each gate supplies its own words.
+"""
 
 from collections.abc import Mapping
 from datetime import datetime, timedelta
@@ -22,23 +25,23 @@ READING_AGAIN: Final = "the operator to read the target again; if this stays, te
 
 
 def repair(request: Request, who: str, what: str, command: str | None = None) -> NextStep:
-    """Somebody corrects what keeps the gate closed. ``command`` may be one of kubectl."""
+    """Return a step in which ``who`` corrects what keeps the gate closed. ``command`` may be one of kubectl."""
     kubectl = command if command and command.startswith("kubectl ") else None
     return step(StepAction.REPAIR, who, what, request.subject, command=command, kubectl=kubectl)
 
 
 def platform_repairs(request: Request, what: str, command: str | None = None) -> NextStep:
-    """The cause is in the rules, a cluster, or the installation."""
+    """Return a repair by the platform team, for a cause in the rules, a cluster, or the installation."""
     return repair(request, PLATFORM_TEAM, what, command)
 
 
 def team_repairs(request: Request, what: str, command: str | None = None) -> NextStep:
-    """The delivery team can remove the cause, and keep the release."""
+    """Return a repair by the delivery team, which can remove the cause and keep the release."""
     return repair(request, DELIVERY_TEAM, what, command)
 
 
 def new_version(request: Request, application: str, first: str = "", options: str = "") -> NextStep:
-    """The cause is in the release itself, so only another one can pass. ``first`` is what to do differently."""
+    """Return the step of building a new version, if the release is at fault. ``first`` is what to do differently."""
     what = f"{first}{', and ' if first else ''}release a new version of {application}"
     command = " ".join(filter(None, (create_release_command(request.stack, application), options)))
     failed = request.release if request.action is Action.DEPLOY else None
@@ -46,17 +49,17 @@ def new_version(request: Request, application: str, first: str = "", options: st
 
 
 def wait_until(request: Request, what: str, at: datetime) -> NextStep:
-    """The gate opens by itself at a known time. Never pass that of a regular check, which would change at each pass."""
+    """Return a wait until a known time. Never pass that of a regular check, which would change at each pass."""
     return step(StepAction.WAIT, None, what, request.subject, at=at)
 
 
 def in_progress(request: Request, what: str) -> NextStep:
-    """The gate opens by itself once ``what`` is done, such as "the registry to answer"."""
+    """Return a wait for work that ends by itself. ``what`` is a phrase such as "the registry to answer"."""
     return step(StepAction.UNDER_WAY, None, what, request.subject)
 
 
 def edit_change(change: ChangeRequest, what: str, options: str, spec: Mapping[str, object]) -> NextStep:
-    """The requester edits the change, with these ``options`` of the command, which set ``spec``."""
+    """Return the step in which the requester edits the change. The command's ``options`` set ``spec``."""
     meta = change.metadata
     return step(
         StepAction.EDIT_CHANGE,
@@ -69,7 +72,7 @@ def edit_change(change: ChangeRequest, what: str, options: str, spec: Mapping[st
 
 
 def schedule_step(change: ChangeRequest, start: datetime) -> NextStep:
-    """Without a schedule, its approvals would expire before ``start``."""
+    """Return the step that gives a change a schedule, without which its approvals would expire before ``start``."""
     meta, at = change.metadata, start.isoformat(timespec="seconds")
     end = (start + timedelta(days=7)).isoformat(timespec="seconds")
     return step(
@@ -84,7 +87,7 @@ def schedule_step(change: ChangeRequest, start: datetime) -> NextStep:
 
 
 def raise_change(request: Request, application: str) -> NextStep:
-    """The request needs a change, or another one. The next steps add the options that keep a release on its route."""
+    """Return the step that raises a change for the request. Callers may add the options for a faster route."""
     stack, release, environment = request.stack, request.release, request.environment
     command, more = create_change_command(stack, release, environment), dict[str, object]()
     if request.action is Action.REMOVE:
@@ -101,7 +104,7 @@ def raise_change(request: Request, application: str) -> NextStep:
 
 
 def ask_again(request: Request, application: str, what: str, *, has_change: bool) -> NextStep:
-    """Another promotion asks for the same. A removal that ``has_change`` needs a new one of those, too."""
+    """Return the step that creates another promotion like this one. A removal that ``has_change`` needs a new one."""
     stack, release, environment = request.stack, request.release, request.environment
     command = promote_command(stack, release, environment)
     spec: dict[str, object] = {"releaseRef": {"name": release}, "environmentRef": {"name": environment}}

@@ -11,7 +11,7 @@ if TYPE_CHECKING:
 
 
 def describe_exception(error: Exception) -> str:
-    """Its type, and the last place in Lockflight that it passed. Its text is left out: it may quote a secret."""
+    """Return the exception's type and its last place in Lockflight, but not its text, which may quote a secret."""
     places = [(frame.f_globals.get("__name__", ""), line) for frame, line in walk_tb(error.__traceback__)]
     own = [f" in {module}:{line}" for module, line in places if module.startswith("lockflight.")]
     return type(error).__name__ + (own[-1] if own else "")

@@ -1,4 +1,7 @@
-"""The kubectl commands with which people add a decision or another entry to a status."""
+"""Builds the commands that messages print for people to approve something, or to add another entry to a status.
+
+Decisions are entries in an object's status, so each has a ``kubectl patch`` form beside the ``lockflight`` one.
+"""
 
 import json
 import shlex
@@ -12,7 +15,7 @@ from lockflight.policy.common.steps import name_of
 
 
 def append_command(obj: Living | StepObject, entries: str, value: Mapping[str, object]) -> str:
-    """``entries`` is the list in the status of ``obj``."""
+    """Return the kubectl command that appends ``value`` to the list ``entries`` in the status of ``obj``."""
     patch = json.dumps([{"op": "add", "path": f"/status/{entries}/-", "value": value}], separators=(",", ":"))
     target = name_of(obj)
     name, namespace, short = target.name, target.namespace, BY_NAME[obj.kind].short
@@ -28,13 +31,13 @@ def approve_command(obj: ChangeRequest | Rule, options: str, digest: str | None 
 
 
 def approve_arguments(obj: ChangeRequest | Rule, options: str, digest: str | None = None) -> str:
-    """That command without its beginning, for a session that adds its own namespace and cluster."""
+    """Return ``approve_command`` without "lockflight -n …", for callers that add their own namespace and cluster."""
     plan = digest or obj.status.plan_digest
     return approve_edit_arguments(obj, options) + (f" --plan {plan}" if plan else "")
 
 
 def approve_edit_arguments(obj: ChangeRequest | Rule, options: str = "") -> str:
-    """The same for an object that has just been written, so that the plan of this generation is not known."""
+    """Return those arguments without a plan, for an object that has just been written and has none yet."""
     meta, short = obj.metadata, BY_NAME[obj.kind].short
     what = f"approve {meta.name}" if isinstance(obj, ChangeRequest) else f"rule approve {short}/{meta.name}"
     return " ".join(filter(None, (what, options, f"--generation {meta.generation}")))

@@ -1,8 +1,8 @@
-"""Cut the lists of a status to what their fields hold, and count the rest in ``status.unlisted``.
+"""Cuts the lists of a status to the lengths that the CRDs allow, and counts what is left out in ``status.unlisted``.
 
-Decisions read the whole lists. They are cut when the status is written. A list belongs here only if a later decision
-that reads the stored part cannot become more lenient for it: it is shown, or names what is allowed. The
-exception is what an environment remembers of applications that have left, because that has to end somewhere.
+Decisions read the whole lists, which are only cut when the status is written. A list belongs here only if cutting it
+cannot make a later decision more lenient: it is only shown, or it names what is allowed. The exception is what an
+environment remembers of applications that have left, because that has to end somewhere.
 """
 
 from collections.abc import Callable, Mapping, Sequence
@@ -35,7 +35,7 @@ def _worst_removals(removals: Sequence[Removal]) -> tuple[Removal, ...]:
 
 
 def _first_and_latest(history: Sequence[HistoryEntry]) -> tuple[HistoryEntry, ...]:
-    """Gates read from the first entry since when the promotion has waited."""
+    """Keep the latest entries and the first, from which gates read since when the promotion has waited."""
     return history[0], *history[1:][1 - MAX_HISTORY_ENTRIES :]
 
 

@@ -1,4 +1,7 @@
-"""What the gates are asked."""
+"""Defines the question that the gates answer: may this release be deployed, rolled back to, or removed here?
+
+A promotion asks it for real. A change, a forecast, or a command asks it in advance, without a promotion.
+"""
 
 from dataclasses import dataclass
 from datetime import datetime
@@ -14,7 +17,7 @@ _NOTHING_YET: Final = PromotionStatus.model_construct()
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Request:
-    """May this release enter, return to, or leave this environment?"""
+    """One release, one environment, and an action."""
 
     stack: str
     release: str
@@ -30,7 +33,7 @@ class Request:
 
     @classmethod
     def of(cls, promotion: Promotion) -> Self:
-        """What a promotion asks."""
+        """Return the request of a promotion."""
         spec = promotion.spec
         return cls(
             stack=promotion.metadata.namespace,
@@ -44,7 +47,7 @@ class Request:
 
     @classmethod
     def under(cls, change: ChangeRequest, release: str, environment: str) -> Self:
-        """What a change asks for one of its environments."""
+        """Return the request that a change makes for one of its environments."""
         return cls(
             stack=change.metadata.namespace,
             release=release,
@@ -71,7 +74,7 @@ class Request:
 
     @property
     def name(self) -> str:
-        """That of the promotion or, until there is one, its usual name."""
+        """The promotion's name or, until there is one, the name that it would get."""
         return self.promotion.metadata.name if self.promotion else f"{self.release}-{self.environment}"
 
     @property
@@ -86,7 +89,7 @@ class Request:
 
     @property
     def status(self) -> PromotionStatus:
-        """That of the promotion; empty until there is one."""
+        """The promotion's status; empty until there is one."""
         return self.promotion.status if self.promotion else _NOTHING_YET
 
     @property

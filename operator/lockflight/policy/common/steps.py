@@ -1,4 +1,7 @@
-"""Creates next steps, and the kubectl commands in them."""
+"""Creates next steps, which tell people who has to do what for a release to go on, and their kubectl commands.
+
+Words in capitals, such as RISK, are placeholders that the reader replaces.
+"""
 
 import json
 import shlex
@@ -38,7 +41,7 @@ def step(action: StepAction, who: str | None, what: str, on: Living | StepObject
 
 
 def under_way(what: str, on: Living | StepObject, why: str | None = None) -> NextStep:
-    """Nobody has to act while ``what`` goes on."""
+    """Return a step that says that nobody has to act while ``what`` goes on."""
     return step(StepAction.UNDER_WAY, None, what, on, why=why)
 
 
@@ -70,7 +73,7 @@ def create_change(stack: str, release: str, environment: str, more: Mapping[str,
 
 
 def rollback_plan(strategy: str) -> dict[str, object]:
-    """That part of a change's spec. What people carry out needs their steps."""
+    """Return the ``rollbackPlan`` of a change's spec. A strategy that people carry out needs their steps."""
     steps = {"steps": ["HOW"]} if step_option(strategy) else {}
     return {"rollbackPlan": {"strategy": strategy, **steps}}
 

@@ -1,4 +1,8 @@
-"""The verdict of a gate, and short functions that create one."""
+"""Defines the verdict that each gate returns, and short functions that create one: ``passed``, ``waiting``, ``denied``.
+
+A closed gate says why in its message, and how to open it in its ``steps``. If another object has to go on first, such
+as a change that lacks approvals, that is its "blocker", whose steps people are shown instead.
+"""
 
 from collections.abc import Sequence
 from dataclasses import dataclass, replace

@@ -1,4 +1,7 @@
-"""What nobody has asked for and somebody has to hear once: a release cannot start, or has stopped serving."""
+"""Builds the notifications that warn once of trouble: a release is due and cannot start, or has stopped serving.
+
+Each ``Item`` has an ID that stays the same for one incident, so that it is not sent again.
+"""
 
 from collections.abc import Iterator, Sequence
 from datetime import datetime, timedelta

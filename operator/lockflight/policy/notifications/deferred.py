@@ -1,7 +1,8 @@
-"""What a notifier still owes to recipients whom the mail server has deferred while it accepted others.
+"""Keeps track of mails that the mail server accepted for some recipients and deferred for others, to send them again.
 
-The status has one entry for each of them, with references instead of text. So it stays small however long a mailbox is
-full, the others go on getting their mails, and nobody is asked for a decision that has been made in the meantime.
+A Notifier's status has one entry for each such recipient, with references instead of text. So it stays small however
+long a mailbox is full, the others go on getting their mails, and nobody is asked for a decision that has been made
+meanwhile.
 """
 
 from collections.abc import Iterable, Iterator, Mapping, Sequence
@@ -22,13 +23,13 @@ def is_temporary(code: int) -> bool:
 
 
 def deferred_mails(spec: NotifierSpec, status: NotifierStatus) -> tuple[DeferredMail, ...]:
-    """Those for addresses that are still recipients."""
+    """Return the deferred mails for the addresses that are still recipients."""
     recipients = spec.to.email.to if spec.to.email else ()
     return tuple(each for each in status.deferred or () if each.address in recipients)
 
 
 def due_mail(status: NotifierStatus, now: datetime) -> DeferredMail | None:
-    """The one to try now. All wait for the next attempt while the whole channel fails."""
+    """Return the deferred mail to try now. All wait for the next attempt while the whole channel fails."""
     if status.failure is not None and now < status.failure.retry_at:
         return None
     due = (each for each in status.deferred or () if each.failure.retry_at <= now)
@@ -69,7 +70,7 @@ def after_mail(
 
 
 def _deferred(before: DeferredMail | None, address: str, message: Message, code: int, now: datetime) -> DeferredMail:
-    """A further mail joins the one that waits, and does not put off its next attempt."""
+    """Return the recipient's entry with this message added. A further mail does not put off the next attempt."""
     failure = next_failure(before.failure if before else None, f"the mail server returned {code}", None, now)
     return DeferredMail(
         address=address,
@@ -81,7 +82,7 @@ def _deferred(before: DeferredMail | None, address: str, message: Message, code:
 
 
 def _without(mail: DeferredMail, message: Message) -> DeferredMail | None:
-    """A reminder or a daily mail may bring what the recipient had missed."""
+    """Remove the requests that this message has brought after all, as a reminder or a daily mail may."""
     arrived = set(_requests(message))
     requests = tuple(each for each in mail.requests if each not in arrived)
     return mail.with_fields(requests=requests) if requests or mail.records else None

@@ -1,4 +1,8 @@
-"""Messages, independent of the channel."""
+"""Defines a notification, independent of its channel: a ``Message`` is one or more ``Item``s that are sent at once.
+
+An item asks a role for a decision, or reports news. The file also picks a message's thread, and a mail's calendar
+entry.
+"""
 
 import re
 from collections.abc import Iterable, Mapping

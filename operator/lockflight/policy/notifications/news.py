@@ -1,4 +1,7 @@
-"""News for messages, from audit records and upcoming events."""
+"""Turns audit records into items for notifications, such as "checkout-2.4.0 is deployed in uat".
+
+It also announces freezes and meetings of the CAB a day ahead.
+"""
 
 from collections.abc import Iterable, Iterator, Mapping, Sequence
 from dataclasses import replace

@@ -1,4 +1,7 @@
-"""What people have to know while it lasts: a decision does not count, a change is incomplete, a cluster is down."""
+"""Builds notifications about states that people have to know of while they last, each as an ``Item`` of a message.
+
+These are: a decision does not count, a change is incomplete, a release would undo a fix, and a cluster is down.
+"""
 
 from collections.abc import Iterable, Iterator, Mapping, Sequence
 from dataclasses import replace

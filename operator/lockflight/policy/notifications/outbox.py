@@ -1,4 +1,8 @@
-"""Decides what a notifier sends next, and updates its status afterwards."""
+"""Decides which message a Notifier sends next and when, and updates its status after a delivery or a failure.
+
+Requests for decisions are gathered for a minute, and ``status.asked`` remembers which were sent. With ``spec.digest``,
+there is one message a day instead.
+"""
 
 from collections.abc import Iterable, Mapping, Sequence
 from datetime import datetime, timedelta

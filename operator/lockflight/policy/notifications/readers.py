@@ -1,7 +1,7 @@
-"""Under which names and groups the person of a notifier is checked, and what that person may be told.
+"""Works out the user names and groups with which to check what the person behind a personal Notifier may be told.
 
-Kubernetes learns the groups of a user only from that user's own requests, so they are taken from the last one that
-left a trace. For somebody who has left none, they are inferred from RBAC once, and then remembered: otherwise, a person
+Kubernetes learns the groups of a user only from that user's own requests, so they are taken from the last one that left
+a trace. For somebody who has left none, they are inferred from RBAC once, and then remembered: otherwise, a person
 whose binding is removed would pass as a member of whatever group remains.
 """
 
@@ -34,7 +34,7 @@ class ReceiverRights:
         return self.stacks is not None and not self.stacks
 
     def covers(self, item: Item, root: str) -> bool:
-        """Of the operator's namespace, the people of a stack read freezes, meetings, and what is only about theirs."""
+        """Whether the item may be sent. Of the namespace ``root``, that is freezes, meetings, and the stacks' own."""
         if self.stacks is None or item.stack in self.stacks:
             return True
         if item.stack != root or self.is_empty:
@@ -67,7 +67,7 @@ def creator_account(notifier: Notifier) -> Iterator[Account]:
 
 @dataclass(frozen=True, slots=True)
 class Bound:
-    """Whom RBAC names in the stacks of a notifier, or for the whole cluster."""
+    """The users and groups that RBAC binds in the stacks of a notifier, or for the whole cluster."""
 
     everybody: frozenset[RbacSubject]
     deciders: frozenset[RbacSubject]

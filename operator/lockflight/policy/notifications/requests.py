@@ -1,4 +1,8 @@
-"""Decisions that objects are waiting for, as items of messages."""
+"""Builds the notifications that ask people for a decision: an approval, a sign-off, a review, or a test result.
+
+Each is an ``Item`` of a message, made from a next step of a change, a promotion, or a rule. Its ID stays the same while
+the request lasts, so that people are asked once, and reminded shortly before the deadline.
+"""
 
 from collections.abc import Collection, Iterable, Iterator, Sequence
 from dataclasses import replace
@@ -122,7 +126,7 @@ def _change_request(change: ChangeRequest, step: NextStep, heading: str, *identi
 
 
 def _approval_request(change: ChangeRequest, release: Release | None, step: NextStep, meeting: Meeting | None) -> Item:
-    """People are reminded before each meeting that could decide, and not only before the step's deadline."""
+    """Build the request for an approval. It is due at the next meeting that could decide, so people are reminded."""
     is_ratification, role = step.action is StepAction.RATIFY, step.who or ""
     heading, decision = f"{step.action.value} {change.metadata.name}", step.action.value.lower()
     again = [f"again/{len(change.status.approvals)}"] if asks_again(change) else []
@@ -204,7 +208,7 @@ def _about_change(
     meeting: Meeting | None,
     stack: str | None = None,
 ) -> tuple[str, ...]:
-    """Of a bulk change, only what it releases in ``stack``, if that is given."""
+    """Return the lines that describe a change to its approvers. Of a bulk change, only the part in ``stack``."""
     account = account_of(change, release=release, stack=stack)
     covers = [each for each in change.status.covers if is_in_stack(each.environment, stack)]
     brought = (line for each in covers for line in _brought(each, max(1, _MAX_WORK_ITEMS // len(covers))))

@@ -1,1 +1,1 @@
-"""Rules: what an Environment and its baseline require, and how an edit of any rule comes into force."""
+"""Rules (Environments, calendars, and freezes): what they require, and how an edit of one comes into force."""

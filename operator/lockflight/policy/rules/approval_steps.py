@@ -1,4 +1,4 @@
-"""The steps with which a rule, or its edit, is approved."""
+"""Builds the next steps that ask people to approve a rule (an Environment, a calendar, or a freeze) or its edit."""
 
 from collections.abc import Iterator
 
@@ -36,7 +36,7 @@ def rule_steps(rule: Rule, purpose: str = "") -> Iterator[NextStep]:
 
 
 def purpose_of_edit(rule: Rule) -> str:
-    """The ``purpose`` for a rule that is in force, and whose waiting edit lifts it or ends a hold."""
+    """Return the ``purpose`` for ``rule_steps`` if the waiting edit lifts a freeze or ends a hold; else empty."""
     written = as_written(rule)
     if isinstance(written, FreezeWindow) and written.spec.lift is not None:
         return "lifting "

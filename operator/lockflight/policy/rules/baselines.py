@@ -1,4 +1,8 @@
-"""The baseline of a tier, and the inherited rules that status commands need without merging all others."""
+"""Finds the baseline of a tier: the company's Environment whose rules all environments of that tier inherit.
+
+It also merges the soak time and the calendar, which status commands need without the cost of importing
+``effective.py``.
+"""
 
 from collections.abc import Iterable
 

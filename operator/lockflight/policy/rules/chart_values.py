@@ -1,4 +1,8 @@
-"""The values of the operator's chart that were last approved with a baseline, compared with today's."""
+"""Compares the security settings in the operator's Helm chart with those that were last approved with a baseline.
+
+The values ``identities``, ``gitServers``, and ``metricsServers`` decide who is one person, and which servers vouch for
+a release. So a change of them needs approval like an edit of the baseline, whose status keeps the approved version.
+"""
 
 import json
 from collections.abc import Iterable, Mapping
@@ -63,7 +67,7 @@ def _changed(approved: Iterable[str], current: Iterable[str]) -> set[str]:
 
 
 def _by_name(entries: Iterable[str]) -> dict[str, list[str]]:
-    """Each entry is stored as a line that begins with its name or host. The first that fits is used."""
+    """Group the entries by the name or host with which each line begins, and keep their order, which matters."""
     grouped: dict[str, list[str]] = {}
     for entry in entries:
         grouped.setdefault(entry.partition(" ")[0].partition(":")[0], []).append(entry)

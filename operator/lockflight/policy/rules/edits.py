@@ -1,4 +1,7 @@
-"""Who has edited an object, and what has become of the edit of a rule, according to the object itself."""
+"""Reads from an object who has edited it, and whether the edit of a rule waits for approval or was rejected.
+
+Admission policies stamp the creator and the editors on each object as annotations.
+"""
 
 from collections.abc import Iterable
 
@@ -26,5 +29,5 @@ def rejection_of(rule: Rule) -> Approval | None:
 
 
 def has_open_edit(rule: Rule) -> bool:
-    """Whether it has an edit that is neither in force nor rejected. One that was undone differs in nothing."""
+    """Whether the rule has an edit that is neither in force nor rejected. One that was undone does not count."""
     return has_edit(rule) and rejection_of(rule) is None

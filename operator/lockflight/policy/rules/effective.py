@@ -1,4 +1,9 @@
-"""Merges an Environment with its tier's baseline: omitted fields are inherited, and others may only be stricter."""
+"""Merges an Environment with its tier's baseline and defaults into the "effective" environment, which gates use.
+
+A baseline holds the company's rules for a tier, such as two approvals in Production. Omitted fields are inherited, and
+others may only be stricter. A looser one is reported as a problem, and an environment with problems accepts no
+releases.
+"""
 
 import json
 from collections.abc import Mapping, Sequence
@@ -228,7 +233,7 @@ def _merge_spec(spec: EnvironmentSpec, base: EnvironmentSpec, problems: _Problem
 
 
 def _merge_routes(own: RouteRules | None, base: RouteRules | None) -> RouteRules | None:
-    """What both permit. More is no error, because ``stack init`` enables routes without knowing the baseline."""
+    """Return the routes that both permit. More is no error, because ``stack init`` does not know the baseline."""
     if own is None or base is None:
         return base
     needs = base.replacement_approvals

@@ -1,4 +1,8 @@
-"""What a decision on a rule does to others: whose approvals an edit voids, and what a withdrawal stops."""
+"""Predicts what a decision on a rule does to others, so that a person is warned before they make it.
+
+Approving the edit of an Environment can void the approvals of open changes, which are bound to its settings.
+Withdrawing an approval can put a rule out of force, which stops deployments.
+"""
 
 from collections.abc import Iterable, Iterator, Mapping, Sequence
 from dataclasses import dataclass
@@ -51,7 +55,7 @@ class Voided:
 
 
 def may_void_approvals(rule: Rule) -> bool:
-    """Whether its approval would replace the version in force of an environment. Other rules are in no plan."""
+    """Whether approving the rule would replace an Environment's version in force. Other rules are in no plan."""
     in_force = rule.status.in_force
     is_invalid = any(each.reason == reasons.EDIT_INVALID for each in rule.status.conditions)
     is_waiting = in_force is not None and in_force.plan_digest != rule.status.plan_digest
@@ -59,7 +63,7 @@ def may_void_approvals(rule: Rule) -> bool:
 
 
 def changes_at_stake(changes: Iterable[ChangeRequest]) -> list[ChangeRequest]:
-    """Those that have an approval with which something could still start."""
+    """Return the changes that have an approval with which something could still start."""
     still_open = (each for each in changes if each.status.phase and not each.status.phase.ended)
     return [each for each in still_open if each.status.phase is not ChangePhase.REVIEW and approvals_at_stake(each)]
 
@@ -126,7 +130,7 @@ def stopped_by_withdrawal(rule: Rule, root: str, environments: Sequence[Environm
 
 
 def _needs(rule: Rule, root: str, environments: Sequence[Environment]) -> tuple[RoleCount, ...]:
-    """Empty if it is not known: other rules need what all the environments that use them ask for."""
+    """Return the approvals that an Environment needs. For other rules, that is not known here, so it is empty."""
     return required_rule_approvals(_effective(rule, environments, root)) if isinstance(rule, Environment) else ()
 
 

@@ -1,4 +1,7 @@
-"""Finds what in a rule runs out with time. A delegation, a waiver, or a freeze is meant to end, and is not among it."""
+"""Finds what in a rule runs out within a year, so that its owner is warned: a StandardChange, or a calendar's dates.
+
+A delegation, a waiver, or a freeze is meant to end, and is not reported.
+"""
 
 from collections.abc import Iterator
 from contextlib import suppress
@@ -47,7 +50,7 @@ def _of_standard_change(standard: StandardChange, now: datetime) -> Iterator[_En
 
 
 def _of_calendar(calendar: ReleaseCalendar, now: datetime) -> Iterator[_End]:
-    """One window or series of meetings may be meant to end, as long as others go on."""
+    """Yield when holidays, change windows, or meetings run out. One series may end, as long as others go on."""
     spec, later = calendar.spec, now + LOOK_AHEAD
     if spec.holidays is not None and spec.holidays.dates and spec.holidays.country is None:
         day = date.fromisoformat(str(max(spec.holidays.dates)))

@@ -1,4 +1,9 @@
-"""Seals the complete approval of a rule, and counts the approvals of the version that is in force."""
+"""Puts an approved version of a rule in force, and counts the approvals of that version.
+
+A rule, such as an Environment, keeps its approved version while an edit waits. To "seal" here is to note the approvals
+that counted in ``status.inForce``. Their authors' rights are not checked again, so the rule survives an approver's
+leaving.
+"""
 
 from collections.abc import Sequence
 from dataclasses import replace
@@ -34,7 +39,7 @@ def with_seal(ballot: Ballot[Approval], in_force: InForce | None) -> Ballot[Appr
 
 
 def count_as_sealed(ballot: Ballot[Approval], baseline: Environment | None, rights: Rights) -> Count:
-    """Count for a repair: a version in force may meet what its baseline required before more was asked for.
+    """Count for an emergency or a rollback, for which it is enough to meet what the baseline required earlier.
 
     That never makes up for an approval that was withdrawn.
     """
@@ -50,7 +55,7 @@ def count_as_sealed(ballot: Ballot[Approval], baseline: Environment | None, righ
 
 
 def earlier_governance(baseline: Environment, governance: Governance | None) -> tuple[Governance, ...] | None:
-    """What a baseline has required before, once ``governance`` is in effect."""
+    """Return the approvals of rules that a baseline has required before, once ``governance`` is in effect."""
     known = filter(None, (*(baseline.status.earlier_governance or ()), baseline.status.governance))
     earlier = tuple(each for each in known if each != governance) if governance is not None else ()
     return earlier[-MAX_EARLIER_GOVERNANCE:] or None

@@ -1,7 +1,7 @@
-"""Which decisions leave the approvals of a rule, so that the list never fills up.
+"""Removes old decisions from ``status.approvals`` of a rule, so that the list never fills up.
 
-They can leave from the middle, because one old version in force would block the front. So ``status.removedApprovals``
-keeps track of each entry's number in the audit trail.
+Only decisions on replaced versions leave. They can leave from the middle, because one old version in force would block
+the front. So ``status.removedApprovals`` keeps track of each entry's number in the audit trail.
 """
 
 from collections.abc import Iterator

@@ -1,7 +1,7 @@
-"""Repairs: emergencies and rollbacks, which go on under the last approved rules.
+"""Decides whether a promotion is a "repair": an emergency or a rollback, which need not wait for edited rules.
 
-They leave no debt for that, because no approved rule is skipped. Planned releases wait, or nobody would have a reason
-to finish the approvals.
+While an edit of a rule waits for approval, repairs go on under the last approved version. They leave no debt for that,
+because no approved rule is skipped. Planned releases wait, or nobody would have a reason to finish the approvals.
 """
 
 from dataclasses import replace
@@ -61,7 +61,7 @@ def requested_repair(change: ChangeRequest, release: Release, environment: Envir
 def with_problems_for(
     repair: Repair | None, environment: Environment, effective: EffectiveEnvironment
 ) -> EffectiveEnvironment:
-    """Keep only the problems that stop it: a rollback takes no path, and an emergency takes the approved one."""
+    """Keep only the problems that stop this repair: a rollback takes no path, and an emergency the approved one."""
     if repair is None or environment.status.in_force is None:
         return effective
     excused = effective.path_problems if repair is Repair.ROLLBACK else effective.new_tier_problems

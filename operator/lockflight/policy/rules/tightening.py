@@ -1,4 +1,9 @@
-"""Merges the settings for drift, Helm, emergencies, and sources with the baseline, which a stack can only tighten."""
+"""Merges single sections of an Environment with its baseline, the company's rules that a stack can only tighten.
+
+The sections are drift, Helm, canaries, emergencies, branches, and reviews. Each function reports a looser value through
+``refuse(field, value, allowed)``. The file also finds the hold in force, and checks that no tier can be bypassed on the
+way into an environment.
+"""
 
 from collections.abc import Callable, Collection, Iterable, Mapping, Sequence
 from dataclasses import dataclass

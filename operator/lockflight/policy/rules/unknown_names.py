@@ -1,7 +1,7 @@
-"""Finds the names in a spec that match nothing, for a warning. What they name may come later.
+"""Finds the names in a spec that match no environment, application, or role, and suggests the nearest one.
 
-Such a name also closes a gate in a freeze or a hold, and above values: see policy.calendar.unplaced, and
-policy.changes.lost_values.
+This only gives a warning, because what they name may come later. In a freeze or a hold, such a name also closes a gate
+(see ``policy/calendar/unplaced.py``), and so it does in a release's values for an environment.
 """
 
 import re
@@ -118,7 +118,7 @@ class Reference:
 
     @property
     def field(self) -> str:
-        """Its path as it is written in YAML."""
+        """The field's path as it is written in YAML."""
         return ".".join(("spec", *map(to_camel, self.path.split("."))))
 
 
@@ -192,7 +192,7 @@ def names_warning(obj: Living) -> str:
 
 
 def applications_in(environment: Environment, addresses: Iterable[str]) -> Iterator[str]:
-    """Those that run there, and those for which one of the namespaces at ``addresses`` was prepared."""
+    """Yield the applications that run there, and those for which a namespace at ``addresses`` was prepared."""
     yield from (row.application for row in environment.status.targets)
     namespaces, written = set(map(namespace_in, addresses)), as_written(environment)
     own = (written.spec.target.namespaces if written.spec.target else None) or {}

@@ -1,4 +1,8 @@
-"""Which environments come before an environment."""
+"""Works out the upstream environments of an environment: those that a release has to pass directly before it.
+
+They are those in ``spec.promotesFrom``, or else those of the next lower tier. Where rules need approval, a new
+environment must not change that path before somebody has approved it.
+"""
 
 from collections.abc import Sequence
 
