@@ -619,6 +619,10 @@ spec:
                 - Hotfix
                 - Config
                 type: string
+              values:
+                description: Helm values for chart. They override the values of the chart.
+                type: object
+                x-kubernetes-preserve-unknown-fields: true
               version:
                 description: Version of the application according to Semantic Versioning.
                 maxLength: 63
@@ -631,6 +635,9 @@ spec:
             x-kubernetes-validations:
             - message: a release needs exactly one of chart (for a single component) and components
               rule: has(self.chart) != has(self.components)
+            - fieldPath: .values
+              message: 'values is only allowed with chart: move them to the components that they are for'
+              rule: '!has(self.values) || !has(self.components)'
             - fieldPath: .application
               message: 'application of a release cannot be changed: create another version'
               rule: has(self.application) == has(oldSelf.application) && (!has(self.application) || self.application ==
@@ -657,6 +664,9 @@ spec:
             - fieldPath: .chart
               message: 'chart of a release cannot be changed: create another version'
               rule: has(self.chart) == has(oldSelf.chart) && (!has(self.chart) || self.chart == oldSelf.chart)
+            - fieldPath: .values
+              message: 'values of a release cannot be changed: create another version'
+              rule: has(self.values) == has(oldSelf.values) && (!has(self.values) || self.values == oldSelf.values)
             - fieldPath: .components
               message: 'components of a release cannot be changed: create another version'
               rule: has(self.components) == has(oldSelf.components) && (!has(self.components) || self.components == oldSelf.components)

@@ -294,6 +294,7 @@ _IMMUTABLE = (
     "includes",
     "source",
     "chart",
+    "values",
     "components",
     "reversible",
     "environments",
@@ -318,6 +319,11 @@ class ReleaseSpec(Schema):
         Cel(
             "has(self.chart) != has(self.components)",
             "a release needs exactly one of chart (for a single component) and components",
+        ),
+        Cel(
+            "!has(self.values) || !has(self.components)",
+            "values is only allowed with chart: move them to the components that they are for",
+            "values",
         ),
         *(fixed(f, f"{f} of a release cannot be changed: create another version") for f in _IMMUTABLE),
         Cel(
@@ -422,6 +428,7 @@ class ReleaseSpec(Schema):
     )
     source: Source | None = None
     chart: Chart | None = None
+    values: Values | None = Field(None, description="Helm values for chart. They override the values of the chart.")
     components: (
         Annotated[
             tuple[Component, ...],
@@ -493,7 +500,12 @@ class ReleaseSpec(Schema):
             )
         if self.chart is None:
             return ()
-        return (ChartComponent(name=DEFAULT_COMPONENT, chart=self.chart, reversible=self.reversible is not False),)
+        reversible = self.reversible is not False
+        return (ChartComponent(name=DEFAULT_COMPONENT, chart=self.chart, values=self.values, reversible=reversible),)
+
+    def values_field(self, component: str) -> str:
+        """The field that has a component's values for all environments."""
+        return "spec.values" if self.chart else f"spec.components[{component}].values"
 
     def helm_releases(self, environment: str | None = None) -> frozenset[str]:
         """The names of its Helm releases in an environment; by default, in any."""

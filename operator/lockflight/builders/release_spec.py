@@ -3,7 +3,7 @@
 import re
 from collections.abc import Iterator, Mapping, Sequence
 from dataclasses import dataclass
-from functools import reduce
+from functools import partial, reduce
 from pathlib import Path
 from typing import IO, Any
 
@@ -34,27 +34,31 @@ MANIFESTS = "manifests"
 MAX_BYTES = 1024 * 1024
 _TAG_PREFIX = re.compile(r"(?<![^ <>=])v(?=[0-9])")
 """The v at the start of a version in a range, as in >=v1.2.0."""
-_OCI = re.compile(
-    r"(?P<oci>oci://[^@\s]+?)(?::(?P<tag>[A-Za-z0-9_][A-Za-z0-9._-]{0,127}))?(?:@(?P<digest>sha256:[0-9a-f]{64}))?"
+_REFERENCE = re.compile(
+    r"(?:(?P<place>(?:oci|https?)://[^/@\s]+(?:/[^/:@\s]+)*)/)?(?P<name>[^/:@\s]+)"
+    r"(?::(?P<tag>[A-Za-z0-9_][A-Za-z0-9._+-]{0,127}))?(?:@(?P<digest>sha256:[0-9a-f]{64}))?"
 )
 
 
-def chart_from(reference: str, version: str, *, explicit: bool, repository: str | None, digest: str | None) -> Chart:
-    """A chart from ``oci://…[:VERSION][@DIGEST]``, or by name from a chart repository.
+def is_folder(reference: str, repository: str | None) -> bool:
+    """Whether a chart is given as a path. With a repository, a single word is a name, whatever folders there are."""
+    if "://" in reference or reference == MANIFESTS:
+        return False
+    return reference.startswith((".", "/")) or (("/" in reference or not repository) and Path(reference).is_dir())
 
-    ``version`` is used if the reference has no tag. With ``explicit``, both must match. Raises click.UsageError.
+
+def chart_from(reference: str, version: str, *, explicit: bool, repository: str | None, digest: str | None) -> Chart:
+    """A chart from ``[PLACE/]NAME[:VERSION][@DIGEST]``. The place is a registry, or a repository like ``repository``.
+
+    ``version`` is used if the reference has none. With ``explicit``, both must match. Raises click.UsageError.
     """
-    if not reference.startswith("oci://"):
-        if repository is None:
-            msg = f"--chart {reference!r}: write oci://…, or the chart's name with --repo https://…"
-            raise click.UsageError(msg)
-        return Chart(repository=repository, name=reference, version=version, digest=digest)
-    if repository is not None:
-        msg = "--repo is only for a chart's name: omit it with oci://"
-        raise click.UsageError(msg)
-    match = _OCI.fullmatch(reference)
-    if match is None:
-        msg = f"--chart {reference!r} is not an OCI reference: write oci://host/path[:version][@sha256:…]"
+    match = _REFERENCE.fullmatch(reference)
+    if match is None or match["name"].endswith(".tgz") or not (place := match["place"] or repository):
+        # The reference may contain a password.
+        msg = (
+            f"{re.sub('://[^/]*@', '://', reference)!r} is not a chart: write oci://HOST/PATH/NAME[:VERSION], "
+            "https://HOST/PATH/NAME[:VERSION], or its name with --repo https://…, all without a login; or ./FOLDER"
+        )
         raise click.UsageError(msg)
     # OCI tags use _ instead of + in versions.
     tag = match["tag"].replace("_", "+") if match["tag"] else None
@@ -64,7 +68,10 @@ def chart_from(reference: str, version: str, *, explicit: bool, repository: str 
     if match["digest"] and digest and match["digest"] != digest:
         msg = "the chart and --digest name different digests: give one of them"
         raise click.UsageError(msg)
-    return Chart(oci=match["oci"], version=tag or version, digest=match["digest"] or digest)
+    version, digest = tag or version, match["digest"] or digest
+    if match["place"] and place.startswith("oci://"):
+        return Chart(oci=f"{place}/{match['name']}", version=version, digest=digest)
+    return Chart(repository=place, name=match["name"], version=version, digest=digest)
 
 
 def pair(text: str, option: str) -> tuple[str, str]:
@@ -121,9 +128,12 @@ def components(  # noqa: PLR0913
     values: Sequence[str],
     built: Mapping[str, Component] | None,
 ) -> dict[str, Any]:
-    """``chart`` or ``components`` of the spec. ``built`` are the components with manifests. Raises click.UsageError."""
+    """``chart`` or ``components`` of the spec. ``built`` are those from manifests and folders.
+
+    Raises click.UsageError.
+    """
     built = built or {}
-    named = named or [f"{name}={MANIFESTS}" for name in built]
+    named = named or [f"{name}={MANIFESTS}" for name, each in built.items() if each.manifests]
     if bool(chart) == bool(named):
         msg = (
             "give either --chart, or --component NAME=oci://… for each component; for Kustomize or plain manifests, "
@@ -131,16 +141,16 @@ def components(  # noqa: PLR0913
         )
         raise click.UsageError(msg)
     explicit = chart_version is not None
-    if chart:
-        single = chart_from(chart, chart_version or version, explicit=explicit, repository=repository, digest=digest)
-        layers = _values_by_component(values, {DEFAULT_COMPONENT})
-        if not layers:
-            return {"chart": single}
-        return {"components": (Component(name=DEFAULT_COMPONENT, chart=single, values=layers[DEFAULT_COMPONENT]),)}
-    if repository or digest or explicit:
-        msg = "--repo, --digest, and --chart-version are only for --chart: with --component, write NAME=oci://…:VERSION@DIGEST"
+    references = [(DEFAULT_COMPONENT, chart)] if chart else [pair(text, "--component") for text in named]
+    if repository and all("://" in reference or name in built for name, reference in references):
+        msg = "--repo is only for charts that are given by their name: leave it out"
         raise click.UsageError(msg)
-    references = [pair(text, "--component") for text in named]
+    if (digest or explicit) and not chart:
+        msg = "--digest and --chart-version are only for --chart: with --component, write NAME=CHART:VERSION@DIGEST"
+        raise click.UsageError(msg)
+    if digest and built:
+        msg = "a chart's folder gets its digest when it is pushed: leave out --digest"
+        raise click.UsageError(msg)
     names = {name for name, _ in references}
     if len(names) < len(references):
         msg = "--component: a name occurs twice"
@@ -148,12 +158,11 @@ def components(  # noqa: PLR0913
     if unbuilt := [name for name, reference in references if reference == MANIFESTS and name not in built]:
         msg = f"component {unbuilt[0]} has no manifests: give --manifests [ENV]/{unbuilt[0]}=PATH"
         raise click.UsageError(msg)
-    parts = [
-        built.get(name)
-        or Component(name=name, chart=chart_from(reference, version, explicit=False, repository=None, digest=None))
-        for name, reference in references
-    ]
-    return {"components": with_values(parts, values)}
+    read = partial(
+        chart_from, version=chart_version or version, explicit=explicit, repository=repository, digest=digest
+    )
+    parts = [built.get(name) or Component(name=name, chart=read(reference)) for name, reference in references]
+    return {"chart": parts[0].chart} if chart and not values else {"components": with_values(parts, values)}
 
 
 def with_values(parts: Sequence[Component], values: Sequence[str]) -> tuple[Component, ...]:

@@ -458,6 +458,26 @@ CASES = [
         also=_UNHELD,
         before={"spec.components": DROP, "spec.chart": OCI, "spec.environments": DROP},
     ),
+    _fixed(
+        "Release",
+        "values",
+        _RELEASE,
+        instead={"spec.values.pool.size": 3},
+        also=_UNHELD,
+        before={
+            "spec.components": DROP,
+            "spec.chart": OCI,
+            "spec.environments": DROP,
+            "spec.values": {"pool": {"size": 2}},
+        },
+    ),
+    Case(
+        "Release",
+        "spec",
+        "values is only allowed with chart: move them to the components that they are for",
+        {"spec.components": DROP, "spec.chart": OCI, "spec.environments": DROP, "spec.values": {"replicas": 2}},
+        {"spec.values": {"replicas": 2}},
+    ),
     Case(
         "Release",
         "spec",

@@ -5,6 +5,7 @@ import hashlib
 import io
 import json
 import os
+import shutil
 import tarfile
 from pathlib import Path
 from typing import Any
@@ -26,6 +27,7 @@ CONFIG = "apiVersion: v1\nkind: ConfigMap\nmetadata:\n  name: web\ndata:\n  text
 OBJECT = yaml.safe_load(CONFIG)
 HELM = f"""
 case $1 in
+package) exec {shutil.which("helm")} "$@";;
 pull) [ -e stored ] && /bin/cp stored "$6" || exit 1;;
 push) /bin/cp "$2" stored; echo >> pushes;;
 esac
@@ -204,6 +206,45 @@ def test_bad_manifests_are_refused_before_anything_is_pushed(api: FakeApi, words
 def test_a_wrong_command_is_refused_before_anything_is_pushed(api: FakeApi, arguments: str, words: str) -> None:
     _write("overlays/uat/kustomization.yaml", "")
     _assert_refused(api, run(api, *CREATE, *PUSH, *arguments.split()), words)
+
+
+def _chart_folder(more: str = "") -> None:
+    _write("chart/Chart.yaml", f"apiVersion: v2\nname: web\nversion: 0.1.0\nappVersion: '1.10'\n{more}")
+    _write("chart/.helmignore", "*.bak\n")
+    _write("chart/notes.bak", "not for the registry")
+    _write("chart/templates/web.yaml", CONFIG)
+
+
+def test_a_charts_folder_is_pushed_once_under_a_version_for_its_content(api: FakeApi) -> None:
+    _chart_folder()
+    assert "nothing was pushed" in run(api, *CREATE, *PUSH, "--chart=./chart", "--dry-run").stderr
+    assert not Path("stored").exists()
+
+    assert "created" in run(api, *CREATE, *PUSH, "--chart=./chart").stdout
+    os.utime("chart/templates/web.yaml", (1, 1))
+    assert "unchanged" in run(api, *CREATE, *PUSH, "--chart=chart").stdout
+
+    chart = api.objects["Release", STACK, "payments-2.4.0"]["spec"]["chart"]
+    assert (chart["oci"], chart["version"][:6], chart["digest"]) == (f"{PUSH[1]}/web", "2.4.0+", DIGEST)
+    assert Path("pushes").read_text() == "\n"
+    with tarfile.open("stored") as archive:
+        assert archive.getnames() == ["web/.helmignore", "web/Chart.yaml", "web/templates/web.yaml"]
+        metadata = yaml.safe_load(archive.extractfile("web/Chart.yaml"))
+    assert (metadata["version"], metadata["appVersion"]) == (chart["version"], "1.10")
+
+
+def test_a_folder_is_a_component_beside_a_chart_from_a_repository(api: FakeApi) -> None:
+    _chart_folder()
+    charts = ("--component=db=chart:1.0.0", "--component=web=./chart", "--repo=https://charts.example")
+    assert run(api, *CREATE, *PUSH, *charts, "--set=/web:replicas=2").exit_code == 0
+    db, web = _components(api)
+    assert db["chart"] == {"repository": "https://charts.example", "name": "chart", "version": "1.0.0"}
+    assert (web["chart"]["digest"], web["values"]) == (DIGEST, {"replicas": 2})
+
+
+def test_a_folder_that_lacks_its_dependencies_names_the_command(api: FakeApi) -> None:
+    _chart_folder("dependencies: [{name: db, version: 1.0.0, repository: 'oci://registry.example/charts'}]")
+    _assert_refused(api, run(api, *CREATE, *PUSH, "--chart=./chart"), "helm dependency build chart")
 
 
 def test_kustomize_is_preferred_to_kubectl_and_gets_no_options(api: FakeApi) -> None:

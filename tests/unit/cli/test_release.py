@@ -4,10 +4,13 @@ from pathlib import Path
 from typing import Any
 
 import pytest
+import yaml
 
+from lockflight.api.release import Release
 from lockflight.builders.release_spec import differences
 from lockflight.cli.changes.emergency import deploy
 from lockflight.cli.targets.adoption.adopt import adopt
+from lockflight.policy.common.digests import release_digest
 from tests.unit.cli.fakes import DIGEST, NOW, OTHER, STACK, Clock, FakeApi, data, promotion, release, run
 
 CREATE = ("release", "create", "--application", "payments", "--version", "2.4.0")
@@ -129,12 +132,60 @@ def test_a_chart_repository_is_named_with_repo() -> None:
     assert _spec(api)["chart"] == {"repository": "https://charts.example", "name": "payments", "version": "7.0.0"}
 
 
+def test_components_come_from_classic_repositories_and_registries() -> None:
+    api = FakeApi()
+    charts = ("api=payments-api", f"db=https://vendor.example:8443/helm/pg:1.5.12@{DIGEST}", "ui=oci://r:5000/ui")
+    result = run(api, *CREATE, "--repo", "https://charts.example", *(f"--component={each}" for each in charts))
+    assert result.exit_code == 0, result.output
+    assert [each["chart"] for each in _spec(api)["components"]] == [
+        {"repository": "https://charts.example", "name": "payments-api", "version": "2.4.0"},
+        {"repository": "https://vendor.example:8443/helm", "name": "pg", "version": "1.5.12", "digest": DIGEST},
+        {"oci": "oci://r:5000/ui", "version": "2.4.0"},
+    ]
+
+
+@pytest.mark.parametrize("tag", ["1.2.3+up4.5", "1.2.3_up4.5"])
+def test_a_chart_version_may_have_a_plus_sign(tag: str) -> None:
+    api = FakeApi()
+    run(api, *CREATE, "--chart", f"oci://registry.example/app:{tag}")
+    assert _spec(api)["chart"] == {"oci": "oci://registry.example/app", "version": "1.2.3+up4.5"}
+
+
+def test_a_dry_run_prints_the_release_that_would_be_created() -> None:
+    api, options = FakeApi(), (*CHART, "--branch", "main", "--set", "probe=null", "--irreversible")
+    printed = yaml.safe_load(run(api, *CREATE, *options, "--dry-run").stdout)
+    assert not api.writes
+    assert printed["metadata"] == {"name": "payments-2.4.0", "namespace": STACK}
+    assert printed["spec"]["source"] == {"branch": "main"}
+    run(api, *CREATE, *options)
+    assert Release.model_validate(printed).spec.dump() == _spec(api)
+    assert "exists with other content" in run(api, *CREATE, *CHART, "--dry-run").stderr
+
+
+def test_values_in_the_short_form_are_those_of_its_component() -> None:
+    def read(**fields: object) -> Release:
+        spec = {"application": "payments", "version": "2.4.0", **fields}
+        return Release.model_validate({"metadata": {"name": "payments-2.4.0", "namespace": STACK}, "spec": spec})
+
+    part = {"chart": {"oci": "oci://r/c", "version": "1.0.0"}, "values": {"replicas": 3}}
+    short, long = read(**part), read(components=[{"name": "app", **part}])
+    assert short.spec.parts() == long.spec.parts()
+    assert release_digest(short, {"app": DIGEST}) == release_digest(long, {"app": DIGEST})
+
+
 @pytest.mark.parametrize(
     ("arguments", "says"),
     [
         ((), "give either --chart, or --component"),
         (("--chart", "payments"), "with --repo"),
-        (("--chart", "oci://a b"), "is not an OCI reference"),
+        (("--chart", "oci://a b"), "is not a chart"),
+        (("--chart", "https://charts.example/payments-1.0.0.tgz"), "https://HOST/PATH/NAME[:VERSION]"),
+        (("--chart", "https://jo:secret@charts.example/payments"), "'https://charts.example/payments' is not a chart"),
+        (("--component", "api=api"), "with --repo"),
+        ((*CHART, "--repo", "https://charts.example"), "--repo is only for charts that are given by their name"),
+        (("--chart", "./chart"), "give --push"),
+        (("--chart", "./nowhere", "--push", "oci://r/c"), "not a folder with a Chart.yaml"),
+        ((*CHART, "--dry-run", "--wait"), "leave out --wait"),
         (("--chart", "oci://r/c:1.0.0", "--chart-version", "2.0.0"), "give one of them"),
         ((*CHART, "--component", "api=oci://r/c"), "give either --chart, or --component"),
         (("--component", "api"), "write name=…"),

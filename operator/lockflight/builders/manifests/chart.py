@@ -50,21 +50,30 @@ class GeneratedChart:
 
     name: str
     version: str
-    """That of the release, with a hash of the content, so that other content never takes over a tag."""
+    """Usually that of the release, with a hash of the content, so that other content never takes over a tag."""
     archive: bytes
 
 
 def generate_chart(name: str, version: str, overlays: Mapping[str, Objects]) -> GeneratedChart:
     """The chart for the objects of each environment, or for those under ALL_ENVIRONMENTS."""
     files = dict(_files(overlays))
-    content_hash = hashlib.sha256(_tar(name, files)).hexdigest()[:12]
-    version = f"{as_chart_version(version)}{'.' if '+' in version else '+'}{content_hash}"
     dependencies = [
         _metadata(_subchart(environment)) | ({"condition": f"{OVERLAYS_KEY}.{environment}"} if environment else {})
         for environment in sorted(overlays)
     ]
-    metadata = {"apiVersion": "v2", "name": name, "version": version, "dependencies": dependencies}
-    files["Chart.yaml"] = write_values_file(metadata)
+    version = version_with_hash(name, version, files)
+    return pack_chart({"apiVersion": "v2", "name": name, "version": version, "dependencies": dependencies}, files)
+
+
+def version_with_hash(name: str, version: str, files: Mapping[str, bytes]) -> str:
+    """The version of a release as that of a chart, which differs for other files."""
+    content_hash = hashlib.sha256(_tar(name, files)).hexdigest()[:12]
+    return f"{as_chart_version(version)}{'.' if '+' in version else '+'}{content_hash}"
+
+
+def pack_chart(metadata: Mapping[str, Any], files: Mapping[str, bytes]) -> GeneratedChart:
+    """The chart with these files, and with ``metadata`` as its Chart.yaml."""
+    name, version, files = metadata["name"], metadata["version"], {**files, "Chart.yaml": write_values_file(metadata)}
     packed = io.BytesIO()
     # Unlike gzip.compress, this writes the same header on every system.
     with gzip.GzipFile(fileobj=packed, mode="wb", mtime=0) as file:

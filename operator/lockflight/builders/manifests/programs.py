@@ -5,14 +5,16 @@ import os
 import re
 import shutil
 import subprocess
+import tarfile
 from collections.abc import Sequence
 from dataclasses import dataclass
 from pathlib import Path
 from tempfile import TemporaryDirectory
 from typing import Final
 
-from lockflight.builders.manifests.chart import TIMESTAMP, GeneratedChart
+from lockflight.builders.manifests.chart import TIMESTAMP, GeneratedChart, pack_chart, version_with_hash
 from lockflight.operations.common.errors import CliError
+from lockflight.policy.plans.values.file import read_values_file
 
 _SECONDS: Final = 120
 _NO_TLS: Final = "server gave HTTP response to HTTPS client"
@@ -52,7 +54,7 @@ class Registry:
             result = self._helm("pull", reference, "--version", chart.version, "--destination", folder)
             if result.returncode == 0:
                 if not any(_has_content(file, chart) for file in Path(folder).iterdir()):
-                    msg = f"{reference} has other content under version {chart.version}: use a new --version"
+                    msg = f"{reference} has other content under version {chart.version}: give another version"
                     raise CliError(msg)
             else:
                 archive = Path(folder, "chart.tgz")
@@ -70,6 +72,25 @@ class Registry:
             raise CliError(msg)
         return digest[1]
 
+    def package(self, folder: Path, version: str, *, is_exact: bool) -> GeneratedChart:
+        """A chart's folder as Helm packages it, but the same archive for the same files. Raises CliError.
+
+        Unless ``is_exact``, the version gets a hash of the content.
+        """
+        with TemporaryDirectory() as scratch:
+            result = self._helm("package", str(folder.absolute()), "--destination", scratch)
+            if result.returncode:
+                error = _error_of(result)
+                advice = f"run helm dependency build {folder}" if "missing in charts/" in error else ""
+                msg = f"cannot package {folder}: {error}"
+                raise CliError(msg, advice=advice)
+            with tarfile.open(next(Path(scratch).iterdir())) as archive:
+                members = ((each.name.partition("/")[2], archive.extractfile(each)) for each in archive)
+                files = {path: content.read() for path, content in members if content}
+        metadata = read_values_file(files["Chart.yaml"])
+        version = version if is_exact else version_with_hash(metadata["name"], version, files)
+        return pack_chart({**metadata, "version": version}, files)
+
     def _advice(self, error: str) -> str:
         host = self.url.removeprefix("oci://").partition("/")[0]
         if _NO_TLS in error and not self.plain_http:
@@ -78,11 +99,10 @@ class Registry:
 
     def _helm(self, *arguments: str) -> subprocess.CompletedProcess[bytes]:
         if shutil.which(self.helm) is None:
-            msg = (
-                f"{self.helm} was not found, and is needed to push the manifests: install Helm, or name it with --helm"
-            )
+            msg = f"{self.helm} was not found, and is needed for --push: install Helm, or name it with --helm"
             raise CliError(msg)
-        return _run([self.helm, *arguments, *(["--plain-http"] if self.plain_http else [])])
+        transport = ["--plain-http"] if self.plain_http and arguments[0] != "package" else []
+        return _run([self.helm, *arguments, *transport])
 
 
 def _has_content(file: Path, chart: GeneratedChart) -> bool:

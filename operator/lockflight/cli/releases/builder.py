@@ -36,10 +36,11 @@ from lockflight.builders.release_spec import (
 from lockflight.cli.app import App
 from lockflight.cli.client import Manifest
 from lockflight.cli.releases.base import WhatRuns
-from lockflight.cli.releases.manifest_components import BuiltComponents, build_components, registry_for
+from lockflight.cli.releases.manifest_components import BuiltComponents, build_components
 from lockflight.cli.releases.options import Content
 from lockflight.cli.releases.review import check_values, review
 from lockflight.operations.common.errors import AlreadyExistsError, CliError, NotFoundError
+from lockflight.operations.common.manifests import manifest
 from lockflight.operations.common.objects import create as make
 from lockflight.operations.common.objects import first_problem
 from lockflight.operations.promotions.dry_run import DryRun
@@ -71,9 +72,22 @@ class PlannedRelease:
     built: BuiltComponents | None
 
     def create(self, app: App, hold_reason: str | None = None) -> tuple[Manifest, str]:
-        """Push its manifests, and go on like ``ensure_release``."""
+        """Push its charts, and go on like ``ensure_release``."""
         spec = self.built.push(self.release.spec) if self.built else self.release.spec
         return ensure_release(app, self.release.metadata.name, spec, hold_reason)
+
+    def for_git(self, app: App, hold_reason: str | None) -> Manifest:
+        """The manifest, without empty lists. Raises CliError if the version exists with other content."""
+        name, spec = self.release.metadata.name, self.release.spec
+        if self.built:
+            charts = ", ".join(f"{each.name} {each.version}" for each in self.built.charts.values())
+            app.note(f"! nothing was pushed, so {self.built.registry.url} may lack {charts}: leave out --dry-run")
+        elif existing := _existing_release(app, name, spec):
+            _check_unchanged(existing, spec.dump(), is_held=False)
+        fields = spec.model_dump(mode="json", by_alias=True, exclude_none=True, exclude_defaults=True)
+        return manifest(
+            Release, app.namespace, name, fields | ({"hold": {"reason": hold_reason}} if hold_reason else {})
+        )
 
 
 def build_release(app: App, request: ReleaseRequest) -> PlannedRelease:
@@ -89,17 +103,13 @@ def build_release(app: App, request: ReleaseRequest) -> PlannedRelease:
         option = "--path" if content.paths else "--scope-since"
         msg = f"{option} chooses the commits whose work items count: add --from-git"
         raise click.UsageError(msg)
-    registry = registry_for(content.manifests, content.push, content.helm, plain_http=content.plain_http)
     for each in content.evidence:
         if each.remark:
             note(each.remark)
-    runs, built = WhatRuns(app, application), None
+    runs = WhatRuns(app, application)
     origin, base = _origin(request, runs)
     try:
-        if content.manifests:
-            built = build_components(
-                app, application, without_config(version), content.manifests, content.named, registry
-            )
+        built = build_components(app, application, without_config(version), content)
         spec = _as_given(app, request, runs, origin, _components(request, base, built))
         check_environment_values(spec)
         spec = with_inherited_names(app, with_release_names(spec, content.release_names), runs, base)
@@ -247,8 +257,13 @@ def ensure_release(app: App, name: str, spec: ReleaseSpec, hold_reason: str | No
         except AlreadyExistsError:
             # Somebody else has just created it: compare with that one.
             existing = app.api.get(RELEASE, app.namespace, name)
+    _check_unchanged(existing, requested, is_held=bool(hold_reason))
+    return existing, "unchanged"
+
+
+def _check_unchanged(existing: Manifest, requested: dict[str, Any], *, is_held: bool) -> None:
     stored = _normal(existing)
-    if not hold_reason:
+    if not is_held:
         stored.pop("hold", None)
     for each in (stored, requested):
         # Another run may build the same release.
@@ -261,7 +276,6 @@ def ensure_release(app: App, name: str, spec: ReleaseSpec, hold_reason: str | No
             "A release is immutable: give the new content a new --version"
         )
         raise CliError(msg)
-    return existing, "unchanged"
 
 
 def _existing_release(app: App, name: str, spec: ReleaseSpec) -> Manifest | None:
@@ -275,12 +289,12 @@ def _existing_release(app: App, name: str, spec: ReleaseSpec) -> Manifest | None
     return None
 
 
-def _normal(manifest: Manifest) -> dict[str, Any]:
+def _normal(stored: Manifest) -> dict[str, Any]:
     """The spec without defaults of the API server, so that they do not count as a difference."""
     try:
-        return ReleaseSpec.model_validate(manifest["spec"]).dump()
+        return ReleaseSpec.model_validate(stored["spec"]).dump()
     except ValidationError:
-        return dict(manifest["spec"])
+        return dict(stored["spec"])
 
 
 # Gives a new release the Helm releases of the one that runs. Under another name, Helm would install it anew.

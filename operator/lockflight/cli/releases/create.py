@@ -58,6 +58,7 @@ def release() -> None:
     help="Wait until its charts are resolved or, with ENVIRONMENT, until it has passed that environment. "
     "Fails at once if it will not get there by itself.",
 )
+@click.option("--dry-run", is_flag=True, help="Only print the Release, for Git. Nothing is created or pushed.")
 @timeout_option
 @command_options
 @pass_app
@@ -72,6 +73,7 @@ def create(
     hold_reason: str | None,
     name: str | None,
     wait: str | None,
+    dry_run: bool,
     timeout: timedelta,
 ) -> None:
     """Create a release, which is immutable.
@@ -82,7 +84,18 @@ def create(
     15 s.
     """
     request = ReleaseRequest(name or default_name(application, version), application, version, content, based_on, train)
-    created, result = build_release(app, request).create(app, hold_reason)
+    if dry_run and wait is not None:
+        msg = "--dry-run creates nothing to wait for: leave out --wait"
+        raise click.UsageError(msg)
+    planned = build_release(app, request)
+    if dry_run:
+        manifest = planned.for_git(app, hold_reason)
+        if app.as_data:
+            output.show_data(app, manifest)
+        else:
+            output.show_documents([manifest])
+        return
+    created, result = planned.create(app, hold_reason)
     if not app.as_data or wait is None:
         output.show_object(app, created, RELEASE.plural, result)
     if wait is not None:

@@ -1,7 +1,7 @@
-"""The components that ``--manifests`` describes: built and checked first, pushed when the whole release is valid."""
+"""Components from manifests and from folders: built and checked first, pushed when the whole release is valid."""
 
 import re
-from collections.abc import Callable, Mapping, Sequence
+from collections.abc import Mapping, Sequence
 from dataclasses import dataclass
 from functools import cache
 from pathlib import Path
@@ -17,8 +17,9 @@ from lockflight.builders.manifests.chart import ALL_ENVIRONMENTS, GeneratedChart
 from lockflight.builders.manifests.checks import Target, releasable, remarks
 from lockflight.builders.manifests.programs import Registry
 from lockflight.builders.manifests.sources import read_objects
-from lockflight.builders.release_spec import MANIFESTS
+from lockflight.builders.release_spec import MANIFESTS, is_folder, pair
 from lockflight.cli.app import App
+from lockflight.cli.releases.options import Content
 from lockflight.operations.common.errors import CliError, ForbiddenError
 from lockflight.operations.common.objects import list_all
 from lockflight.writers.notes import note
@@ -38,44 +39,13 @@ class BuiltComponents:
     def push(self, spec: ReleaseSpec) -> ReleaseSpec:
         """Push the charts. Returns ``spec`` with their digests. Raises CliError."""
 
-        def pushed(component: Component) -> Component:
-            if component.chart is None or component.name not in self.charts:
-                return component
-            digest = self.registry.push(self.charts[component.name])
-            return component.model_copy(update={"chart": component.chart.model_copy(update={"digest": digest})})
+        def pushed(name: str, chart: Chart | None) -> Chart | None:
+            if chart is None or name not in self.charts:
+                return chart
+            return chart.with_fields(digest=self.registry.push(self.charts[name]))
 
-        return spec.model_copy(update={"components": tuple(map(pushed, spec.components or ()))})
-
-
-def manifests_options(command: Callable[..., None]) -> Callable[..., None]:
-    """Add ``--manifests`` and the options for pushing them."""
-    for option in (
-        click.option(
-            "--helm",
-            envvar="LOCKFLIGHT_HELM_BINARY",
-            default="helm",
-            show_default=True,
-            help="Path of the helm program, for --push.",
-        ),
-        click.option("--plain-http", is_flag=True, help="Use HTTP instead of HTTPS for --push."),
-        click.option("--push", metavar="oci://HOST/PATH", help="Registry to which --manifests are pushed, as a chart."),
-        click.option(
-            "--manifests",
-            metavar="[ENV][/COMPONENT]=PATH | PATH",
-            multiple=True,
-            help="Kustomize overlay, or folder or file with manifests, for one environment or for all; repeat.",
-        ),
-    ):
-        command = option(command)
-    return command
-
-
-def registry_for(manifests: Sequence[str], push: str | None, helm: str, *, plain_http: bool) -> Registry:
-    """The registry that ``manifests_options`` name. Raises click.UsageError."""
-    if (push or plain_http) and not manifests:
-        msg = "--push and --plain-http are only for --manifests: push a chart with helm push"
-        raise click.UsageError(msg)
-    return Registry((push or "").rstrip("/"), helm, plain_http)
+        parts = spec.components and tuple(c.with_fields(chart=pushed(c.name, c.chart)) for c in spec.components)
+        return spec.with_fields(chart=pushed(DEFAULT_COMPONENT, spec.chart), components=parts)
 
 
 def objects_by_environment(
@@ -90,28 +60,44 @@ def objects_by_environment(
     return dict.fromkeys(environments, overlays[ALL_ENVIRONMENTS]) if ALL_ENVIRONMENTS in overlays else overlays
 
 
-def build_components(
-    app: App, application: str, version: str, options: Sequence[str], named: Sequence[str], registry: Registry
-) -> BuiltComponents:
-    """Build what ``options`` name. ``named`` are the values of ``--component``.
+def build_components(app: App, application: str, version: str, content: Content) -> BuiltComponents | None:
+    """Build the manifests and the charts' folders that the options name; None if there are none.
 
     Raises click.UsageError, CliError, and pydantic.ValidationError.
     """
+    given = [(DEFAULT_COMPONENT, content.chart)] if content.chart else [pair(c, "--component") for c in content.named]
+    folders = {name: Path(each) for name, each in given if is_folder(each, content.chart_repository)}
+    if not (content.manifests or folders):
+        if content.push or content.plain_http:
+            msg = "--push and --plain-http are only for --manifests and for a chart's folder, such as --chart ./chart"
+            raise click.UsageError(msg)
+        return None
+    registry = Registry((content.push or "").rstrip("/"), content.helm, content.plain_http)
     if not re.fullmatch(r"oci://[^/@\s]+(/[^/:@\s]+)*", registry.url):
-        msg = "--manifests needs a registry for the result: give --push oci://HOST/PATH, without a tag"
+        subject = "--manifests" if content.manifests else "a chart's folder"
+        msg = f"{subject} needs a registry for the result: give --push oci://HOST/PATH, without a tag"
         raise click.UsageError(msg)
-    paths = _paths_by_component(options, named)
-    targets = _targets(app, application)
-    components, charts = {}, {}
-    for name, by_environment in paths.items():
-        environments = tuple(sorted(by_environment.keys() - {ALL_ENVIRONMENTS}))
-        chart = generate_chart(f"{application}-{name}-manifests", version, _overlays(by_environment, targets))
-        charts[name] = chart
-        components[name] = Component(
+    charts, manifests = dict[str, GeneratedChart](), dict[str, Manifests]()
+    if content.manifests:
+        paths, targets = _paths_by_component(content.manifests, content.named), _targets(app, application)
+        for name, by_environment in paths.items():
+            overlays = _overlays(by_environment, targets)
+            charts[name] = generate_chart(f"{application}-{name}-manifests", version, overlays)
+            manifests[name] = Manifests(environments=tuple(sorted(by_environment.keys() - {ALL_ENVIRONMENTS})) or None)
+    for name, folder in folders.items():
+        if not (folder / "Chart.yaml").is_file():
+            msg = f"{folder} is not a folder with a Chart.yaml: for manifests, give --manifests"
+            raise click.UsageError(msg)
+        exact = content.chart_version
+        charts[name] = registry.package(folder, exact or version, is_exact=exact is not None)
+    components = {
+        name: Component(
             name=name,
             chart=Chart(oci=f"{registry.url}/{chart.name}", version=chart.version),
-            manifests=Manifests(environments=environments or None),
+            manifests=manifests.get(name),
         )
+        for name, chart in charts.items()
+    }
     return BuiltComponents(registry, components, charts)
 
 

@@ -9,7 +9,6 @@ import click
 
 from lockflight.builders.release_settings import FORM
 from lockflight.cli.releases.evidence import ParsedEvidence, ignore_option, parse_evidence
-from lockflight.cli.releases.manifest_components import manifests_options
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -136,18 +135,39 @@ _OPTIONS: Final[Sequence[Callable[[Callable[..., None]], Callable[..., None]]]] 
         multiple=True,
         help="Application that must run in the same environment, such as ledger='>=1.2 <2'; repeat.",
     ),
-    click.option("--chart", metavar="REF", help="Chart: oci://HOST/PATH[:VERSION][@DIGEST], or its name with --repo."),
+    click.option(
+        "--chart",
+        metavar="REF",
+        help="Chart: oci://HOST/PATH/NAME[:VERSION][@DIGEST], the same with https:// for a classic repository, "
+        "its name with --repo, or its ./FOLDER with --push.",
+    ),
     click.option("--chart-version", help="Version of the chart. [default: that of the release]"),
-    click.option("--repo", "chart_repository", metavar="URL", help="Chart repository."),
+    click.option(
+        "--repo", "chart_repository", metavar="URL", help="Classic repository of the charts that are given by name."
+    ),
     click.option("--digest", metavar="sha256:…", help="Digest of the chart."),
     click.option(
         "--component",
         "named",
         metavar="NAME=REF",
         multiple=True,
-        help="Component and its chart, or NAME=manifests; repeat, in the order of deployment.",
+        help="Component and its chart, as for --chart, or NAME=manifests; repeat, in the order of deployment.",
     ),
-    manifests_options,
+    click.option(
+        "--manifests",
+        metavar="[ENV][/COMPONENT]=PATH | PATH",
+        multiple=True,
+        help="Kustomize overlay, or folder or file with manifests, for one environment or for all; repeat.",
+    ),
+    click.option("--push", metavar="oci://HOST/PATH", help="Registry to which manifests and folders go, as charts."),
+    click.option("--plain-http", is_flag=True, help="Use HTTP instead of HTTPS for --push."),
+    click.option(
+        "--helm",
+        envvar="LOCKFLIGHT_HELM_BINARY",
+        default="helm",
+        show_default=True,
+        help="Path of the helm program, for --push.",
+    ),
     click.option(
         "--values", metavar="[COMPONENT=]FILE", multiple=True, help="Values file; repeat; later files take precedence."
     ),

@@ -433,7 +433,7 @@ async def _resolve_charts(deps: Deps, release: Release) -> tuple[ReleaseStatus, 
         errors: list[ChartError] = []
         for part in release.spec.parts():
             try:
-                check_values_size(part.values, f"spec.components[{part.name}].values", deps.options.values_max_bytes)
+                check_values_size(part.values, release.spec.values_field(part.name), deps.options.values_max_bytes)
             except ChartError as error:
                 errors.append(error)
             # A registry that does not answer would make every further chart wait as long.

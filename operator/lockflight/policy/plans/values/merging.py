@@ -66,7 +66,7 @@ def value_layers(
     component_values = (own.components or {}).get(component.name) if own else None
     application = (spec.applications or {}).get(release.spec.application)
     layers: list[tuple[str, Mapping[str, Any] | None]] = [
-        (f"{name} spec.components[{component.name}].values", component.values),
+        (f"{name} {release.spec.values_field(component.name)}", component.values),
         (f"{name} spec.environments.{environment}.values", own.values if own else None),
         (
             f"{name} spec.environments.{environment}.components.{component.name}.values",
