@@ -1,1 +1,1 @@
-"""The audit trail: its records, their chain and archive, and what is kept or restored."""
+"""The audit trail, which is a hash chain of records for each stack, and its archive, backups, and retention."""

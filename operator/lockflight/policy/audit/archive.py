@@ -1,7 +1,8 @@
-"""The archive of the audit trail: format, legal holds, and which records may leave the cluster.
+"""Defines how old audit records move from the cluster to the archive, and how legal holds keep them from leaving.
 
-Before records leave the cluster, an Archived record is sealed. It says how far the chain is archived, and keeps what
-the operator still needs from the archived records. The chain continues after it.
+Each stack's records form a hash chain, whose last number and hash are its "head". Before records leave, an Archived
+record (a "link") is appended. It says how far the chain is archived, and keeps what the operator still needs from those
+records, such as their "identities": short hashes that keep an event from being recorded twice.
 """
 
 import base64
@@ -224,7 +225,7 @@ def legal_hold_of(spec: AuditRecordSpec) -> LegalHold | None:
 
 
 def last_legal_hold(records: Iterable[AuditRecord]) -> LegalHold:
-    """The latest one that the records tell of. A link repeats it, in case its own record is lost. Raises ValueError."""
+    """Return the latest legal hold in the records. A link repeats it, in case its own is lost. Raises ValueError."""
     holds = (link.hold if (link := link_of(each.spec)) else legal_hold_of(each.spec) for each in records)
     return max(filter(None, holds), key=lambda hold: hold.sequence, default=LegalHold())
 
@@ -252,7 +253,7 @@ def loss_entry(stack: str, head: Head, losses: Sequence[AcceptedGaps]) -> AuditE
 
 
 def lost_record(subject: AuditSubject, action: AuditAction, sequence: int, before: datetime) -> AuditRecord:
-    """Stands in for a missing record. It has no facts, so a "no" counts as the worst."""
+    """Return a stand-in for a missing record. It has no facts, so readers assume the worst that it may have said."""
     stack = subject.namespace
     spec = next_record(stack, Head(sequence - 1, genesis(stack).hash), AuditEntry(action, subject, LOST_KEY), before)
     return AuditRecord.model_validate(
@@ -397,7 +398,7 @@ def is_followed_by_more(imported: AuditRecordSpec) -> bool:
 
 
 def link_uid(head: Head) -> str:
-    """A record read from an archive has no UID of this cluster: its hash tells it from every other."""
+    """Return a UID for the record at ``head``, made from its hash: one from an archive has none in this cluster."""
     return head.hash.removeprefix("sha256:")[:36]
 
 

@@ -1,4 +1,8 @@
-"""The audit trail as a hash chain of records: sealing, verification, checkpoints, and the rules that are in force."""
+"""Builds and verifies the audit trail: one chain of records for each stack, in which each has the hash of the last.
+
+An ``AuditEntry`` is an event that has yet to be sealed (appended), and the ``Head`` is the end of a chain. Checkpoints
+are signed heads that are kept outside the cluster. The last part builds the entries for edits of rules.
+"""
 
 import base64
 import hashlib
@@ -42,7 +46,7 @@ class AuditEntry:
         return identity(self.subject.uid, self.action, self.key)
 
     def says[E: Event](self, model: type[E]) -> E:
-        """Its facts, which are known to be of this type."""
+        """Return the entry's facts as that type, which the caller knows them to be."""
         return model.like(self.facts)
 
     def is_among(self, identities: Container[bytes]) -> bool:
@@ -449,7 +453,7 @@ def rule_changed(rule: Living, before: AuditRecord | None, key: bytes) -> AuditE
 
 
 def _version_in(record: AuditRecord | None) -> RulesChanged:
-    """What can be read of it. Damage must not keep the next version off the record."""
+    """Return what can be read of a rule's recorded version. Damage must not keep the next one off the record."""
     return RulesChanged.of(record.spec).salvaged() if record is not None else RulesChanged()
 
 
@@ -491,7 +495,7 @@ def chart_values_changed(
 def chart_values_entry(
     subject: AuditSubject, spec: Mapping[str, Any], generation: int, baselines: Iterable[tuple[Living, str]]
 ) -> AuditEntry:
-    """That entry without the difference from the earlier values."""
+    """Return the entry of ``chart_values_changed`` without the difference from the earlier values."""
     digests = tuple(
         Baseline(uid=baseline.metadata.uid, generation=baseline.metadata.generation, plan_digest=digest)
         for baseline, digest in baselines

@@ -1,4 +1,8 @@
-"""The audit entries that are due for an object."""
+"""Builds the audit entries that an object's state calls for, such as one for each approval in a change's status.
+
+The operator seals those that the trail does not have yet. An entry is identified by its subject, action, and ``key``,
+so building it again adds no second record. ``events.py`` has the types of their facts.
+"""
 
 from collections.abc import Iterable, Iterator, Sequence
 from dataclasses import replace
@@ -117,7 +121,7 @@ def applied_entry(gate_input: PartialInput, rules: Iterable[Living], removes: Se
 
 
 def _handover_times(s: PartialInput) -> dict[str, str]:
-    """For each Helm release that a deployment takes back. The record of the handover may be archived long before."""
+    """Return when each Helm release that a deployment takes back was handed over. That record may be archived."""
     status = s.request.status
     handovers = s.environment.handovers_in(status.plan.namespace) if s.environment and status.plan else ()
     times = {kept.helm_release: each.removed_at.isoformat() for each in handovers for kept in each.kept_running or ()}
@@ -508,6 +512,6 @@ def _change_facts(change: ChangeRequest) -> ChangeFacts:
 
 
 def _without_other_stacks(change: ChangeRequest, stack: str) -> ChangeRequest:
-    """The trail of a stack does not tell what a bulk change brings to other stacks."""
+    """Drop what a bulk change brings to other stacks, which the trail of this stack must not tell."""
     covers = tuple(each for each in change.status.covers if is_in_stack(each.environment, stack))
     return change.with_fields(status=change.status.with_fields(covers=covers))

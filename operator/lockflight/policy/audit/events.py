@@ -1,7 +1,9 @@
-"""What each audit record says: a type for each action, from which records are written, and as which they are read.
+"""Defines what each kind of audit record says: one type for each action, with which records are written and read.
 
-``read`` checks a whole record. ``Applied.of`` and ``Applied.among`` check only the facts that are then used, and raise
-UnreadableRecordError there. A fact has a default if any version may have left it out.
+A record's content is its "facts" (see ``facts.py``). ``read`` checks a whole record. ``Applied.of`` and
+``Applied.among`` check only the facts that are then used, and raise UnreadableRecordError there. A fact has a default
+if any version may have left it out. Where a docstring lists words such as Approved, those are the actions that have
+that type.
 """
 
 from collections.abc import Iterable, Iterator, Mapping
@@ -72,7 +74,7 @@ class Event(Facts):
 
     @classmethod
     def at(cls, record: AuditRecordSpec) -> Self | None:
-        """The same for any record; None if it is of another type."""
+        """Return the facts of any record if it is of this type, and otherwise None."""
         own = type_of(record)
         return own.of(record) if issubclass(own, cls) else None
 
@@ -83,7 +85,6 @@ class Event(Facts):
 
     @property
     def record(self) -> AuditRecordSpec:
-        """The record that it was read from."""
         return self._record  # type: ignore[return-value]
 
     @cached_property
@@ -98,7 +99,7 @@ class Event(Facts):
 
     @property
     def cluster(self) -> str:
-        """That of its namespace; empty for the hub."""
+        """The cluster of ``namespace``; empty for the operator's own."""
         return cluster_of(self.namespace)
 
 
@@ -552,7 +553,7 @@ class Prepared(PromotionEvent):
 
 
 class Verified(PromotionEvent):
-    """With a key, in one of several clusters."""
+    """A promotion has passed its verification. A record with a key is about one of several clusters."""
 
     verification: tuple[Check, ...] = ()
     canaries: tuple[_Unread, ...] = ()

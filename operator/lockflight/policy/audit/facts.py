@@ -1,9 +1,8 @@
-"""How the facts of an audit record become typed attributes, and back. ``events.py`` has the types.
+"""Turns the JSON content of an audit record (its "facts") into typed attributes, and back. ``events.py`` has the types.
 
 Each fact is checked when it is first used. A record cannot be corrected, so damage to one fact must not close a gate
-that relies only on others. Whoever uses a damaged fact gets an UnreadableRecordError, and never its default.
-
-The types are plain classes, because a pydantic model takes time to define, and most commands read no record.
+that relies only on others. Whoever uses a damaged fact gets an UnreadableRecordError, and never its default. The types
+are plain classes, because a pydantic model takes time to define, and most commands read no record.
 """
 
 from collections.abc import Callable, Container, Iterable, Mapping
@@ -73,7 +72,10 @@ class Facts:
 
     @classmethod
     def like(cls, value: Schema | Manifest, record: AuditRecordSpec | None = None, path: str = "") -> Self:
-        """With all fields of a model, or of some JSON. An error names the ``record``, and the ``path`` in it."""
+        """Wrap all fields of a model, or some JSON, as this type.
+
+        An error names the ``record``, and the ``path`` in it.
+        """
         facts = object.__new__(cls)
         facts._json = value if type(value) is dict else _as_json(value)
         facts._record, facts._path = record, path
@@ -81,7 +83,6 @@ class Facts:
 
     @classmethod
     def like_each(cls, values: Iterable[Schema | Manifest]) -> tuple[Self, ...]:
-        """The same for a list."""
         return tuple(map(cls.like, values))
 
     def dump(self) -> dict[str, Any]:
@@ -97,7 +98,7 @@ class Facts:
         return self.like({name: value for name, value in self._json.items() if value or value not in _EMPTY})
 
     def only(self, *names: str) -> dict[str, Any]:
-        """Those of these facts that say something, as they are stored."""
+        """Return the named facts as they are stored, without the empty ones."""
         return self.like({key: self._json.get(key) for key in map(_stored_name, names)}).without_empty().dump()
 
     def __or__(self, other: Facts | Schema) -> Self:

@@ -1,8 +1,9 @@
-"""What the archive lacks of a chain, and which of that a person has accepted as lost. See ADR 0396.
+"""Finds the audit records that the archive lacks ("gaps"), and keeps the list of those that a person accepted as lost.
 
-Each record with one of the ``LISTING_ACTIONS`` lists all accepted losses of its chain, and only the last list counts.
-That one is always in the cluster, where only the operator writes. Whenever the operator takes over records from the
-archive, it adds a list of its own after them. So whoever can write to the archive cannot accept anything.
+Each record with one of the ``LISTING_ACTIONS`` lists all accepted losses of its stack's chain, and only the last list
+counts. That one is always in the cluster, where only the operator writes. Whenever the operator takes over records from
+the archive, it adds a list of its own after them. So whoever can write to the archive cannot accept anything (ADR
+0396).
 """
 
 from collections.abc import Iterable, Iterator, Mapping, Sequence
@@ -137,7 +138,7 @@ def dump_losses(losses: Sequence[AcceptedGaps]) -> dict[str, Any]:
 
 
 def read_losses(facts: Mapping[str, Any]) -> tuple[AcceptedGaps, ...]:
-    """The reverse. A list that cannot be read accepts nothing, so its gaps are reported again."""
+    """Read what ``dump_losses`` wrote. A list that cannot be read accepts nothing, so its gaps are reported again."""
     try:
         return _LOSSES.validate_python(facts.get("losses", ()))
     except ValidationError:
@@ -157,7 +158,7 @@ def losses_in(records: Iterable[AuditRecord], stack: str) -> tuple[AcceptedGaps,
 
 
 def without_losses(record: AuditRecord) -> AuditRecord:
-    """A record that no later one in the cluster vouches for. If it lists losses, the result does not verify."""
+    """Remove the list of losses from a record that no later one in the cluster vouches for. Its hash then fails."""
     facts = LossesListed.of(record.spec).dump()
     return (
         record if facts.pop("losses", None) is None else record.with_fields(spec=record.spec.with_fields(facts=facts))

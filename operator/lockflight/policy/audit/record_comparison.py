@@ -1,4 +1,8 @@
-"""Compares the audit trail with what Helm deployed and with the objects. The operator seals the result regularly."""
+"""Compares a stack's audit trail with Helm's storage and with the objects, to find what was done without a record.
+
+For example, it finds a revision that somebody installed by hand, or an approval that differs from its record. Auditors
+may not read Helm's storage, which consists of Secrets, so the operator regularly records its own result in the trail.
+"""
 
 import json
 import sys
@@ -278,7 +282,7 @@ def _lasting_part(spec: AuditRecordSpec) -> str:
 
 
 def _note_record(recorded: _RecordedState, record: AuditRecord) -> None:
-    """A damaged record is a finding, and counts with the rest of its facts, so that it hides no other finding."""
+    """Take in a record. A damaged one is a finding, and its other facts count, so that it hides no other finding."""
     recorded.losses = losses_after(record.spec, recorded.losses)
     try:
         _note_facts(recorded, record)
@@ -328,7 +332,7 @@ def _note_start(recorded: _RecordedState, name: str, start: Applied) -> None:
 
 
 def _note_end(recorded: _RecordedState, name: str, end: PromotionEvent) -> None:
-    """It has ended, or was verified. If that went well, a handover begins, or a deployment has ended one."""
+    """Take in the end or the verification of a promotion. A success begins a handover, or ends one by deploying."""
     spec, phase = end.record, end.phase if isinstance(end, Finished) else None
     recorded.under_way.pop(spec.subject.uid, None)
     for component in end.components:

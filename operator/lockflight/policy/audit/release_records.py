@@ -1,9 +1,8 @@
-"""The lasting record of each release digest and environment, worked out from the audit trail of one stack.
+"""Builds an index of what a stack's audit trail says about its releases, which outlasts the deletion of their objects.
 
-Deployments need no records of their own: those of their promotions say everything. What speaks against a release has
-the record AdverseEvent. Before records leave the cluster, the record Archived takes over what they have said.
-
-A record that cannot be read counts as the worst that it may have said, for whatever it may be about.
+Gates read from it which promotions have started, what speaks against a release, and which versions have been used.
+Before records leave the cluster, the record Archived (a "link") takes over what they have said. A record that cannot be
+read counts as the worst that it may have said, for whatever it may be about.
 """
 
 from collections import defaultdict
@@ -120,7 +119,7 @@ class ReleaseRecords:
         return tuple(each for target in targets for each in self._promotions.get(target, {}).values())
 
     def applications(self, environment: str) -> list[str]:
-        """Those of which a promotion has started there."""
+        """Return the applications of which a promotion has started in the environment."""
         return sorted(name for name, place in self._promotions if place == environment and name != UNKNOWN)
 
     def removals(self, environment: str) -> tuple[RemovedTarget, ...]:
@@ -148,7 +147,7 @@ class ReleaseRecords:
             self._assume_worst(spec, self._unreadable(spec, error))
 
     def _add(self, spec: AuditRecordSpec) -> None:
-        """Each branch reads its facts before it changes anything that the worst case would not undo."""
+        """Take in a record. Each branch reads its facts before it changes what the worst case would not undo."""
         match spec.action:
             case AuditAction.ADVERSE_EVENT:
                 self._add_event(AdverseEventRecorded.of(spec).adverse_event, spec.sequence)
@@ -237,7 +236,7 @@ class ReleaseRecords:
         return next(self.links(up_to), {})
 
     def links(self, up_to: int) -> Iterator[dict[str, Any]]:
-        """All of it, in parts that each fit into a record."""
+        """Yield all that only the records up to this number say, in parts that each fit into a record."""
         promotions = sorted(
             (each for each in self._all_promotions() if each.sequence <= up_to),
             key=lambda each: (each.reversible is False or each.unreadable is not None, each.started_at),
@@ -287,7 +286,7 @@ class ReleaseRecords:
                 self._forget_failed_tests(pruned.application, pruned.digest)
 
     def _forget_failed_tests(self, application: str, digest: str) -> None:
-        """They only void earlier approvals, and the build never had any. Kept, they would grow with all builds."""
+        """Drop a pruned build's routine failures. They only void approvals, of which it had none, and add up."""
         events = self._events[application]
         for event in [each for each in events.values() if each.release_digest == digest and _is_routine(each)]:
             del events[event.id], self._recorded_in[application, event.id]
@@ -375,7 +374,7 @@ class ReleaseRecords:
             self._update(uid, backed_out_at=spec.instant)
 
     def _add_linked(self, link: Linked) -> None:
-        """From now on, this record stands for those that have left."""
+        """Take in a record Archived or Imported, which from now on stands for the records that have left."""
         spec, sequence, releases = link.record, link.record.sequence, link.releases
         if releases is None:
             return
@@ -418,7 +417,7 @@ class ReleaseRecords:
 
 
 def _is_last_barrier(promotion: RecordedPromotion, in_order: Sequence[RecordedPromotion]) -> bool:
-    """No rollback may cross the last irreversible one, or the last unreadable one, however long ago that was."""
+    """Whether it is the last irreversible or unreadable promotion, which no rollback may cross, however old."""
     if promotion.reversible is not False and not promotion.unreadable:
         return False
     irreversible = [each for each in in_order if each.reversible is False and each.left_changes]

@@ -1,10 +1,9 @@
-"""Rebuilds the changes that were carried out and not closed, so that a restore keeps what they owe.
+"""Rebuilds, during a restore, the changes that were carried out and not closed, so that what they owe is not lost.
 
-A change begins as its last record Described or the archive's last copy has it, or else as the backup has it. Earlier
-versions may have left only the record of its start. Its later records are then replayed. People's decisions only come
-from records, each at its index, so that no new decision takes the place of a recorded one.
-
-Nothing from after the backup is signed. So such a change permits nothing: see ``api.restored.DebtsOnly``.
+For example, an emergency was deployed after the last backup, and still needs its ratification. The rebuilding starts
+from the last audit record that describes the change, the archive's last copy, the backup, or the record of its start.
+Later records are then replayed. People's decisions only come from records, each at its index, so that no new one takes
+the place of a recorded one. Nothing from after the backup is signed, so such a change permits nothing (``DebtsOnly``).
 """
 
 from collections.abc import Iterator, Sequence
@@ -63,15 +62,15 @@ class LaterChange:
     key: ObjectKey
     uid: str
     records: list[AuditRecordSpec] = field(default_factory=list)
-    """Its own, and the starts of the promotions that used it."""
+    """The change's own records, and the starts of the promotions that used it."""
 
     def of(self, *actions: AuditAction) -> list[AuditRecordSpec]:
-        """Those with one of these actions, oldest first."""
+        """Return the records with one of these actions, oldest first."""
         return sorted((each for each in self.records if each.action in actions), key=lambda each: each.at)
 
     @property
     def starts(self) -> list[Began]:
-        """Of its promotions, or of its activity, oldest first."""
+        """The records of the starts of its promotions, or of its activity, oldest first."""
         return [*filter(None, map(Began.at, self.of(*_STARTS)))]
 
     @property
@@ -116,7 +115,7 @@ def later_changes(trail: Trail) -> dict[str, LaterChange]:
 
 
 def was_carried_out(change: ChangeRequest | None, later: LaterChange) -> bool:
-    """Whether it may owe anything. ``change`` is its last version, if one is known."""
+    """Whether anything has begun under the change, so that it may owe something. ``change`` is its last version."""
     had_begun = change and (change.status.used_by or change.spec.unauthorized or activity_was_started(change))
     return bool(had_begun or later.of(*_STARTS, AuditAction.UNAUTHORIZED))
 
@@ -156,7 +155,7 @@ def rebuild(
 
 
 def _from_first_record(later: LaterChange) -> ChangeRequest:
-    """For a change of which the archive has neither a description nor a copy. Its starts add the rest."""
+    """Begin a change of which the archive has neither a description nor a copy. Its starts add the rest."""
     _, namespace, name = later.key
     if starts := later.starts:
         spec = {"reason": UNKNOWN_REASON, **_spec_in(starts[0])}

@@ -1,4 +1,4 @@
-"""A backup as it is stored in the archive: all objects and the ends of all audit chains, signed by the operator.
+"""Packs and unpacks a backup: all objects and the ends of all audit chains, in one file that the operator signs.
 
 It is a gzip file of several members. The first has two lines: the head as JSON, and its signature. Each further member
 is a page of objects, one in each line, and the head has their digest. In format v1, the objects are in the head. Pages

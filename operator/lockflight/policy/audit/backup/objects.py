@@ -1,4 +1,4 @@
-"""The objects of a backup by their keys. None of them stays in memory."""
+"""Looks up the objects of a backup by kind, namespace, and name, without keeping any of them in memory."""
 
 from collections.abc import Iterator, Mapping, Sequence
 from typing import cast
@@ -27,7 +27,7 @@ def parse(manifest: Manifest) -> Living | None:
 
 
 class ManifestsByKey(Mapping[ObjectKey, Manifest]):
-    """Keeps only the place of each."""
+    """A mapping that keeps only each object's index in ``manifests``, and reads the object on access."""
 
     def __init__(self, manifests: Sequence[Manifest]) -> None:
         self._manifests = manifests

@@ -1,4 +1,8 @@
-"""How people ask the operator for a backup or a restore, and how it answers: annotations on its namespace."""
+"""Writes and parses "orders", with which people ask the operator for a backup or a restore, and its answers.
+
+Both are annotations on the operator's namespace. If the archive lacks audit records ("gaps"), a restore only goes on
+with an order that accepts exactly those as lost.
+"""
 
 import json
 import re

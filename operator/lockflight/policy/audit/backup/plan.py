@@ -1,4 +1,9 @@
-"""Decides what becomes of each object of a backup: it is restored as it was, with less validity, or not at all."""
+"""Plans a restore: decides whether each object of a backup comes back as it was, with less validity, or not at all.
+
+The archived audit trail (``Trail``) may go on after the backup was made. Its later records are not signed, so they can
+only take something away. For example, a change whose approval was withdrawn later is left out, and a release whose
+promotion went on comes back on hold. The hub is the cluster in which the operator runs.
+"""
 
 from collections import defaultdict
 from collections.abc import Container, Iterator, Sequence
@@ -80,13 +85,13 @@ class Owing:
     debts: Sequence[str]
     """Empty if they are not known, or if it only has to be closed."""
     manifest: Manifest | None = None
-    """What is restored for its debts."""
+    """The change as it is restored, which keeps its debts and permits nothing."""
     problem: str = ""
     """Why there is no manifest."""
 
     @property
     def note(self) -> RestoreNote:
-        """What it owes, and where to go on."""
+        """A note on what the change owes, and where to go on."""
         _, namespace, name = self.key
         owes = f"still owes {', '.join(self.debts)}" if self.debts else "was carried out, and is not closed"
         result = (
@@ -120,7 +125,7 @@ class RestorePlan:
     """With their origin, status, and generation."""
     owing: list[Owing] = field(default_factory=list)
     production: list[RestoreNote] = field(default_factory=list)
-    """What ran there."""
+    """Notes on what ran in the environments of tier Production."""
     removals: list[ObjectKey] = field(default_factory=list)
     """Objects in the cluster that are outdated."""
     notes: list[RestoreNote] = field(default_factory=list)
@@ -133,7 +138,7 @@ class RestorePlan:
         yield from (each.manifest for each in self.owing if each.manifest is not None)
 
     def all_notes(self) -> list[RestoreNote]:
-        """Production and the debts come first, because a long answer is cut off."""
+        """Return all notes. Those on production and on debts come first, because a long answer is cut off."""
         return [*self.production, *(each.note for each in self.owing), *self.notes]
 
 
@@ -265,7 +270,7 @@ class _Planner:
         return unsettled
 
     def _find_unrecorded(self, stack: str, environment: str, revisions: Sequence[Revision]) -> None:
-        """Labels prove nothing, so like later records, they only take something away."""
+        """Note deployments that only Helm's labels show. Those prove nothing, so they only take something away."""
         environments = (obj for obj in self._manifests.parsed("Environment", stack) if isinstance(obj, Environment))
         known = {row.promotion_uid for obj in environments for row in obj.status.targets}
         newest = {each.helm_release: each for each in sorted(revisions, key=lambda each: each.revision)}
@@ -344,7 +349,7 @@ class _Planner:
             self._note(key, "gets the findings and the withdrawals of waivers that were recorded after the backup")
 
     def _add_later_hold(self, key: ObjectKey, release: Release, manifest: dict[str, Any]) -> None:
-        """A later record never ends a hold that the backup has."""
+        """Add a hold that was set after the backup. A later record never ends a hold that the backup has."""
         last, metadata = self._restrictions.get(key), manifest["metadata"]
         if last is None:
             return
@@ -401,7 +406,7 @@ class _Planner:
             self._add_rule(key, obj, self._with_origin(self._manifests[key], obj.metadata))
 
     def _changed_rule(self, key: ObjectKey, obj: Living | None, version: AuditRecordSpec) -> None:
-        """A later record is not signed, so somebody who may change the rule has to apply that version."""
+        """Restore a rule that was edited after the backup. That is unsigned, so somebody has to apply it first."""
         recorded = _recorded_rule(version)
         later = parse(recorded)
         # A freeze that the backup does not have can only restrict.
@@ -467,7 +472,7 @@ class _Planner:
                 status[rows] = [row for row in status[rows] if row.get("application") not in gone]
 
     def _mark_unknown_targets(self, key: ObjectKey, environment: Environment, status: dict[str, Any]) -> None:
-        """Without a row, the board would say that nothing runs."""
+        """List the applications whose version is not known, or the board would say that nothing runs."""
         _, stack, name = key
         versions = {
             start.application: None if start.stored("action") == Action.REMOVE else start.version or None
@@ -569,7 +574,7 @@ def _target(promotion: Promotion) -> Target:
 
 
 def _with_lost_writes(manifest: dict[str, Any]) -> dict[str, Any]:
-    """Writes are listed when a guard closes. On the hub, the objects that would show them have been lost by then."""
+    """Mark an open guard's list of writes as incomplete: the objects that would show them were lost with the hub."""
     for opening in manifest["status"].get("openings") or ():
         if "closedAt" not in opening and not cluster_of(opening["namespace"]):
             opening["incomplete"] = "what was written before the hub was lost"
@@ -619,7 +624,7 @@ def _same_spec(manifest: Manifest, obj: Living) -> bool:
 
 
 def _is_version(manifest: Manifest, recorded: Living, version: AuditRecordSpec) -> bool:
-    """Of a version with secrets, the record has only masks, so its digest decides."""
+    """Whether the manifest is the recorded version of a rule. If the record masks secrets, its digest decides."""
     if not has_stored_mask(RulesChanged.of(version).spec):
         return _same_spec(manifest, recorded)
     other = parse({**manifest, "status": {}})

@@ -1,12 +1,9 @@
-"""Proves the objects of a backup against the audit trail.
+"""Checks the decisions in a backup's objects against the archived audit trail, before they are restored.
 
-Records up to the ends that the backup names are covered by its signature: only they can prove a decision. Later records
-are not signed, so they can only take something away.
-
-Records from after the backup are not signed, so they prove no deployment record, and no rollback leads to such a
-release.
-Otherwise, whoever writes to the archive could mark a release as verified. Helm's labels are no proof either: whoever
-can write Secrets in the target can set them.
+A backup names the last record of each stack's chain, and is signed. So the records up to there are "signed", too, and
+only they can prove an approval or a deployment. "Later" records can only take something away. Otherwise, whoever writes
+to the archive could mark a release as verified, so that a rollback would lead to it. Helm's labels are no proof either:
+whoever can write Secrets in the target can set them.
 """
 
 from collections import defaultdict

@@ -1,8 +1,8 @@
-"""When the operator makes a backup by itself, and when the last one is too old.
+"""Decides when the operator makes a backup by itself, and when the last one is too old.
 
-The leader makes the backups: a CronJob would need an account that may patch the operator's namespace, and would give
-orders during a restore. None is made while the archive has audit records that the hub lacks, so that a new hub does not
-hide the last good one.
+The leader makes the backups: a CronJob would need an account that may patch the operator's namespace, and would ask for
+backups during a restore. None is made while the archive has audit records that the cluster lacks, so that an empty new
+installation does not hide the last good backup.
 """
 
 from dataclasses import dataclass
@@ -10,7 +10,7 @@ from datetime import UTC, datetime, timedelta
 from typing import Final
 
 SOON: Final = timedelta(minutes=1)
-"""After a start, which may have brought another key or archive, and while there is nothing to back up."""
+"""The pause after a start, which may have brought another key or archive, and while there is nothing to back up."""
 RETRY: Final = timedelta(minutes=5)
 _WITHOUT_SCHEDULE: Final = timedelta(days=1)
 """The interval that is expected of somebody else's scheduler."""

@@ -1,4 +1,7 @@
-"""Objects as pages of compressed JSON, which are parsed on access. Those of an old hub would not fit otherwise."""
+"""Holds a long list of objects as pages of compressed JSON, which are parsed on access.
+
+The objects of an old installation would not fit into the operator's memory during a backup or a restore otherwise.
+"""
 
 import gzip
 import json
@@ -21,7 +24,7 @@ class Page(NamedTuple):
 
 
 class Serialized(Sequence[Manifest]):
-    """Each access returns a new copy. Access in order is cheap, because the last page stays unpacked."""
+    """A sequence of objects. Each access returns a new copy, and is cheap in order: the last page stays unpacked."""
 
     def __init__(self, manifests: Sequence[Manifest] = ()) -> None:
         self._pages: list[Page] = []

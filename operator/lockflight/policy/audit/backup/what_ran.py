@@ -1,4 +1,7 @@
-"""Tells whoever restores a hub what ran in each environment, and how it gets running again."""
+"""Tells whoever restores a backup what ran in each environment, and how to get it running again.
+
+Applications in the hub, the operator's own cluster, were lost with it. Those in other clusters probably still run.
+"""
 
 from collections.abc import Collection, Iterable, Iterator, Mapping, Sequence
 from contextlib import suppress
@@ -74,7 +77,7 @@ class WhatRan:
     """The Helm releases that were found in other clusters."""
 
     def lines(self) -> Iterator[str]:
-        """What follows the name of the environment. Each application comes after those that it requires."""
+        """Yield sentences that follow the environment's name. Each application comes after those that it requires."""
         rows = {row.application: row for row in sorted(self.environment.status.targets, key=lambda r: r.deployed_at)}
         survivors, commands = [], 0
         requirements = self._requirements(rows)

@@ -1,7 +1,7 @@
-"""Measures how fast things grow, and finds the day on which a limit is reached.
+"""Measures how fast the numbers of objects grow, and forecasts the day on which a limit, such as memory, is reached.
 
-Rates come from daily counts of objects, because measured memory falls with each restart. A forecast in Prometheus would
-know nothing of retention, and leave ``doctor`` without an answer.
+Rates come from daily counts (``Sample``), because measured memory falls with each restart. A forecast in Prometheus
+would know nothing of retention, which deletes old objects, and would leave ``lockflight doctor`` without an answer.
 """
 
 from bisect import bisect_left
@@ -84,7 +84,7 @@ def _last_week(samples: Sequence[Sample]) -> Sequence[Sample]:
 
 
 def _daily_rate(name: str, samples: Sequence[Sample]) -> float:
-    """The busiest day counts like the second busiest, so that an import or a restore is no trend."""
+    """Return the mean increase per day. The busiest day counts like the second, so that an import is no trend."""
     days = [(later.at - earlier.at) / _DAY for earlier, later in pairwise(samples)]
     increases = [later.amounts[name] - earlier.amounts[name] for earlier, later in pairwise(samples)]
     rates = [increase / length for increase, length in zip(increases, days, strict=True)]

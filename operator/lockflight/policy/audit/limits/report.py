@@ -1,4 +1,7 @@
-"""What the operator knows about its limits. It keeps this in a Lease, from where ``lockflight doctor`` reads it."""
+"""Defines the operator's forecast of what runs out when: memory, storage, and rules that expire.
+
+The operator keeps it as JSON in an annotation of a Lease, from where ``lockflight doctor`` reads it.
+"""
 
 from datetime import date, timedelta
 from enum import StrEnum
@@ -69,7 +72,7 @@ class LimitsReport(_Stored):
 
 
 def parse_limits_report(text: str) -> LimitsReport:
-    """An empty one if there is none, or it cannot be read: measuring then begins again."""
+    """Parse the report. If there is none, or it cannot be read, return an empty one: measuring begins again."""
     try:
         return LimitsReport.model_validate_json(text)
     except ValidationError:

@@ -1,4 +1,7 @@
-"""How much of each limit is used. What the operator cannot measure is estimated from the number of objects."""
+"""Computes how much of each limit is used: the memory of the operator and the web pods, etcd, backups, and the archive.
+
+What the operator cannot measure is estimated from the number of objects.
+"""
 
 from collections.abc import Iterator, Mapping
 from dataclasses import dataclass

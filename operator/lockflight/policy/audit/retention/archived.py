@@ -1,7 +1,8 @@
-"""How pruned objects are kept: one file in the archive for each release, and an audit record Pruned with its digest.
+"""Defines how old releases, promotions, and changes are kept once they are "pruned", or deleted from the cluster.
 
-The file is written first, then the record, and only then are the objects deleted. So an object that a record names can
-still be in the cluster, and a release can have several files.
+The objects of a release go into one file in the archive, whose digest is in an audit record Pruned. The file is written
+first, then the record, and only then are the objects deleted. So an object that a record names can still be in the
+cluster, and a release can have several files.
 """
 
 import gzip

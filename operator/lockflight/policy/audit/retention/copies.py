@@ -1,4 +1,7 @@
-"""Which changes are copied to the archive while they are still in the cluster, when again, and where. See ADR 0398."""
+"""Decides when a change that is still in the cluster is copied to the archive, and under which path. See ADR 0398.
+
+A change gets a copy once it has ended or been carried out, and another one whenever its state changes after that.
+"""
 
 import re
 from collections.abc import Iterable
@@ -31,13 +34,13 @@ class Copy:
 
 
 def needs_copy(change: ChangeRequest) -> bool:
-    """Whether it has ended, or has been carried out and only waits for what it owes."""
+    """Whether the change has ended, or has been carried out and only waits for what it owes."""
     phase = change.status.phase
     return phase is not None and (phase.ended or phase is ChangePhase.REVIEW or bool(open_debts(change)))
 
 
 def deployment_records_of(change: ChangeRequest, release: Release | None) -> list[DeploymentRecord]:
-    """What has become of its release in its environments."""
+    """Return the release's records of its deployments to the change's environments."""
     return [each for each in release.status.environments if each.name in change.spec.environments] if release else []
 
 

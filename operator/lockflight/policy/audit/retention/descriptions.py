@@ -1,4 +1,4 @@
-"""The records Described, which hold a change itself, so that the audit trail tells all of it once it is deleted.
+"""Builds and reads the audit records Described, which hold a copy of a change, so that the trail outlasts its deletion.
 
 There are no finalizers, so nothing can be recorded at the deletion. Instead, each state that matters is recorded when
 it is reached. Every record is complete, because the earlier ones may have left the cluster.
@@ -100,14 +100,14 @@ def description_entry(change: ChangeRequest, release: Release | None) -> AuditEn
 
 
 def _metadata(meta: Meta) -> dict[str, Any]:
-    """Without the annotations of others: that of kubectl repeats the whole object."""
+    """Return the metadata without other tools' annotations: that of kubectl repeats the whole object."""
     fields = {"name", "namespace", "uid", "generation", "creation_timestamp", "labels"}
     stamps = {name: text for name, text in meta.annotations.items() if name.startswith(f"{GROUP}/")}
     return meta.model_dump(mode="json", by_alias=True, exclude_none=True, include=fields) | {"annotations": stamps}
 
 
 def _is_requested(release: Release, change: ChangeRequest) -> bool:
-    """Its name may have been given to other content since."""
+    """Whether the release is the one that the change was for. Its name may have been given to other content since."""
     stages = (change.status.history.stages if change.status.history else None) or ()
     return all(each.release_digest in (None, release.status.digest) for each in stages)
 
@@ -160,7 +160,7 @@ def last_descriptions(records: Iterable[AuditRecord], namespace: str, name: str 
 
 
 def read_description(record: AuditRecord) -> Description:
-    """Raises UnreadableRecordError, also if the record was modified: most reports verify no chain."""
+    """Read a record Described. Raises UnreadableRecordError, also if it was modified: most reports verify no chain."""
     stack, name = record.spec.stack, record.metadata.name
     if hash_of(record.spec) != record.spec.hash:
         msg = f"record {name} was modified: see lockflight -n {stack} audit verify"

@@ -1,4 +1,7 @@
-"""When a finished promotion or change can be deleted although its release stays."""
+"""Decides which old, finished promotions and changes can be deleted from the cluster although their release stays.
+
+One stays while a gate still reads it, or while the operator or a GitOps tool would create it again.
+"""
 
 from collections import defaultdict
 from collections.abc import Iterable, Iterator, Mapping, Sequence
@@ -77,7 +80,7 @@ class FinishedObjects:
                     yield p
 
     def _setbacks(self, into_target: Sequence[Promotion]) -> Iterator[Promotion]:
-        """Those that show that a release which still exists was rolled back. Its outcome and its risk rest on them."""
+        """Yield the promotions that show that an existing release was rolled back. Its risk rests on them."""
         for outcome in rolled_back(into_target, self.releases):
             yield from filter(None, (outcome.promotion, outcome.ended_by))
         backed_out = sorted((p for p in into_target if p.status.phase is Phase.ROLLED_BACK), key=start_order)
@@ -113,7 +116,7 @@ class FinishedObjects:
 
 
 def latest_promotions(into_target: Iterable[Promotion], at_least: int = 0) -> list[Promotion]:
-    """Those that stay whatever their age.
+    """Return the promotions into a target that stay whatever their age: the latest ones, and up to two rollbacks.
 
     For the risk of a change, a rollback has tested all releases before it, except the one to which it returns. So the
     last one stays, and the last one to another release.

@@ -1,8 +1,8 @@
-"""When a promotion may be deleted.
+"""Decides when a promotion may be deleted: once it is over, and its environment and releases show what it has done.
 
-The status of environments and releases is worked out from promotions, a moment after those have changed. What a deleted
-promotion has not left there by then is lost. So ``status.inUse`` makes the API server refuse the deletion. A finalizer
-would make it hang while no operator runs.
+Their status is worked out from promotions, a moment after those have changed. What a deleted promotion has not left
+there by then is lost. So until it is "listed" there, ``status.inUse`` makes the API server refuse the deletion. A
+finalizer would make the deletion hang while no operator runs.
 """
 
 from collections.abc import Iterable, Mapping

@@ -1,6 +1,7 @@
-"""Tells readers who may not read the audit trail for which times a report needs the archive.
+"""Notes in an Environment's status up to when its promotions and changes have been moved to the archive.
 
-A notice on every report would soon be ignored.
+A report can then warn that it is incomplete for that period, even to a reader who may not read the audit trail. A
+notice on every report would soon be ignored.
 """
 
 from collections.abc import Iterable
@@ -14,7 +15,7 @@ from lockflight.policy.releases.groups import ended_at
 
 
 def pruned_until(environment: Environment, leaving: Iterable[ArchivedObjects]) -> PrunedUntil | None:
-    """Its ``status.pruned``, which has to be written before these objects are deleted."""
+    """Return the environment's ``status.pruned``, which has to be written before these objects are deleted."""
     name, before, groups = environment.metadata.name, environment.status.pruned or PrunedUntil(), list(leaving)
     promotions = (p for each in groups for p in each.promotions if p.spec.environment_ref.name == name)
     changes = (c for each in groups for c in each.changes if name in c.spec.environments)

@@ -1,6 +1,7 @@
-"""Which releases are still needed, and why. Retention and the protection against deletion both ask ``needs``.
+"""Decides which releases are still needed in the cluster, and why: for example, a rollback would return to one.
 
-A release stays for its own sake, or because the answer of a gate for one that stays depends on it.
+Retention, which moves old releases to the archive, keeps them. For the gravest needs, the operator also sets
+``status.neededBecause`` (the "mark"), so that the API server refuses a deletion. ``reasons.py`` finds the lesser needs.
 """
 
 from collections import defaultdict
@@ -98,7 +99,7 @@ Reasons = Iterable[tuple[str, Need]]
 
 
 def needs(objects: StackObjects) -> dict[str, Need]:
-    """By name: the releases that run, wait, or are owed, the ways back, and what all of these are built on."""
+    """Return the need of each release that runs, has an open change, or is a rollback's target, and of their bases."""
     found = first_reasons({}, _own_needs(objects))
     with_dependencies(found, lambda name: built_on(objects.releases.get(name)), Need.BASE)
     for releases in objects.by_application.values():
@@ -115,10 +116,10 @@ def mark_for(release: Release, need: Need | None) -> str | None:
 
 
 def mark_after_use(release: Release, objects: StackObjects) -> str | None:
-    """The same for a release that is given with the status that is about to end its use.
+    """Return ``mark_for`` for a release whose given status is about to end its use.
 
-    While an environment or a promotion is behind, ``IN_USE`` hides the reason that follows, and stands in for it.
-    An ordinary build goes without that, because removing it would take another write.
+    While an environment or a promotion is behind, ``IN_USE`` hides the reason that follows, and stands in for it. An
+    ordinary build goes without that, because removing it would take another write.
     """
     name = release.metadata.name
     need = needs(replace(objects, releases={**objects.releases, name: release})).get(name)
@@ -195,7 +196,7 @@ def _own_needs(objects: StackObjects) -> Reasons:
 
 
 def _in_use(objects: StackObjects) -> Iterator[str]:
-    """The status of a release can be behind, so its environments and promotions are asked, too."""
+    """Yield the releases in use. Their status can be behind, so environments and promotions are asked, too."""
     yield from (name for name, each in objects.releases.items() if each.status.in_use)
     for environment in objects.environments:
         for target in (*environment.status.targets, *(environment.status.left_behind or ())):

@@ -1,4 +1,7 @@
-"""What leaves the cluster now. The operator carries it out, and ``lockflight retention`` shows it."""
+"""Plans which old releases, promotions, and changes leave the cluster for the archive now, and why the others stay.
+
+The operator carries the plan out, and ``lockflight retention`` shows it.
+"""
 
 from collections import defaultdict
 from collections.abc import Iterator, Mapping, Sequence
@@ -68,7 +71,7 @@ class RetentionPlan:
 
 
 def plan_retention(stack: Stack, periods: Periods, now: datetime) -> RetentionPlan:
-    """Promotions and changes whose Release was deleted leave as if it still existed."""
+    """Plan for one stack. Promotions and changes whose Release was deleted leave as if it still existed."""
     groups = {
         name: ArchivedObjects.model_construct(
             release=stack.releases.get(name),
@@ -119,7 +122,7 @@ def _finished(stack: Stack, staying: Mapping[str, Need], before: datetime) -> It
 
 
 def _is_build(stack: Stack, objects: ArchivedObjects) -> bool:
-    """The tier of a deleted environment is not known, so a release that was there counts as more than a build."""
+    """Whether the release has no change, and has only been below tier UAT. A deleted environment may have been more."""
     is_below_uat = all(tier is not None and tier.rank < Tier.UAT.rank for tier in _tiers(stack, objects))
     return is_below_uat and not objects.changes
 

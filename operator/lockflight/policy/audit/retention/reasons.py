@@ -1,6 +1,7 @@
-"""What else keeps a release in the cluster: without it, some gate would answer differently for another one.
+"""Finds the releases that retention must keep, besides those in ``needs.py``, because gates read them for others.
 
-People may delete such a release, and the gates then stay on the safe side. Retention must not change an answer at all.
+For example, without the highest version, a lower one would be promoted automatically. People may delete such a release,
+and the gates then stay on the safe side. Retention, which moves old releases to the archive, must change no answer.
 """
 
 from collections import defaultdict
@@ -142,7 +143,7 @@ def reasons_to_stay(stack: Stack, young: Iterable[str], now: datetime, builds: t
 
 
 def _last_with_secrets(stack: Stack, releases: Sequence[Release], staying: Collection[str]) -> Iterable[str]:
-    """Those from which ``release restore`` takes the secrets of archived ones. ``releases`` are lowest first."""
+    """Return the last release with each set of secrets, from which ``release restore`` fills in archived ones."""
     last = {stack.digest_of_secrets(each): each.metadata.name for each in releases if each.metadata.name not in staying}
     last.pop(b"", None)
     for each in releases:
@@ -267,7 +268,7 @@ def _latest_irreversible(stack: Stack, releases: Sequence[Release]) -> set[str]:
 
 
 def _unreleased(stack: Stack, in_order: Sequence[Release], replaced_after: datetime) -> Iterator[str]:
-    """Those whose work items or readings a later decision will rest on, also after a rollback that is still likely."""
+    """Yield the releases whose work items or reviews a later decision needs, also after a rollback that is likely."""
     application, releases = in_order[0].spec.application, {each.metadata.name: each for each in in_order}
     with_reviews = {name for name, each in stack.effective.items() if each.spec.entry and each.spec.entry.reviews}
     judging = {*deciding_environments(stack.effective.values()), *with_reviews}
@@ -300,7 +301,7 @@ def _unreleased(stack: Stack, in_order: Sequence[Release], replaced_after: datet
 
 
 def _witnesses(releases: Sequence[Release], staying: Collection[str]) -> Iterator[str]:
-    """Those that show how old the content of the ``staying`` is, where it was built, and what was wrong with it."""
+    """Yield the releases that show how old the content of the ``staying`` is, where it was built, and its faults."""
     kept = [each for each in releases if each.metadata.name in staying]
     contents = {each.status.digest for each in kept} - {None}
     commits = {
