@@ -1,4 +1,8 @@
-"""Decides what follows from a failed watch period: a rollback by another promotion, or a decision by people."""
+"""Decides what follows from a failed watch period: a rollback by another promotion, or a decision by people.
+
+The watch period checks a release's metrics for some time after its promotion has succeeded. The rollback is automatic
+only if a healthy release ran before, and the change's rollback plan still permits it. ``s`` is the gates' input.
+"""
 
 from collections.abc import Iterable, Sequence
 from datetime import datetime

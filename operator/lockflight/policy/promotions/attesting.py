@@ -1,4 +1,7 @@
-"""The results for which a promotion waits, and how people report them."""
+"""Builds the next steps for results that people or their tools have to report ("attest") to a running promotion.
+
+These are external steps, such as a database migration, external tests, and the decision on a paused canary.
+"""
 
 from collections.abc import Iterator, Mapping
 

@@ -1,7 +1,7 @@
-"""What is created automatically: promotions (spec.autoPromote), and drafts of changes (changeControl.draft).
+"""Decides which promotions (``spec.autoPromote``) and drafts of changes (``changeControl.draft``) the operator creates.
 
-If a gate denies a release's own content, a row in ``status.refusals`` replaces the rejected promotion, which saves
-storage. The row stays, or loosening a rule would promote all old builds at once.
+If a gate denies a release for its own content, an entry in the release's ``status.refusals`` replaces the rejected
+promotion, which saves storage. The entry stays, or loosening a rule would promote all old builds at once.
 """
 
 from collections.abc import Iterator, Mapping, Sequence

@@ -1,4 +1,9 @@
-"""The input of every gate: what is asked, the objects of the stack that bear on it, and what was observed."""
+"""Defines ``GateInput``, which is all that a gate may look at, and its parts. The code calls it ``s`` or ``inputs``.
+
+It has the request (this release into this environment), the stack's objects that bear on it (``objects``), and what was
+read from the target and the audit trail (``observed``). In a ``PartialInput``, the release or environment may be
+missing.
+"""
 
 from collections import defaultdict
 from collections.abc import Callable, Iterable, Mapping
@@ -139,7 +144,7 @@ class ApplicationReleases(dict[str, Release]):
         return self.build_id(digest, version) == self.build_of(release)
 
     def has_deployed(self, release: Release, revision: Revision) -> bool:
-        """The same for a revision."""
+        """Whether the Helm revision has deployed the release's build."""
         return self.is_build(release, revision.release_digest, revision.version)
 
     @cached_property
@@ -347,7 +352,7 @@ class RelatedObjects:
 
     @cached_property
     def production_environments(self) -> frozenset[str]:
-        """Their names."""
+        """The names of the environments of tier Production."""
         return frozenset(each.metadata.name for each in self.productions)
 
 
@@ -401,7 +406,7 @@ class GateInput[
 
     @property
     def failed_migration(self) -> FailedMigration | None:
-        """That of the application in this environment, if it is of tier Production."""
+        """The application's irreversible release that has failed in this environment, if it is of tier Production."""
         return self.objects.failed_migrations.get(self.request.environment)
 
     @property

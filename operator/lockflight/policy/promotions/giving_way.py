@@ -1,8 +1,8 @@
-"""When planned work leaves production to an incident, and an automatic promotion leaves a test environment to the
-release that is there.
+"""Decides when a promotion has to give way to more important work on its target.
 
-Newer builds wait for a test only for ``protectedFor``. With its whole ``timeout``, one crashed pipeline would stop a
-service for days.
+In production, planned work waits for an open emergency or rollback. In a test environment, an automatic promotion waits
+while another release is being tested there. Newer builds wait for an external test only for its ``protectedFor``: with
+its whole ``timeout``, one crashed pipeline would stop a service for days. ``s`` is the gates' input.
 """
 
 from collections.abc import Iterator

@@ -1,4 +1,8 @@
-"""The incidents that planned work waits for in production, and the planned work that they need."""
+"""Describes an "incident", an open emergency or rollback that planned work in production waits for, for a day at most.
+
+Some planned work must not wait, because the incident needs it, such as the release of another application that the
+emergency fix requires. ``needed_work`` finds that.
+"""
 
 from collections.abc import Collection, Mapping, Sequence
 from dataclasses import dataclass
@@ -51,7 +55,6 @@ class Planned:
 
     @property
     def work(self) -> Work:
-        """What it does."""
         return Work(self.release.metadata.name, self.removes)
 
 

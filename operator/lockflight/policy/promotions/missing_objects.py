@@ -11,7 +11,7 @@ from lockflight.policy.common.verdicts import Verdict, waiting
 
 
 def object_missing(request: Request, kind: Literal["Release", "Environment"], problem: str | None) -> Verdict:
-    """``problem`` is why the object cannot be read, if it exists. Only gate Binding keeps the step."""
+    """Return that verdict. ``problem`` says why an existing object cannot be read. Only gate Binding shows the step."""
     is_release, noun = kind == "Release", kind.lower()
     subject = f"{noun} {request.release if is_release else request.environment}"
     owner = DELIVERY_TEAM if is_release else PLATFORM_TEAM

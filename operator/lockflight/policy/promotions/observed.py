@@ -1,4 +1,7 @@
-"""What the gates know from outside Lockflight's own objects: from the target, Helm, the audit trail, and RBAC."""
+"""Defines what the gates know from outside Lockflight's own objects: from the target, Helm, the audit trail, and RBAC.
+
+The operator reads all of it before a start. A change or a forecast asks the same gates in advance, and has read less.
+"""
 
 from collections.abc import Mapping, Sequence
 from dataclasses import dataclass, field, fields, replace
@@ -27,7 +30,7 @@ NOT_READ = sentinel("NOT_READ")
 
 
 def if_read[T, U](value: T | NOT_READ, otherwise: U) -> T | U:
-    """For code that also runs in advance, and does without the value there. No start does: see ``Observed.unread``."""
+    """Return ``value``, or ``otherwise`` if it was not read. That only happens in advance: see ``Observed.unread``."""
     return otherwise if value is NOT_READ else value
 
 
@@ -56,7 +59,7 @@ class RelatedApplication:
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Observed:
-    """The operator, a change, and a forecast ask the same gates, and differ in how much of this they have."""
+    """What was read from outside. A field is ``NOT_READ``, None, or empty if whoever asks has not looked."""
 
     rights: Rights = field(default_factory=Rights)
     """Permissions of the people whose decisions and evidence are counted. What was not asked has no answer."""

@@ -1,8 +1,9 @@
-"""What protects the next cluster: the pause after the one before, and the watch period there.
+"""Computes how long a deployment to several clusters waits after one cluster before it starts in the next.
 
-Both belong to the cluster, not to a promotion. One that continues where another has stopped waits for them, too. An
-emergency skips the pause only by a setting, so that no upgrade loosens approved rules. It never skips the watch period,
-or an unhealthy fix could take down every region.
+It waits for ``pauseBetweenClusters``, and for the watch period, which checks the metrics of the cluster before. A
+promotion that continues where another has stopped waits for them, too. An emergency skips the pause only if the rules
+say so, and never the watch period, or an unhealthy fix could take down every region. A "wave" is the deployment to one
+cluster.
 """
 
 from datetime import datetime, timedelta
@@ -64,7 +65,7 @@ def next_cluster_starts_at(s: GateInput) -> datetime | None:
 
 
 def _end_of_own_pause(s: GateInput) -> datetime | None:
-    """The status of an emergency leaves out a pause that it may skip, but it owes that pause."""
+    """Return when a begun promotion's pause ends. For an emergency, this includes the pause that it skips and owes."""
     planned, pause = pause_ends_at(s.request), pause_between_clusters(s.environment)
     if planned is None or terms_of_promotion(s) is None or s.request.action is not Action.DEPLOY:
         return planned

@@ -1,8 +1,8 @@
-"""Who goes first: emergencies and rollbacks, then what has a change, then other builds.
+"""Ranks the promotions that want the same target: emergencies and rollbacks, then what has a change, then other builds.
 
-Nothing waits in a queue for a lower rank, and what an incident needs has the rank of the incident. So no two promotions
-wait for each other. In production, planned work also waits for an emergency that is not ready yet, or every train could
-overtake it.
+An "incident" is an open emergency or rollback. Nothing waits in a queue for a lower rank, and what an incident needs
+has the rank of the incident. So no two promotions wait for each other. In production, planned work also waits for an
+emergency that is not ready yet, or every release train could overtake it. ``s`` is the gates' input.
 """
 
 from collections.abc import Iterator

@@ -1,4 +1,7 @@
-"""How far a promotion has come, according to its status."""
+"""Answers simple questions about how far a promotion has come, from its status alone.
+
+A "wave" is its deployment to one of several clusters, and ``execution.remediation`` is how it reacted to a failure.
+"""
 
 from collections.abc import Iterable, Sequence
 from datetime import UTC, datetime

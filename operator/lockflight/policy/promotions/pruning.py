@@ -1,7 +1,8 @@
-"""What is deleted, and when. An object belongs to the application, whichever of its components has it.
+"""Decides which Kubernetes objects a deployment deletes, and when, if the new release no longer has them.
 
-Helm, Argo CD, and Flux delete what one component no longer has, at once. But they all ask the live object first. So it
-is marked as spared, and Lockflight deletes it when the whole release is ready, unless a component has it by then.
+Helm, Argo CD, and Flux delete what one component no longer has at once, even if another component takes it over. But
+they all ask the live object first. So Lockflight annotates it as "spared", and deletes it itself when the whole release
+is ready, unless a component has it by then.
 
 A list of objects to skip would need a second mechanism for the tools, and Helm's ``--take-ownership`` also takes the
 objects of other applications. Deleting after the verification would test a state that never runs. Objects that could

@@ -1,4 +1,7 @@
-"""Orders promotions that wait for the same target, and estimates how long each one takes."""
+"""Orders the promotions that wait for the same target ("peers"), and estimates how long each one takes.
+
+A waiting promotion is "superseded", and ends, when one of a higher version can go instead. ``s`` is the gates' input.
+"""
 
 from collections.abc import Iterator
 from dataclasses import dataclass
@@ -139,7 +142,7 @@ def promotion_instead(s: PartialInput) -> Promotion | None:
 
 
 def _takes_later_train(s: PartialInput, release: Release, other: Release) -> bool:
-    """Without route Train, the environments below UAT know no trains."""
+    """Whether ``release`` is on a later train. Below UAT, that only counts if production enables route Train."""
     knows_trains = s.enables(RouteKind.TRAIN) or (
         s.effective is not None and s.effective.spec.tier.rank >= Tier.UAT.rank
     )

@@ -1,4 +1,4 @@
-"""The failed results in the status of a promotion that a pass has replaced."""
+"""Finds the external tests and steps of a promotion that first failed and then passed, so that approvers see both."""
 
 from collections.abc import Iterator
 

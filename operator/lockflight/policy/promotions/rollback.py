@@ -1,8 +1,9 @@
 """Decides how a rollback is carried out. Its plan, the plan of its change, and its execution all follow from that.
 
-A rollback returns each component to the revision that was verified last. If that has the secret values that run now,
-Helm restores it, which needs neither a registry nor a Secret. Otherwise, the earlier chart is applied with the values
-of that revision and the secret values that run, unless ``why_revisions_return`` objects, or the chart cannot be used.
+A rollback returns each component to the Helm revision that was verified last. If that has the secret values that run
+now, Helm restores it, which needs neither a registry nor a Secret. Otherwise, a rotated password would come back. So
+the earlier chart is then applied with that revision's values and today's secret values, unless ``why_revisions_return``
+objects, or the chart cannot be used.
 """
 
 from collections.abc import Collection, Iterable, Mapping, Sequence
@@ -41,7 +42,7 @@ class RollbackOrder:
 
     @property
     def asks_for_earlier_secrets(self) -> bool:
-        """Whether its promotion or its change does."""
+        """Whether its promotion or its change asks to bring back the earlier secret values."""
         return any(each.spec.earlier_secrets for each in (self.promotion, self.change) if each is not None)
 
     @property
@@ -68,7 +69,7 @@ class RollbackOrder:
 
 
 def order_of_promotion(s: PartialInput) -> RollbackOrder | None:
-    """None unless it is a rollback that is planned from Helm's history."""
+    """Return the promotion's order; None unless it is a rollback that is planned from Helm's history."""
     if not follows_history(s.request) or s.environment is None:
         return None
     undoing = deployments_under_change(s)
@@ -112,7 +113,7 @@ def is_for_rollback(release: Release, promotion: Promotion | None, revisions: tu
 
 
 def for_next_attempt(promotion: Promotion | None) -> Promotion | None:
-    """A promotion that has failed only tells what is asked for: the next one starts from what runs then."""
+    """Return a failed promotion without its progress, because the next attempt starts from what runs then."""
     if promotion is None or not promotion.status.has_ended or promotion.status.phase is Phase.SUCCEEDED:
         return promotion
     return promotion.with_fields(status=promotion.status.with_fields(execution=None, waves=()))
@@ -172,7 +173,7 @@ def _before(order: RollbackOrder) -> tuple[Revision, ...]:
 
 
 def _last_deployed(revisions: Sequence[Revision], helm_release: str) -> Revision | None:
-    """A revision that somebody made by hand is drift, of which a rollback keeps nothing."""
+    """Return the last revision that Lockflight deployed. One made by hand is drift, which a rollback does not keep."""
     own = sorted((each for each in revisions if each.helm_release == helm_release), key=lambda each: each.revision)
     if not own or own[-1].status is HelmStatus.UNINSTALLED:
         return None

@@ -1,4 +1,7 @@
-"""The order of rollbacks in one environment: what requires a version goes back before that version does."""
+"""Orders the rollbacks of several applications in one environment, so that none breaks what another one requires.
+
+If checkout 2 requires ledger 3, and both go back, checkout goes first.
+"""
 
 from collections.abc import Sequence
 from dataclasses import dataclass
@@ -42,7 +45,7 @@ def ahead_of(one: GoingBack, everything: Sequence[GoingBack]) -> list[GoingBack]
 
 
 def all_ahead_of(one: GoingBack, everything: Sequence[GoingBack]) -> set[GoingBack]:
-    """Itself, and all that it needs first, also through others. Sorted by their number, rollbacks are in order."""
+    """Return ``one`` and all that it needs first, also through others. Sorting by their number orders the rollbacks."""
     found, pending = {one}, [one]
     while pending:
         last = pending.pop()

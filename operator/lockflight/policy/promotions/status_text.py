@@ -1,4 +1,4 @@
-"""Parts of a status in words, for both the messages of the operator and the commands that show them."""
+"""Puts parts of a status into words, such as "1.2.0, 1.1.0 (since 1.0.0)", for the operator and for commands."""
 
 from collections.abc import Iterable, Sequence
 from datetime import datetime
@@ -43,7 +43,7 @@ def describe_missing_check(deployment_record: DeploymentRecord) -> str:
 
 
 def ways_to_a_check(environment: str) -> str:
-    """What people can do about that."""
+    """Say how a release can get a check that runs in the environment."""
     return (
         "release a version whose chart has a Helm test, or add a Job or an external check to spec.exit.verification "
         f"of {environment} and promote it there again"

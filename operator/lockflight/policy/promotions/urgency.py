@@ -1,4 +1,7 @@
-"""Whether a promotion is an emergency in its environment, and so waits for less than others."""
+"""Decides whether a promotion is an emergency in its environment, and so waits for less than others.
+
+It is one if its change is an emergency, and the environment has rules ("terms") for those. ``s`` is the gates' input.
+"""
 
 from collections.abc import Iterable
 

@@ -1,10 +1,9 @@
-"""Waves: the deployments to an environment with several clusters, one after the other, by a single promotion.
+"""Handles an environment with several clusters, to which one promotion deploys one after the other ("waves").
 
-Between two clusters, the promotion waits as it did before the first one, and the same gates decide about each start.
-
-What was deployed carries the digest of all plans in each cluster, so another promotion of the release sees where
-nothing is left to do. External steps are not supported, because their results would not say for which cluster they are.
-If one cluster fails, only that one is backed out, because the others were verified.
+Between two clusters, the promotion waits as it did before the first one, and the same gates decide about each start. If
+one cluster fails, only that one is backed out, because the others were verified. What was deployed carries the digest
+of all plans, so another promotion of the release sees where nothing is left to do. External steps are not supported,
+because their results would not say for which cluster they are. An "address" is a namespace with its cluster.
 """
 
 from collections import defaultdict
@@ -249,7 +248,7 @@ def common_plan_digest(waves: Iterable[WaveStatus]) -> str:
 
 
 def without_nothing_to_remove[T](found: Mapping[str, T], is_gone: Callable[[T], bool]) -> Mapping[str, T]:
-    """The same without clusters in which a removal has nothing to do, unless that is the case in all of them.
+    """Drop the clusters in which a removal has nothing to do, unless that is the case in all of them.
 
     Those in which it only records that the application ``is_gone`` count if there are no others.
     """

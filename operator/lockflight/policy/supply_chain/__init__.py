@@ -1,1 +1,1 @@
-"""From a commit to an image: reviews, signatures, provenance, scans, and the chain of custody."""
+"""Checks the way from a commit to an image: code reviews, signatures, provenance, and vulnerability scans."""

@@ -1,4 +1,8 @@
-"""The chain of custody of one release: what its start records, and what those who decide read about it."""
+"""Sums up the chain of custody of a release: whether its commits were reviewed, and its images built from them.
+
+Approvers read one line, such as "41 commits in 12 pull requests, all reviewed; 3 images built from them". The audit
+record of a deployment's start gets the commit and the rule about reviews, so that later reports need no Release.
+"""
 
 from collections.abc import Iterable, Iterator, Sequence
 from typing import Final
@@ -21,7 +25,7 @@ from lockflight.policy.supply_chain.reviews.origin import commit_of, origin_of
 
 
 def count_reviews(ranges: Sequence[ReviewedRange]) -> ReviewCounts:
-    """All ranges end at the same commit, so the longest stands for them. Without any, nothing is known."""
+    """Count the reviews. All ranges end at the same commit, so the longest stands for all. Without any, it is a gap."""
     longest = max(ranges, key=lambda each: each.commits, default=None)
     states = {commit: found.state for each in ranges for found in each.exceptions for commit in found.commits}
     exempt = sum(state is ReviewState.EXEMPT for state in states.values())
@@ -36,7 +40,7 @@ def count_reviews(ranges: Sequence[ReviewedRange]) -> ReviewCounts:
 
 
 def count_builds(artifacts: Iterable[CheckedArtifact]) -> BuildCounts:
-    """Clusters that get the same chart or image count it once."""
+    """Count the charts and images by what is proven about them. One that several clusters get counts once."""
     distinct = {each.artifact: each for each in artifacts}.values()
     images = [each for each in distinct if each.kind == "Image"]
     unread = sum(each.problem in NOT_READ for each in distinct)
@@ -51,7 +55,7 @@ def count_builds(artifacts: Iterable[CheckedArtifact]) -> BuildCounts:
 def count_waivers(
     release: Release, rules: EnvironmentSpec, change: ChangeRequest, environment: str, rights: Rights
 ) -> int:
-    """Those of evidence that the gate counts, and those of findings in the change's summary of scans."""
+    """Count the waivers of evidence that the gate accepts, and those of vulnerabilities in the change's summary."""
     of_findings = sum(len(each.waivers) for each in change.status.scans or () if each.environment == environment)
     return of_findings + len(evidence_waivers(release, rules, rights))
 
@@ -64,7 +68,7 @@ NOT_READ: Final = (reasons.SIGNATURES_NOT_READ, reasons.SIGNATURES_UNREADABLE)
 
 
 def custody_facts(release: Release, gate_input: PartialInput) -> Applied:
-    """The commit, the rule about reviews, and the waivers to ignore. Later deployments join it, also without a rule."""
+    """Return the commit, the rule about reviews, and the waivers that did not count, for the record of a start."""
     releases, built_from, review_rule = gate_input.objects.releases_by_name, None, None
     origin = origin_of(release, releases)
     if commit := commit_of(release, releases):
@@ -125,7 +129,6 @@ def describe_custody(summary: CustodySummary) -> str:
 
 
 def count_of(number: int, noun: str) -> str:
-    """Such as "1 commit" or "2 commits"."""
     return f"{number} {noun}{'' if number == 1 else 's'}"
 
 

@@ -1,4 +1,9 @@
-"""Compares the facts about one chart or image with the current rules and the current trust."""
+"""Judges whether each chart and image has the signatures, provenance, and SBOM that the environment's rules require.
+
+The signatures were verified before, and are in the Release's status. Provenance has to name the release's commit, or
+that of an earlier release that has been checked, because an unchanged image need not be built again. Gate Provenance
+asks here.
+"""
 
 from collections.abc import Iterable, Iterator, Sequence
 from dataclasses import dataclass
@@ -163,7 +168,7 @@ class _Judge:
         return accepted or self._mismatch(artifact, self._built, signatures)
 
     def _signatures(self, artifact: Artifact, signers: Trust, statement: Statement) -> list[ArtifactSignature]:
-        """Names mean nothing across environments: a key counts by its fingerprint, and a root by its content."""
+        """Return the artifact's signatures by these signers. A key counts by its fingerprint, a root by its content."""
         return [
             signature.with_fields(signer=min(names))
             for release in self._releases
@@ -304,7 +309,7 @@ def _without_signers(
 
 
 def _describe_origin(repository: str | None, commit: str | None) -> str:
-    """Without the address itself, which may contain a password."""
+    """Name a commit and its repository, without the address itself, which may contain a password."""
     return f"{f'commit {commit}' if commit else 'no commit'} of {repository_name(repository or '') or 'no repository'}"
 
 
@@ -351,7 +356,10 @@ def _up_to(inputs: GateInput, built: Release) -> list[Release]:
 
 
 def _is_checked(inputs: GateInput, earlier: Release, artifact: Artifact) -> bool:
-    """It ran here with this artifact, or the Git server has confirmed it. Without one, a sign-off elsewhere will do."""
+    """Whether the earlier release ran here with this artifact, or the Git server has confirmed its commit.
+
+    If the rules ask for no reviews, a sign-off elsewhere will do.
+    """
     deployment_records = [each for each in earlier.status.environments if _ran_with(earlier, each, artifact)]
     if any(each.environment_uid == inputs.environment.metadata.uid for each in deployment_records):
         return True
@@ -370,7 +378,7 @@ def _is_checked(inputs: GateInput, earlier: Release, artifact: Artifact) -> bool
 
 
 def _is_earlier_merge(inputs: GateInput, commit: str) -> bool:
-    """Reviewers have seen the result of a rebased pull request, but not the states between its commits."""
+    """Whether the commit is in the release's history, and not inside a rebased pull request, where nobody saw it."""
     releases = inputs.objects.releases_by_name
     history = history_of(inputs.release, releases)
     readings = filter(None, (each.status.source for each in (inputs.release, *releases.values())))
@@ -379,7 +387,7 @@ def _is_earlier_merge(inputs: GateInput, commit: str) -> bool:
 
 
 def _ran_with(release: Release, deployment_record: DeploymentRecord, artifact: Artifact) -> bool:
-    """A release that is created again with the same content keeps its deployment records, but may name any commit."""
+    """Whether this very Release was verified with the artifact. One that was created again may name any commit."""
     created_at = release.metadata.creation_timestamp
     if (
         created_at is None

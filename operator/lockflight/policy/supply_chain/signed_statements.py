@@ -1,4 +1,4 @@
-"""What a signed payload says: which digests it is about, its type, and the commit that provenance names."""
+"""Parses a signed payload of cosign or in-toto: its type, the digests that it is about, and its source commit."""
 
 import json
 import re
@@ -93,7 +93,7 @@ def _is_tekton(definition: Any) -> bool:
 
 
 def _is_git(resource: Any) -> bool:
-    """Downloaded files can have a SHA-1, too."""
+    """Whether the resource is a Git repository. A SHA-1 does not show that: downloaded files can have one, too."""
     uri = str(at(resource, "uri"))
     is_git_url = uri.startswith("git") or uri.partition("#")[0].endswith(".git")
     return is_git_url or bool(at(resource, "digest", "gitCommit"))

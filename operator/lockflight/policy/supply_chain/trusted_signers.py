@@ -1,4 +1,4 @@
-"""Compares verified signatures with ``entry.trust``."""
+"""Matches verified signatures against ``entry.trust``, the keys and Sigstore identities that an Environment trusts."""
 
 import base64
 import hashlib
@@ -81,12 +81,12 @@ def signer_names(signature: VerifiedSignature, trust: Trust, now: datetime) -> f
 
 
 def _is_repository(url: str | None, pattern: str) -> bool:
-    """Git servers ignore case, and people copy the URL for cloning."""
+    """Whether the URL matches the pattern, ignoring case, and the .git of a URL that was copied for cloning."""
     return _matches((url or "").lower(), pattern.lower().rstrip("/").removesuffix(".git"))
 
 
 def _matches(text: str | None, pattern: str) -> bool:
-    """``*`` stops at @. Otherwise, a branch named x@refs/heads/main would match …/*@refs/heads/main."""
+    """Match with ``*``, which stops at @. Otherwise, a branch x@refs/heads/main would match …/*@refs/heads/main."""
     if not text:
         return False
     parts, patterns = text.split("@"), pattern.replace("[", "[[]").replace("?", "[?]").split("@")

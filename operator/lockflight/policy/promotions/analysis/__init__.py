@@ -1,1 +1,1 @@
-"""Judging a release by its metrics: queries, servers, measurements, soaks, and watch periods."""
+"""Judges a release by Prometheus queries: in a verification, during its soak time, and in its watch period."""

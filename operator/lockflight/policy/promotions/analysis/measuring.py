@@ -1,7 +1,8 @@
-"""One analysis: when it measures, what each answer means, and when it has a result.
+"""Runs one analysis, a query that is evaluated at regular times: when to ask, what each answer means, and the result.
 
-Measurements lie on a fixed grid of times. The server can be asked about the past, so a time is only passed once there
-is an answer for it: neither a restart nor an outage leaves a gap that would count as healthy.
+For example, an error rate has to be at most 0.01 in five measurements, one each minute. The server can be asked about
+the past, so a time is only passed once there is an answer for it: neither a restart nor an outage leaves a gap that
+would count as healthy. An analysis is "blind" while it gets no value. A "reference" is the value before the deployment.
 
 No measurement may judge the previous release, whose samples can get in three ways:
 
@@ -99,7 +100,7 @@ def resume_analysis(analysis: Analysis, since: datetime, warm_up: timedelta) -> 
 
 
 def margin_before_range(rule: MetricRule | Analysis) -> timedelta:
-    """Old pods take a while to end, and VictoriaMetrics also uses the last sample before a range."""
+    """Return how long to wait before a range begins: old pods end slowly, and VictoriaMetrics uses one more sample."""
     seconds = reach_of(rule.query).range.total_seconds()
     if not seconds:
         return timedelta()
@@ -148,7 +149,7 @@ def time_to_measure(rule: MetricRule, count: int) -> timedelta:
 
 
 def fewest_measurements(rule: MetricRule) -> int:
-    """With fewer, a release would pass even if all of them were unhealthy."""
+    """Return how many measurements the rule needs at least. With fewer, a release would pass with all unhealthy."""
     return rule.allowed_failures + 1
 
 
@@ -174,7 +175,6 @@ def expected_end(analysis: Analysis) -> datetime:
 
 
 def is_running(analysis: Analysis) -> bool:
-    """Whether it has no result yet."""
     return analysis.state is AnalysisState.RUNNING
 
 
@@ -249,7 +249,7 @@ def are_equal(values: Sequence[float], others: Sequence[float]) -> bool:
 
 
 def with_old_answer(analysis: Analysis) -> Analysis:
-    """The analysis after the answer for ``next_at`` depended on samples from before its start. It says nothing."""
+    """Skip the measurement for ``next_at``, because its answer depended on samples from before the start."""
     next_at, skipped = analysis.next_at + parse_duration(analysis.interval), (analysis.skipped or 0) + 1
     blind_since = analysis.blind_since if analysis.inconclusive else None
     return _described(analysis.with_fields(next_at=next_at, skipped=skipped, outage=None, blind_since=blind_since))
@@ -286,7 +286,7 @@ def end_analysis(analysis: Analysis, state: AnalysisState, message: str, now: da
 
 
 def without_waiting(analysis: Analysis, now: datetime) -> Analysis:
-    """The analysis of an emergency that does not wait for its range."""
+    """End the analysis as inconclusive, for an emergency that does not wait for the query's long range."""
     message = f"its query's range of {format_duration(reach_of(analysis.query).range)} is too long to wait for"
     return end_analysis(analysis, AnalysisState.INCONCLUSIVE, message, now) if is_running(analysis) else analysis
 

@@ -1,4 +1,4 @@
-"""Placeholders in PromQL. They only ever become escaped label values, never query text.
+"""Fills placeholders such as ``{namespace}`` into a PromQL query. They only become escaped label values, never syntax.
 
 This is no parser: the server judges the grammar. It only finds strings, comments, and brackets, as Prometheus does.
 """

@@ -1,8 +1,8 @@
-"""How far a query looks into the past, which may be the time of the previous release.
+"""Finds how far a PromQL query looks into the past, such as five minutes for ``rate(errors[5m])``.
 
-Like ``queries``, this is no parser: it finds selectors, and the ranges and offsets that apply to each. What it makes of
-an invalid query does not matter, because the server refuses that. The first measurement waits that long. With shorter
-ranges, the query would no longer be the approved one.
+The first measurement after a deployment waits that long, or it would judge the previous release. Shortening the ranges
+instead would change the approved query. This is no parser: it finds selectors, and the ranges and offsets that apply to
+each. What it makes of an invalid query does not matter, because the server refuses that.
 """
 
 import math
@@ -83,7 +83,6 @@ def reach_of(query: str) -> QueryReach:
 
 
 def has_long_range(query: str) -> bool:
-    """See ``LONG_RANGE``."""
     return reach_of(query).range > LONG_RANGE
 
 
@@ -121,7 +120,7 @@ def _apply(modifier: re.Match[str], selectors: Iterable[_Selector]) -> None:
 
 
 def _add_default_range(selectors: Iterable[_Selector]) -> None:
-    """VictoriaMetrics accepts rate(errors), and takes its step as the range."""
+    """Give selectors without a range VictoriaMetrics' step as one: it accepts ``rate(errors)``."""
     for selector in selectors:
         if selector.is_instant:
             selector.range += _SECONDS["i"]

@@ -1,4 +1,7 @@
-"""The metric rules of an environment: where they are, how a baseline is inherited, and how long they take."""
+"""Lists the metric rules of an Environment, merges them with its baseline's, and computes how long they take.
+
+Rules with a query are in three places: ``exit.verification``, ``soakMetrics``, and ``watch.metrics``.
+"""
 
 from collections.abc import Callable, Iterator
 from datetime import timedelta
@@ -50,7 +53,7 @@ def verification_time(spec: EnvironmentSpec, delay: timedelta, *, is_urgent: boo
 
 
 def margin_before_jobs(spec: EnvironmentSpec) -> timedelta:
-    """A Job may be a load test, which the ranges of the verifications have to cover from its beginning."""
+    """Return how long verification Jobs wait. One may be a load test, which queries have to cover from its start."""
     return max((margin_before_range(rule) for _, rule in metric_verifications(spec)), default=timedelta())
 
 

@@ -1,4 +1,8 @@
-"""The servers that the platform team has named, and who may ask which. Nothing that a stack writes is an address."""
+"""Defines the metrics servers in the operator's chart value ``metricsServers``, and finds the one that a stack may ask.
+
+Only the platform team gives addresses. A stack's rules refer to a server by name, so they cannot send queries
+elsewhere.
+"""
 
 import re
 from collections.abc import Iterable, Iterator, Sequence

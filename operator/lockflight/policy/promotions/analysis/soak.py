@@ -1,7 +1,7 @@
-"""A healthy soak. The checks belong to the environment that requires it, the measurements to the promotion upstream.
+"""Decides whether a release was healthy during its soak time, in which it has to run upstream before it may go on.
 
-The checks are rules of the environment that requires them, but are measured upstream. So those who govern production
-decide what healthy means, and the gate stays a pure function of recorded facts.
+For example, production's ``soakMetrics`` are measured while the release runs in uat, and the results are stored in the
+promotion to uat. So those who govern production decide what healthy means, and the gate only reads recorded facts.
 """
 
 import math

@@ -1,4 +1,7 @@
-"""What a promotion has deployed, as an analysis needs to know it."""
+"""Describes what a promotion has deployed in each cluster, as the ``Subject`` that a metrics query measures.
+
+A subject has the values for the query's placeholders, and the times that keep other releases out of the measurement.
+"""
 
 from collections.abc import Iterable, Iterator, Mapping
 from datetime import datetime
@@ -47,7 +50,7 @@ def measured_namespace(promotion: Promotion) -> str:
 
 
 def _verifying_since(promotion: Promotion, cluster: str) -> datetime | None:
-    """Verifications begin once the rollout and the canaries are over."""
+    """Return when the first verification in the cluster began, which is after the rollout and the canaries."""
     wave = next((each for each in promotion.status.waves if each.cluster == cluster), None)
     checks = promotion.status.verification if wave is None or wave.state == "Deploying" else wave.verification
     return min((check.started_at for check in checks if check.started_at is not None), default=None)

@@ -1,7 +1,7 @@
-"""The watch period after a deployment: its start, and its result.
+"""Starts and judges the watch period, in which a release's metrics are still checked after it has been verified.
 
-With several clusters, each has a watch period of its own, even without a pause: one that began after the last cluster
-could not stop anything.
+A failed one can roll the release back (see ``after_watch.py``). With several clusters, each has a watch period of its
+own, even without a pause: one that began after the last cluster could not stop anything.
 """
 
 from collections.abc import Iterable, Sequence
@@ -111,7 +111,7 @@ def without_result(watch: WatchStatus, cause: str, now: datetime) -> WatchStatus
 
 
 def _after_the_period(analysis: Analysis, until: datetime, now: datetime) -> Analysis:
-    """An outage extends no watch period. But the server gets ``outageTimeout`` to answer for its last part."""
+    """End an analysis when the period is over. An outage extends nothing, but the server has time to answer late."""
     has_timed_out = analysis.outage is not None and now >= until + time_for_answers(analysis)
     if not is_running(analysis) or (analysis.next_at <= until and not has_timed_out):
         return analysis

@@ -1,7 +1,8 @@
-"""A Canary of Flagger.
+"""Reads the progress of a Flagger Canary from its live objects, and builds the patches that abort or skip it.
 
-Its status names no generation, and keeps the phase of the last run until Flagger notices a change. So a Canary is
-complete when the primary copies equal the objects that were applied, whatever the phase says.
+Flagger tests a new version, and then copies it to the "primary" Deployment. Its status names no generation, and keeps
+the phase of the last run until Flagger notices a change. So a Canary is complete when the primary copies equal the
+objects that were applied, whatever the phase says.
 
 It is steered through ``status.failedChecks`` and ``spec.skipAnalysis``, which Flagger does not offer for that. ``make
 test-canaries`` shows whether a new version still follows them.
@@ -105,7 +106,7 @@ def _promoted_condition(canary: Manifest) -> Manifest:
 
 
 def _gate(canary: Manifest, kind: str) -> str:
-    """Without the webhook's address, which may contain a token."""
+    """Say which webhook has to consent, without its address, which may contain a token."""
     names = " and ".join(f'"{name[:64]}"' for name in flagger_webhooks(canary, kind)[:2])
     subject = "each step" if kind == _BEFORE_STEP else "it"
     return (
@@ -115,9 +116,10 @@ def _gate(canary: Manifest, kind: str) -> str:
 
 
 def _may_start_again(canary: Manifest) -> bool:
-    """Flagger notes a version only after its confirm-rollout webhooks, or at its next run in phase Failed.
+    """Whether Flagger may restart a failed Canary that has confirm-rollout webhooks.
 
-    That run still takes the version for a new one. The failure holds once a later run has left it as it is.
+    It notes a version only after those, or at its next run in phase Failed, and that run still takes the version for a
+    new one. The failure holds once a later run has left it as it is.
     """
     if not flagger_webhooks(canary, _BEFORE_START):
         return False
@@ -154,7 +156,7 @@ def _is_copied(canary: Manifest, live: Mapping[Ref, Manifest]) -> bool:
 
 
 def _without_suffix(value: Any) -> Any:
-    """Flagger appends it to label values and to the names of ConfigMaps and Secrets."""
+    """Remove the suffix -primary, which Flagger appends to label values and to names of ConfigMaps and Secrets."""
     if isinstance(value, Mapping):
         kept = ("image", "command", "args", "value")
         return {key: member if key in kept else _without_suffix(member) for key, member in value.items()}
@@ -173,7 +175,7 @@ def _is_rolled_out(deployment: Manifest) -> bool:
 
 
 def _fail(canary: Manifest) -> CanaryPatch | None:
-    """Flagger has no command to abort. It takes the traffic back when enough checks have failed."""
+    """Return the patch that aborts a Canary. Flagger has no command for that, so this marks enough checks as failed."""
     phase, threshold = at(canary, "status", "phase"), at(flagger_analysis(canary), "threshold") or 1
     if phase == "Waiting":
         return status_patch(phase="Failed")

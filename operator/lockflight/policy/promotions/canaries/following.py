@@ -1,4 +1,7 @@
-"""The canaries in the status of a promotion: their deadlines, people's decisions, and the images that pods may run."""
+"""Tracks a promotion's canaries in its status: their deadlines, people's decisions, and the images that pods may run.
+
+A canary is a Rollout of Argo Rollouts or a Canary of Flagger, which shifts traffic to the new version in steps.
+"""
 
 from collections.abc import Collection, Iterable, Iterator, Mapping, Sequence
 from datetime import UTC, datetime, timedelta

@@ -1,4 +1,4 @@
-"""What is the same for both controllers: the progress of a canary, and what Lockflight can want of it."""
+"""Defines what Argo Rollouts and Flagger have in common: how far a canary is, and what Lockflight wants it to do."""
 
 from collections.abc import Mapping, Sequence
 from dataclasses import dataclass
@@ -65,7 +65,7 @@ def is_after(timestamp: object, moment: datetime) -> bool:
 
 
 def running_canaries(promotion: Promotion) -> Sequence[CanaryStatus]:
-    """Those about which people can still decide: none once the promotion is being backed out."""
+    """Return the canaries about which people can still decide: none once the promotion is being backed out."""
     status = promotion.status
     is_backed_out = promotion.spec.abort or (status.execution is not None and status.execution.remediation is not None)
     if status.phase is not Phase.DEPLOYING or is_backed_out:
@@ -74,5 +74,4 @@ def running_canaries(promotion: Promotion) -> Sequence[CanaryStatus]:
 
 
 def paused_canaries(promotion: Promotion) -> Sequence[CanaryStatus]:
-    """Those that their role can resume."""
     return [canary for canary in running_canaries(promotion) if canary.state is CanaryState.PAUSED]

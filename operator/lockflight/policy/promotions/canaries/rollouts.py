@@ -1,4 +1,7 @@
-"""A Rollout of Argo Rollouts. Its status is read and written as kubectl-argo-rollouts does it."""
+"""Reads the progress of an Argo Rollout from its status, and builds the patches that resume, skip, or abort it.
+
+Both follow what the plugin kubectl-argo-rollouts does.
+"""
 
 from collections.abc import Mapping
 from dataclasses import replace
@@ -67,7 +70,7 @@ def _stop(progress: Progress, status: Manifest, *, is_promoted: bool) -> Progres
 
 
 def _is_observed(rollout: Manifest, live: Mapping[Ref, Manifest]) -> bool:
-    """Both generations are strings in the status."""
+    """Whether the controller has seen this generation of the Rollout and of its workload. It stores them as text."""
     seen = [(at(rollout, "status", "observedGeneration"), rollout)]
     if workload := workload_of(rollout):
         seen.append((at(rollout, "status", "workloadObservedGeneration"), live.get(workload, {})))

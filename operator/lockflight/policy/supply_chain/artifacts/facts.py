@@ -1,4 +1,8 @@
-"""The facts about charts and images in the status of a Release, and the signed documents behind them."""
+"""Reads and updates ``status.artifacts`` of a Release: the verified signatures that registries have for its artifacts.
+
+An artifact is a chart or an image. Its facts are stored for each "trust", the set of keys and identities that an
+environment accepts. The signed documents themselves go into the archive.
+"""
 
 from collections import defaultdict
 from collections.abc import Collection, Iterable, Mapping, Sequence
@@ -77,7 +81,7 @@ def with_findings(
 
 
 def _merged(found: ArtifactFacts, earlier: ArtifactFacts) -> ArtifactFacts:
-    """What was verified stays true, also if the registry no longer answers."""
+    """Combine new facts with earlier ones. What was verified stays true, also if the registry no longer answers."""
     signatures = distinct_signatures((*found.signatures, *earlier.signatures))
     is_unchanged = set(signatures) == set(earlier.signatures)
     return found.with_fields(

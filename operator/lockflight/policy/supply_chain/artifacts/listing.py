@@ -1,4 +1,4 @@
-"""The charts and images of a plan, and the names by which rules know them."""
+"""Lists the "artifacts" of a plan, which are its charts and images, and the names against which rules are matched."""
 
 from collections.abc import Callable, Iterable, Iterator, Mapping
 

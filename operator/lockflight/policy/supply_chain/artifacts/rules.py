@@ -1,4 +1,7 @@
-"""Which rules of ``entry.artifacts`` apply to a name, and whose signatures count for them."""
+"""Finds which rules of an Environment's ``entry.artifacts`` apply to a chart or an image, and whose signatures count.
+
+A rule such as "registry.example/*: signature and SBOM by build" names its signers, whose keys are in ``entry.trust``.
+"""
 
 from collections.abc import Iterator, Sequence
 from dataclasses import dataclass

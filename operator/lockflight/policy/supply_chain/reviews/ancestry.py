@@ -1,4 +1,7 @@
-"""Which of the commits of a release each merge has brought to its branch."""
+"""Builds the commit graph of a release, to tell which commits each merge has brought to its branch.
+
+A ``Merge`` is what one pull request or one direct push has added to a branch, as the Git server has reported it.
+"""
 
 from collections.abc import Iterable, Iterator, Mapping, Sequence
 
@@ -6,7 +9,7 @@ from lockflight.api.reviews import Merge
 
 
 def head_before(merge: Merge) -> str | None:
-    """Where its branch was before."""
+    """Return the commit at which the merge's branch was before the merge."""
     return merge.onto or next(iter(merge.parents or ()), None)
 
 
@@ -21,7 +24,7 @@ def merged_head(merge: Merge) -> str | None:
 
 
 class Ancestry:
-    """Each of ``merges`` precedes its parents. Each set of commits is a number with one bit for each commit."""
+    """The ancestors of each commit, as a number with one bit for each. In ``merges``, each precedes its parents."""
 
     def __init__(self, merges: Sequence[Merge]) -> None:
         listed = {commit for merge in merges for commit in merge.commits}
@@ -40,7 +43,7 @@ class Ancestry:
                 parents = (commit,)
 
     def brought_by(self, merge: Merge) -> Mapping[str, None]:
-        """The commits that its branch lacked before, without its own."""
+        """Return the commits that the merge's branch lacked before it, without the merge's own."""
         bits = self._reach(merge.parents or ()) & ~self._reach([head_before(merge)]) & ~self._ends
         brought: dict[str, None] = {}
         while bits:

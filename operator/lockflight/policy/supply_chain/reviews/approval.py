@@ -1,4 +1,7 @@
-"""Whether one merge was reviewed, by the facts from the Git server and the current rules."""
+"""Decides whether one pull request or direct push was reviewed, by the Git server's facts and ``entry.reviews``.
+
+An approval counts if it is by a person with write access who is no author, after the last push and before the merge.
+"""
 
 from collections.abc import Collection, Iterable
 from dataclasses import dataclass
@@ -13,7 +16,7 @@ from lockflight.policy.supply_chain.reviews.chain import authors_in
 
 @dataclass(frozen=True, slots=True)
 class MergeVerdict:
-    """``problem`` follows the name of the commit or the pull request in a message."""
+    """The verdict on one merge. Its ``problem`` follows the name of the commit or the pull request in a message."""
 
     state: ReviewState
     reviewers: tuple[CodeReview, ...] = ()
@@ -101,6 +104,6 @@ def _duplicate(review: CodeReview, counted: Collection[CodeReview], persons: Per
 
 
 def _are_exempt(accounts: Iterable[str], rule: Reviews) -> bool:
-    """Only by the server's accounts: anybody can write a commit with another's address."""
+    """Whether all these accounts of the Git server are exempt. A commit's address is no proof: anybody can write it."""
     exempt = {name.casefold() for name in rule.exempt or ()}
     return all(name.casefold() in exempt for name in accounts)

@@ -1,7 +1,9 @@
-"""Joins the readings of an application's releases into the commits that one adds to another.
+"""Works out which commits a release adds to an earlier commit, from the stored answers of the Git server.
 
-Releases share readings, so a reading may grow, but never change. A frozen one would leave a lasting gap after a
-deletion or a rollback.
+Each Release keeps such answers in its status as a "reading", often only for the commits since the release before. This
+joins the readings of an application's releases into one ``Chain``. A "gap" is a part that is not known. Releases share
+readings, so a reading may grow, but never change. A frozen one would leave a lasting gap after a deletion or a
+rollback.
 """
 
 from collections.abc import Iterable, Iterator, Mapping, Sequence
@@ -141,7 +143,7 @@ class CommitHistory:
         return None
 
     def _needs_no_join(self, commits: Sequence[str], known: _Commits) -> bool:
-        """For commits whose paths all end at one. Other releases may not have asked where merged ones entered."""
+        """Whether the commits, whose paths all end at one, can be judged without asking the server about that one."""
         nodes = [known.nodes[commit] for commit in commits]
         pulls = (node.merge.pull_request for node in nodes if merged_head(node.merge))
         is_from_elsewhere = any(pull and branch_ref(pull.branch) not in self._reading.refs for pull in pulls)
@@ -179,7 +181,7 @@ def _tells_more(node: Node, other: Node) -> bool:
 
 
 def of_same_repository(reading: SourceReading, others: Iterable[SourceReading]) -> list[SourceReading]:
-    """A fork has the same commits, and its own reviewers."""
+    """Select the readings of the same repository. A fork has the same commits, but its own reviewers."""
     return [each for each in others if _repository(each) == _repository(reading)]
 
 

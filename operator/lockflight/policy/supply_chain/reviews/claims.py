@@ -1,4 +1,8 @@
-"""What the creator of a release says about its source, compared with the rules, and what the server has to confirm."""
+"""Checks the repository, branch, and tag that a release's creator claims in ``spec.source`` against the rules.
+
+These are ``entry.repositories``, ``entry.branches``, and ``entry.taggedOnly``. The Git server confirms the claims
+later.
+"""
 
 from lockflight.api import reasons
 from lockflight.api.environment import Entry
@@ -95,7 +99,7 @@ def review_branches(entry: Entry, *, with_default: bool = True) -> tuple[str, ..
 
 
 def development_branches(entry: Entry, *, with_default: bool = True) -> tuple[str, ...]:
-    """``entry.reviews.branches``."""
+    """Return the further branches in which reviews count, such as develop: ``entry.reviews.branches``."""
     further = entry.reviews.branches if entry.reviews else ()
     default = DEFAULT_REVIEW_BRANCHES if with_default else ()
     return default if further is None else further

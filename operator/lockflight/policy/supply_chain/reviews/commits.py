@@ -1,4 +1,8 @@
-"""Which of the commits that a release adds were reviewed, and through which pull request. See ADR 0296."""
+"""Decides for each commit that a release adds whether it was reviewed, and through which pull request. See ADR 0296.
+
+A pull request reviews its own commits, but not those that it only carries from another named branch, such as a direct
+push to develop. ``undoing`` and ``dropping`` are merges that may take back earlier changes without reviewers seeing it.
+"""
 
 from collections import defaultdict
 from collections.abc import Callable, Collection, Iterator, Mapping, Sequence
@@ -110,7 +114,7 @@ def _unseen_losses(
 
 
 def _splits_a_pull_request(brought: Collection[str], judged: Mapping[str, JudgedCommit]) -> bool:
-    """Reviewers see only the sum of a pull request's commits, so nobody has reviewed a part of them."""
+    """Whether these commits include only a part of a pull request. Its reviewers have only seen their sum."""
     for each in map(judged.__getitem__, brought):
         pull = each.through.pull_request
         if pull is None or each.through is each.merge or each.verdict.state is ReviewState.UNREVIEWED:
@@ -131,7 +135,7 @@ def _was_due(merge: Merge, branches: Collection[str]) -> bool:
 
 
 def _as_reviewed(merge: Merge, own: Sequence[Merge]) -> Merge:
-    """With the authors of the commits that it decides about. Those of commits that were reviewed before may approve."""
+    """Add the authors of the commits that the merge decides about. Those of commits reviewed before may approve."""
     pull, written = merge.pull_request, [each for each in own if not each.clean]
     if pull is None or not (written or merge.onto):
         return merge

@@ -1,4 +1,4 @@
-"""Walks commits along all of their parents."""
+"""Walks the Git commits that the connector has read from the server (a "reading"), along all of their parents."""
 
 from collections import Counter
 from collections.abc import Callable, Container, Iterable, Iterator, Mapping, Sequence
@@ -17,7 +17,7 @@ class Node(NamedTuple):
 
 
 def nodes_in(ranges: Iterable[CommitRange]) -> Iterator[tuple[str, Node]]:
-    """By commit."""
+    """Yield each commit in the ranges with its merge and its parents."""
     for each in ranges:
         following = (*(merge.commits[0] for merge in each.merges[1:]), each.base)
         for merge, first_parent in zip(each.merges, following, strict=True):
@@ -55,7 +55,7 @@ def walk(
 
 
 def first_parent_line(head: str, parents_of: Callable[[str], Sequence[str] | None]) -> tuple[list[str], str | None]:
-    """The same along first parents, and the commit that follows them, if there is one."""
+    """Walk like ``walk`` along first parents only. Also return the commit that follows them, if there is one."""
 
     def first_parent(commit: str) -> Sequence[str] | None:
         parents = parents_of(commit)

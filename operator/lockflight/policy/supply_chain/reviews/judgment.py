@@ -1,4 +1,9 @@
-"""The commits between what runs and a release, judged by ``entry.reviews``: exceptions, waivers, and gaps."""
+"""Judges the commits between what runs in an environment and a release by the rule ``entry.reviews``.
+
+The result is a ``ReviewedRange``. Its "exceptions" are the commits that were not reviewed, which an authorized person
+can waive. A "gap" means that not all commits are known. A "reading" is what the Git server has answered, as the
+release's status stores it. Gate Evidence asks here, with its input ``s``.
+"""
 
 from collections.abc import Iterator, Mapping, Sequence
 from dataclasses import dataclass
@@ -109,7 +114,7 @@ class _Judge:
                 )
 
     def _is_development_build(self, entry: Entry) -> bool:
-        """It is no loss if develop takes over what was corrected on the way to main."""
+        """Whether it is a test build from a branch such as develop, which may take over corrections made for main."""
         source = source_of(self.release, self.releases)
         is_from_develop = source is not None and matches_branch(source.branch, development_branches(entry))
         return is_from_develop and self.effective.spec.tier is not Tier.PRODUCTION
@@ -154,7 +159,7 @@ def _first_in_history(history: CommitHistory, start: StartOfReviews) -> Chain:
 
 
 def _covers_gap(waiver: EvidenceWord, chain: Chain) -> bool:
-    """What has not been read yet has authors whom nobody knows, so it cannot be waived."""
+    """Whether the waiver covers the chain's gap. What was not read yet has unknown authors, and cannot be waived."""
     if chain.gap in (None, GapCause.UNREAD) or waiver.since != chain.since:
         return False
     # One that names commits which the gap hides was given for those, and not for all others.
@@ -220,5 +225,5 @@ def reading_entry(release: Release, reading: SourceReading) -> AuditEntry:
 
 
 def _lasting(reading: SourceReading) -> SourceReading:
-    """Without what the next attempt may change."""
+    """Return the reading without the fields that the next attempt to read may change."""
     return reading.with_fields(missing_refs=(), problem=None)

@@ -1,4 +1,7 @@
-"""The judgment of reviews in words. Exceptions come first."""
+"""Puts the result of checking a release's code reviews into words, for gates and commands.
+
+Unreviewed commits come first.
+"""
 
 from collections.abc import Sequence
 from typing import Final
@@ -34,7 +37,7 @@ def step_to_read(request: Request, release: Release) -> NextStep:
 
 
 def describe_gap(judged: ReviewedRange) -> str:
-    """Of a range that has diverged, is too long, or was not compared."""
+    """Say why not all commits of the range are known: it has diverged, is too long, or was not compared."""
     since = f"commit {(judged.since or '')[:12]}, {'which runs here' if judged.running else 'the starting commit'}"
     if judged.gap is GapCause.NOT_COMPARED:
         return f"the Git server fails to compare the release with {since}, which may hide commits and a force push"
@@ -44,13 +47,13 @@ def describe_gap(judged: ReviewedRange) -> str:
 
 
 def describe_exceptions(exceptions: Sequence[ReviewException]) -> str:
-    """The first few of them."""
+    """Name the first few commits and pull requests that were not reviewed, each with its problem."""
     more = [f"and {len(exceptions) - _MAX_LISTED} more"] if exceptions[_MAX_LISTED:] else []
     return ", ".join((*map(_describe_exception, exceptions[:_MAX_LISTED]), *more))
 
 
 def describe_dropping(numbers: Sequence[int]) -> str:
-    """Of ``ReviewedRange.dropping``."""
+    """Warn that the pull requests with these numbers may undo earlier changes unseen."""
     noun, whose = ("pull requests", "their") if numbers[1:] else ("pull request", "its")
     names = join_names(list(map(str, numbers)), _MAX_LISTED)
     return f"{noun} {names} may undo earlier changes without showing that to {whose} reviewers"

@@ -1,4 +1,8 @@
-"""The commit that a release was built from, and the commits that it has to continue in an environment."""
+"""Finds the commit that a release was built from, and the commit from which its reviews are checked in an environment.
+
+That is usually the commit of what runs there: all commits since then need a review. If nothing runs, the rules name a
+"starting commit". A Config release only changes values, so it has the commit of its base.
+"""
 
 import re
 from collections.abc import Mapping, Sequence
@@ -43,7 +47,7 @@ def claimed_commit(release: Release, releases: Releases) -> str | None:
 
 
 def commit_of(release: Release, releases: Releases) -> str | None:
-    """The same, but what was read comes first: the base of a Config release may have been deleted since."""
+    """Return the commit that the Git server was asked about, or else the claimed one. A base may have been deleted."""
     return release.status.source.revision if release.status.source else claimed_commit(release, releases)
 
 
@@ -58,7 +62,7 @@ def running_commits(
 
 
 def _deployed_commit(release: Release, releases: Releases, environment: str) -> str | None:
-    """None if it was created again since it passed there: the same content may name any commit."""
+    """Return the commit that the release had there; None if it was created again since, and may name any commit."""
     times = (each.metadata.creation_timestamp for each in (release, origin_of(release, releases)) if each)
     created_at = max(filter(None, times), default=None)
     for deployment_record in release.status.environments:
@@ -95,10 +99,11 @@ def starts_in(
 
 
 def _detours(effective: EffectiveEnvironment, release: Release, releases: Releases, running: str) -> tuple[str, ...]:
-    """Other starts, for a release that rightly lacks what runs. Gate Version guards hotfixes.
+    """Return other commits to start from, for a release that rightly lacks the ``running`` one, as after a fix.
 
     They are needed once the branch of a fix is deleted. The successor of a Hotfix then begins after that Hotfix's base.
     Below Production, so does the Hotfix itself, and any other fix and its successor begin after an earlier version.
+    Gate Version sees to it that no hotfix is lost.
     """
 
     def commit_here(each: Release) -> str | None:
@@ -112,7 +117,7 @@ def _detours(effective: EffectiveEnvironment, release: Release, releases: Releas
         return [commit_here(base) for base in bases_of(origin, releases)]
 
     def patched(each: Release) -> list[str]:
-        """A fix that is no Hotfix names no base, so it is one of the versions before it."""
+        """Return the commits of the lower versions that a fix may start from. One that is no Hotfix names no base."""
         source, entry = source_of(each, releases), effective.spec.entry
         if source is None or entry is None or not is_fix_branch(source.branch, entry):
             return []

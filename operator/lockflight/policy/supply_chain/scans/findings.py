@@ -1,4 +1,7 @@
-"""Adds up the findings of scans, and cuts their lists. Counts are never cut, so a short list hides nothing."""
+"""Adds up the vulnerabilities that scans of images have found, and cuts the lists of their IDs to fit into a status.
+
+Counts are never cut, so a short list hides nothing.
+"""
 
 from collections import Counter
 from collections.abc import Collection, Iterable, Mapping

@@ -1,4 +1,8 @@
-"""Judges the images of a plan by their scans and by the waivers of the release."""
+"""Judges the images of a plan by their vulnerability scans, under an Environment's ``entry.scan``.
+
+Each image needs a recent scan, and no finding may be as severe as ``failOn``, unless an authorized person has waived it
+for a limited time. Scans belong to an image's digest, so those of all releases of the application ("siblings") count.
+"""
 
 from collections.abc import Collection, Iterable, Iterator, Mapping, Sequence
 from dataclasses import dataclass, replace
@@ -114,7 +118,7 @@ def _fixable(scans: Iterable[Scan | ScanReport]) -> frozenset[str]:
 
 
 def _with(release: Release, siblings: Mapping[str, Release]) -> Sequence[Release]:
-    """The release may be newer than its copy among the siblings."""
+    """Return the siblings with ``release`` in place of its copy among them, which may be older."""
     return tuple({**siblings, release.metadata.name: release}.values())
 
 
@@ -125,7 +129,7 @@ def _platforms(digest: str, releases: Iterable[Release]) -> tuple[str, ...] | No
 def _with_doubts(
     images: Sequence[ScannedImage], release: Release, rule: ScanRule, waived: Collection[str]
 ) -> tuple[ScannedImage, ...]:
-    """A scan with blocking findings that belongs to none of the images may be of a platform that is not known yet."""
+    """Count an image as unscanned while a scan with blocking findings may be of one of its unknown platforms."""
     assigned = {scan.image for image in images for scan in image.scans}
     others = (scan for scan in release.status.scans or () if scan.image not in assigned)
     other = next(
@@ -213,7 +217,7 @@ def _waivers_for(
 
 
 def _with_bases(release: Release, siblings: Mapping[str, Release]) -> Iterable[Release]:
-    """A Config release has the images of its base, so the waivers of that base count for it, too."""
+    """Return the release and the bases of a Config release, which has their images, and so gets their waivers."""
     return release, *config_bases(release, siblings)
 
 
@@ -272,7 +276,7 @@ def started_at(promotion: Promotion | Request) -> datetime | None:
 
 
 def scan_questions(s: PartialInput) -> Iterator[Question]:
-    """Those of a promotion. A rollback needs no scan, but its audit record says which there were."""
+    """Yield the access reviews for a promotion. A rollback needs no scan, but its audit record lists them."""
     if s.release is not None and s.effective is not None and scan_rule(s.effective.spec):
         yield from questions(s.release, s.objects.releases_by_name)
 

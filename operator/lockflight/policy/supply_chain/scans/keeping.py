@@ -1,7 +1,7 @@
-"""Which scans a release keeps, and what the audit trail keeps of scans and waivers.
+"""Decides which vulnerability scans a release keeps in its status, and what the audit trail keeps of scans and waivers.
 
-A scan replaces only one of the same account, scanner, and platform. The trail has the findings by image digest, so
-that neither another Release nor a restore gets rid of them.
+A scan replaces only one of the same account, scanner, and platform. The trail has the findings by image digest, so that
+neither another Release nor a restore gets rid of them.
 """
 
 from collections.abc import Iterable, Iterator, Sequence

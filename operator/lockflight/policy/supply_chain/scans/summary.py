@@ -1,4 +1,4 @@
-"""What the approvers of a change see of scans: new, fixed, blocking, and waived findings."""
+"""Sums up vulnerability scans for the approvers of a change: the findings that are new, fixed, blocking, and waived."""
 
 from collections.abc import Iterable, Iterator, Mapping, Sequence
 from datetime import UTC
