@@ -1,7 +1,9 @@
-"""A service that was removed or handed over stays away until somebody asks for it again.
+"""Keeps a service that was removed from an environment, or handed over, from being deployed there again by accident.
 
-Whatever was created before the removal ends, including emergencies and rollbacks, because its approvers read that the
-service runs. Voiding the approvals instead would affect all environments of a change.
+Suppose payments is removed from prod on Monday. A change request created before Monday then no longer permits a
+deployment to prod, because its approvers decided while the service ran. The same holds for older emergencies and
+rollbacks. Voiding the approvals instead would affect all environments of a change. No automatic promotion brings the
+service back either. A "service" is an application under all the names that it has had.
 """
 
 from collections.abc import Iterable
@@ -18,7 +20,7 @@ from lockflight.policy.targets.renames import after_removals
 
 
 def service_in(s: PartialInput) -> Service | None:
-    """The service of a promotion, with a removal that has only just ended, which the environment does not show yet."""
+    """Return the service of the promotion, counting a removal that the environment's status does not show yet."""
     if s.environment is None or s.release is None:
         return None
     return service_of(
@@ -27,7 +29,7 @@ def service_in(s: PartialInput) -> Service | None:
 
 
 def is_from_before(obj: AnyObject | None, left_at: datetime) -> bool:
-    """Whether an object was created before a departure. One that is only imagined was not."""
+    """Whether the object was created before the service left. One that only a forecast has made up was not."""
     meta = obj.metadata if obj is not None else None
     return bool(meta and meta.resource_version and meta.creation_timestamp and meta.creation_timestamp < left_at)
 
@@ -43,7 +45,7 @@ def why_change_has_ended(change: ChangeRequest, service: Service | None, environ
 def why_it_stays_away(
     release: Release, effective: EffectiveEnvironment, stack: Iterable[EffectiveEnvironment]
 ) -> str | None:
-    """Why nothing automatic takes the release to an environment of its stack; None if its service's past allows it."""
+    """Say why no automatic promotion may take the release there: its service was removed. None if one may."""
     here, application = effective.environment, release.spec.application
     if here is None or here.targets_of(application):
         return None
@@ -56,7 +58,7 @@ def why_it_stays_away(
 
 
 def left_since(release: Release, environment: Environment) -> str | None:
-    """How the service has left the environment after the release was created; None if it has not."""
+    """Describe the service's removal from the environment, if that came after the release was created."""
     left = service_of(environment, release).retirement
     is_older = left is not None and is_from_before(release, left.left_at)
     return describe_absence(left, environment.metadata.name) if left is not None and is_older else None

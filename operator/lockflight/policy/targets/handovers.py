@@ -1,8 +1,10 @@
-"""Applications that were removed and kept running, for another deployer or for another name.
+"""Answers what gates and people need to know about an application that was handed over.
 
-A renaming is a handover followed by a deployment. With a field such as ``renamedFrom`` instead, any gate that forgot to
-ask for both names could be bypassed. An old copy is removed on request, because only people know when traffic has
-moved.
+A handover is a removal that uninstalls nothing: Lockflight stops managing the application, and its pods keep running
+for another deployer. Drift is not detected there until a deployment "takes it back". To rename an application, people
+hand it over and deploy it under the new name, which "takes over" what runs. With a field such as ``renamedFrom``
+instead, any gate that forgot to ask for both names could be bypassed. A "copy" is what stays in the old namespace after
+a target has moved. It is removed on request, because only people know when traffic has moved.
 """
 
 from collections.abc import Iterator
@@ -19,7 +21,7 @@ from lockflight.policy.targets.absence import is_from_before
 
 
 def describe_takeovers(environment: Environment, release: Release) -> Iterator[str]:
-    """What a deployment finds in its target that is not the running application. No standard change covers that."""
+    """Say what a deployment would take over or take back in its target. No standard change covers that."""
     application = release.spec.application
     namespace = environment.target_namespace(application)
     yield from (f"takes over what runs as application {name}" for name in service_of(environment, release).takes_over)
@@ -85,7 +87,7 @@ def handed_over_at(s: PartialInput) -> datetime | None:
 
 
 def may_take_back(s: GateInput, handover: datetime) -> bool:
-    """Whether somebody has asked for the deployment since the handover, or only asks in advance."""
+    """Whether a person has asked for this deployment since the handover, or asks what it would need."""
     return (
         s.request.action is Action.DEPLOY and not is_from_before(s.request.promotion, handover) and not is_automatic(s)
     )

@@ -1,4 +1,9 @@
-"""Applications that are installed elsewhere than the spec of their environment says, because their target has moved."""
+"""Deals with what is still installed in the old namespace or cluster after an Environment's target has moved.
+
+The next deployment goes to the new place and leaves a "copy" running in the old one, until somebody removes it with
+``lockflight remove --left-in``. This module lists those copies, says whether they are still needed, and words the
+advice.
+"""
 
 from collections.abc import Iterator
 from datetime import datetime
@@ -11,13 +16,13 @@ from lockflight.policy.common.commands import promote_command
 
 
 def copies_of(environment: Environment, application: str | None = None) -> list[TargetStatus]:
-    """The copies that can be removed. One to which the target has returned is upgraded by the next deployment."""
+    """Return the copies that can be removed. If the target has moved back, the next deployment upgrades that one."""
     rows = environment.status.left_behind or ()
     return [row for row in rows if application in (None, row.application) and environment.has_moved(row)]
 
 
 def is_move_over(environment: Environment, application: str) -> bool:
-    """Whether its copies are no longer needed: it is verified in its new place, or was removed from there."""
+    """Whether the application's copies are no longer needed: it is verified in its new place, or was removed."""
     if targets := environment.targets_of(application):
         return all(each.verified_at for each in targets)
     removals = (each for each in environment.status.removed_targets or () if each.application == application)

@@ -1,4 +1,9 @@
-"""Works out the renames and departures in the status of an environment. Only ``service_of`` interprets them."""
+"""Works out which applications of an environment were renamed or have left it, for the environment's status.
+
+A "departure" is a removal, or a handover, which stops managing an application but leaves it running. If another
+application then takes over the same Helm release, that is a "rename" instead. Only ``service_of`` interprets these
+lists.
+"""
 
 from collections.abc import Iterable, Iterator, Mapping, Sequence
 
@@ -76,7 +81,7 @@ def _renames(
     removals: Iterable[RemovedTarget],
     running: Sequence[TargetStatus],
 ) -> list[Rename]:
-    """Those of other environments, and then its own, oldest first. What developers try in tier Local stays there."""
+    """Return the renames of other environments, then this one's, oldest first. Those in tier Local do not spread."""
     others = (each for each in stack if each.spec.tier is not Tier.LOCAL)
     elsewhere = (each.with_fields(renamed_at=None) for other in others for each in other.status.renames or ())
     known = environment.status.renames or ()
@@ -111,7 +116,7 @@ def _departures(
     releases: Mapping[str, Release],
     pruned: Iterable[RemovedTarget],
 ) -> list[Departure]:
-    """The last of each application, oldest first. It stays after a return, which may be rolled back."""
+    """Return each application's last departure, oldest first. It stays after a return, which may be rolled back."""
     last = {each.application: each for each in environment.status.departures or ()}
     for promotion in sorted(filter(is_departure, promotions), key=start_order):
         application, left_at = promotion.application, execution_start(promotion)
@@ -139,7 +144,7 @@ def _departures(
 
 
 def _last_version(environment: Environment, removal: Promotion, releases: Mapping[str, Release]) -> str | None:
-    """The highest that the status still shows from before the removal, or else that of the release that it names."""
+    """Return the highest version that ran before the removal, or else that of the release that the removal names."""
     rows = environment.targets_of(removal.application)
     before = [row for row in rows if row.deployed_at <= execution_start(removal)]
     shown = [*(row.version for row in before), *(each.version for row in before for each in row.components or ())]

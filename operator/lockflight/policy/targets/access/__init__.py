@@ -1,1 +1,1 @@
-"""RBAC: levels of access, the access ladder, temporary access and guarded namespaces."""
+"""Who may do what in a target namespace: RBAC levels, their limits by tier, and the guard against edits by hand."""

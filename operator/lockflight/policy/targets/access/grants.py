@@ -1,4 +1,8 @@
-"""The RoleBindings that an environment's spec.access requires, and how to get there."""
+"""Works out the RoleBindings that give people access to a target namespace, and which of them to create or delete.
+
+An Environment's spec.access names subjects and their level, such as View for the group developers. Each level becomes
+one RoleBinding, called a grant here. An approved emergency can add a temporary one, which has an end time.
+"""
 
 from collections.abc import Iterable, Mapping, Sequence
 from dataclasses import dataclass, field, replace
@@ -73,7 +77,7 @@ def permanent_grants(access: Iterable[Access]) -> tuple[Grant, ...]:
 
 
 def without_revoked(grants: Iterable[Grant], edited: Sequence[Grant]) -> tuple[Grant, ...]:
-    """``grants`` with no more access for each subject than an edit gives it."""
+    """Return ``grants`` without what an edit takes away. Revoking access does not wait for the edit's approval."""
     subjects: dict[AccessLevel, set[RbacSubject]] = {}
     on_call: set[RbacSubject] = set()
     for grant in grants:
@@ -97,7 +101,6 @@ def _rank(level: AccessLevel) -> int:
 
 
 def rbac_subject(subject: AccessSubject) -> RbacSubject:
-    """Convert a subject of spec.access to an RBAC subject."""
     return RbacSubject(subject.kind, subject.name, subject.namespace or "")
 
 
@@ -138,7 +141,6 @@ def is_managed_binding(obj: Mapping[str, Any]) -> bool:
 
 
 def role_binding(grant: Grant, namespace: str, stack: str, environment: str) -> dict[str, Any]:
-    """The manifest of the RoleBinding."""
     labels = {
         ACCESS_LABEL: "temporary" if grant.change else "standing",
         STACK_LABEL: stack,

@@ -1,4 +1,11 @@
-"""Target namespaces: who may write there, break-glass sessions, and changes to the guard."""
+"""Reads from a Namespace's labels and annotations how it is guarded, and what has happened to its guard.
+
+The guard is a set of admission policies that refuse edits by hand in the target namespaces of tiers UAT and Production.
+Labels tie a namespace to its stack, environment, and tier, and an annotation lists who else may write there. Together,
+these are its "settings". In a break-glass session, one person may write there for a limited time. When a setting
+changes or a session is closed, an admission policy adds a line to another annotation, so that the operator can record
+it in the audit trail later. This module also parses those lines.
+"""
 
 from collections.abc import Iterable, Iterator, Mapping
 from dataclasses import dataclass, field, replace
@@ -123,7 +130,7 @@ class GuardChange:
         return bool(other_settings or self.added)
 
     def without_writers(self, lines: Iterable[str]) -> GuardChange:
-        """The rest of the change, apart from adding these lines."""
+        """Return the change without the addition of these writers, given as lines of their annotation."""
         known = {f"{_WRITER}={line}" for line in lines}
         return GuardChange(self.by, self.removed, tuple(setting for setting in self.added if setting not in known))
 
@@ -149,7 +156,7 @@ def guard_settings(labels: Mapping[str, str], annotations: Mapping[str, str]) ->
 
 
 def writer_lines(settings: frozenset[str]) -> list[str]:
-    """The lines of the annotation among the settings of a namespace."""
+    """Return the allowed writers among the settings, each as the line that it has in its annotation."""
     return sorted(setting.removeprefix(f"{_WRITER}=") for setting in settings if setting.startswith(f"{_WRITER}="))
 
 
@@ -168,7 +175,7 @@ def recorded_guard_changes(text: str) -> Iterator[GuardChange]:
 
 
 def guard_change_lines(text: str) -> list[str]:
-    """The lines of the annotation that are not about a closed session."""
+    """Return the lines about changed settings from the annotation that also notes closed sessions."""
     return [line for line in text.split("\n") if line and not line.startswith(CLOSED_SESSION)]
 
 
@@ -210,7 +217,6 @@ def _describe_setting(setting: str) -> str:
 
 
 def namespace_of(metadata: Mapping[str, Any]) -> TargetNamespace:
-    """Read a TargetNamespace from the metadata of a Namespace."""
     labels, annotations = metadata.get("labels") or {}, metadata.get("annotations") or {}
     return TargetNamespace(
         name=metadata["name"],

@@ -1,8 +1,10 @@
-"""The access ladder: the closer to production, the less access people have. Checked against the actual RBAC objects.
+"""Finds who has more access to a target namespace than its tier allows, for the gate AccessLadder.
 
-Levels follow from the rules of the roles, not from their names. Programs are listed but do not close the gate, because
-every cluster has controllers with rights everywhere. Users of the control plane are ignored by name: ignoring everybody
-with their roles would hide people who can enter every pod.
+The access ladder is the rule that people have less access the closer they get to production: Admin in Integration, but
+only View in Production. A "holding" is the level that one binding gives one subject. It follows from the rules of the
+role, not from its name. A "program" is a service account with cluster-wide access, such as an ingress controller's.
+Programs are listed but do not close the gate, because every cluster has some. Users of the control plane are ignored by
+name: ignoring everybody with their roles would hide people who can enter every pod.
 """
 
 from collections.abc import Callable, Collection, Iterable, Iterator, Mapping, Sequence
@@ -104,7 +106,7 @@ def administrators(access: Iterable[Access]) -> tuple[RbacSubject, ...]:
 
 
 def restricted_holdings(ladder: Ladder, namespace: str, exempt: Sequence[RbacSubject]) -> Iterator[Holding]:
-    """The access in ``namespace`` that the access ladder restricts."""
+    """Yield the holdings in ``namespace`` that the ladder limits: all but those of exempt subjects and programs."""
     free = {*exempt, *ladder.exempt}
     for holding in ladder.target:
         if (

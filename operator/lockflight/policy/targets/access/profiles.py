@@ -1,4 +1,8 @@
-"""The built-in platform profiles. docs/profiles.md explains their lines, and what each leaves out on purpose.
+"""Lists what the controllers of known platforms and add-ons, such as cert-manager, may do in a guarded namespace.
+
+The guard refuses writes by anyone but the deployer, which would also stop cert-manager from writing a Secret. Choosing
+a profile in ``guard.platforms`` allows the writes listed here, and accepts what its webhooks add to pods. ``signs`` say
+how to recognize it in a cluster. docs/profiles.md explains the lines, and what each profile leaves out on purpose.
 
 A source such as ``owner/repository: path`` is on GitHub. The controllers of managed control planes have no public
 source: their names come from documentation and from published listings of a cluster's bindings.

@@ -1,4 +1,7 @@
-"""Converts RBAC rules to an access level in a namespace."""
+"""Works out each subject's access level in a namespace (View, Operate, Edit, or Admin) from Roles and bindings.
+
+For example, a role that may read Secrets counts as Edit, and one that may only delete pods counts as Operate.
+"""
 
 import re
 from collections import ChainMap
@@ -213,7 +216,7 @@ def holdings(objects: Sequence[Mapping[str, Any]], cluster: Sequence[Mapping[str
 def _granted(
     objects: Iterable[Mapping[str, Any]], kind: str, levels: Mapping[tuple[str, str], AccessLevel | None]
 ) -> Iterator[Holding]:
-    """What the bindings of this kind grant."""
+    """Yield a holding for each subject of the bindings of this kind."""
     for binding in objects:
         if binding.get("kind") != kind:
             continue
@@ -252,7 +255,7 @@ def binding_subjects(binding: Mapping[str, Any]) -> Iterator[RbacSubject]:
 
 
 def _resources_of(rule: Mapping[str, Any]) -> Iterable[str]:
-    """Whoever may only get the Secret with the logs of failures reads no more than logs."""
+    """Return the resources of a rule. Reading only the Secret with the logs of failures counts as reading logs."""
     gets_secrets = list(rule.get("resources") or ()) == ["secrets"] and list(rule.get("verbs") or ()) == ["get"]
     if gets_secrets and list(rule.get("resourceNames") or ()) == [FAILURE_LOGS]:
         return ["pods/log"]

@@ -1,4 +1,10 @@
-"""The admission self-test: compares the policies in the API server with the shipped ones."""
+"""Checks that a cluster still has Lockflight's admission policies exactly as they were shipped.
+
+Those policies keep people from forging approvals or editing production by hand, so the operator compares their digests
+regularly and reports any that is missing or modified. An API server can also load policies from files, which its API
+does not show. It then reports one digest for all of them. A "stamp" is a policy or webhook that notes who wrote a
+field.
+"""
 
 from collections.abc import Collection, Iterable, Mapping, Sequence
 from dataclasses import dataclass
@@ -97,7 +103,7 @@ def stamped_by_webhook(registered: Iterable[Mapping[str, Any]]) -> bool:
 
 
 def static_policies(digests: Mapping[Names, str]) -> StaticPolicies:
-    """What an API server answers that loaded exactly these policies and bindings from files."""
+    """Return the digests that an API server reports if it loaded exactly these policies from files."""
     validating, mutating = (
         canonical_digest({" ".join(names): digest for names, digest in digests.items() if names[0].startswith(kind)})
         for kind in ("Validating", "Mutating")

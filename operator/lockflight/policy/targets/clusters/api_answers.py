@@ -1,4 +1,8 @@
-"""What an answer of an API server means, and whether to ask again: for the command, the pages, and the operator."""
+"""Classifies a failed answer of a Kubernetes API server, and decides whether to repeat the request.
+
+The command line, the web pages, and the operator all use it. It also recognizes answers that come from a proxy or a
+login portal instead, so that their 403 or 404 is not taken for a missing right or object.
+"""
 
 from collections.abc import Mapping
 from dataclasses import dataclass
@@ -77,7 +81,7 @@ NO_ANSWER: Final = Failure(meaning=Meaning.UNAVAILABLE)
 
 
 def read_failure(status: int, headers: Mapping[str, str], body: bytes) -> Failure | None:
-    """What went wrong; None if nothing did."""
+    """Classify an HTTP answer; None if it is a success."""
     is_success, first = 200 <= status < 300, body[:1024].lstrip(b"\xef\xbb\xbf \t\r\n")[:1]
     is_declared_page = "html" in headers.get("Content-Type", "").lower() and first != b"{"
     # The log of a pod may begin like a page.

@@ -1,4 +1,7 @@
-"""What the cluster and the user of a kubeconfig mean to kubectl. The Secret of a target cluster may say much less."""
+"""Interprets the cluster and user entries of a person's kubeconfig as kubectl does: address, TLS, and credentials.
+
+The kubeconfig with which the operator reaches a target cluster may contain much less, and ``kubeconfig.py`` reads it.
+"""
 
 import base64
 import ipaddress

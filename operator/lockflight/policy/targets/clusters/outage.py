@@ -1,4 +1,4 @@
-"""The outage of a target cluster as people are told about it: one cause, however many gates it closes."""
+"""Summarizes the outage of a target cluster for people, so that they see one cause instead of many closed gates."""
 
 from collections.abc import Iterable, Mapping
 from dataclasses import dataclass
@@ -32,7 +32,7 @@ class Outage:
 
 
 def outages(environments: Iterable[Environment]) -> list[Outage]:
-    """One for each cluster, however many environments report it."""
+    """Return one outage for each unreachable cluster, however many environments report it."""
     affected: dict[str, tuple[UnreachableCluster, list[Environment]]] = {}
     for environment in environments:
         for cluster in environment.status.unreachable_clusters:

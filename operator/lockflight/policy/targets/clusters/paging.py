@@ -1,11 +1,12 @@
-"""Which request comes next in a list with several pages: for the command, the web pages, and the operator.
+"""Tracks a Kubernetes list request over several pages, and decides what to do when its continue token has expired.
 
 All pages of a list show the same instant. An API server forgets that instant after about five minutes, and then offers
-a token with which the rest of the list shows the present instead.
+a token with which the rest of the list shows the present instead. The caller sends the requests; this module does no
+I/O.
 
-Only a list of audit records accepts that token. Records never change, are added at the end of their chain, and leave
-at its beginning. Any other list fails: a gate must not judge a mixture of two instants, and a watch that began at the
-second one would miss the changes to the first pages.
+Only a list of audit records accepts that token, because records never change: they are added at the end of the trail,
+and archived from its beginning. Any other list fails: a gate must not judge a mixture of two instants, and a watch that
+began at the second one would miss the changes to the first pages.
 """
 
 from collections.abc import Callable, Mapping
@@ -50,7 +51,7 @@ class Paging:
         return page
 
     def resume(self, token: str) -> None:
-        """Go on after the answer that the list has expired, with the token that it offers, if there is one."""
+        """Continue after the server has answered that the list expired. ``token`` is the one it offers, if any."""
         if not token or not self._is_of_records or self._is_resuming:
             raise self._expired()
         self._is_resuming, self.query = True, {**self._first_query, "continue": token}

@@ -1,4 +1,8 @@
-"""Whether a target cluster can be used: for its own status, and for the environments that deploy there."""
+"""Decides whether a target cluster can be deployed to, and words the reason and the fix if not.
+
+The result goes into the Cluster's condition Ready, and from there to the environments that deploy there. The "hub" is
+the cluster in which the operator runs, and ``root`` is the operator's namespace.
+"""
 
 from collections.abc import Iterable
 from datetime import datetime, timedelta

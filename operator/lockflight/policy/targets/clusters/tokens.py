@@ -1,7 +1,9 @@
-"""When the token of a connection to another cluster is renewed, and which token counts after a restart.
+"""Decides when to renew the service account token for another cluster, and which token to use after a restart.
 
-The token that a person configured is never overwritten, because Git or a secret store may put it back. A renewed one is
-stored elsewhere, with a digest of its origin, and only counts as long as that origin is configured.
+The operator has such a token for each target cluster, and an agent has one for the hub, the operator's own cluster. The
+token that a person configured is never overwritten, because Git or a secret store may put it back. A renewed one is
+stored in another Secret, with a digest of the configured one, its "origin". It is used until somebody configures
+another.
 """
 
 import base64
@@ -42,7 +44,7 @@ class Token:
 
     @property
     def renews_at(self) -> datetime:
-        """Early, because the rest of its lifetime is how long an outage may last."""
+        """When to renew it. That is early, because the rest of its lifetime is how long an outage may last."""
         return self.issued + min(self.lifetime / 3, _MAX_AGE)
 
     def request(self) -> dict[str, Any]:
@@ -58,7 +60,7 @@ class Token:
 
 
 def read_token(text: str) -> Token | None:
-    """None unless it is a token of a service account that expires."""
+    """Parse the token of a service account; None for any other token, and for one that never expires."""
     claims = _claims(text)
     issued, expires = token_time(text, "iat"), token_time(text, "exp")
     account = re.fullmatch(r"system:serviceaccount:([-a-z0-9]+):([a-z0-9][-a-z0-9.]*)", str(claims.get("sub")))

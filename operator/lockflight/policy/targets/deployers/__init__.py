@@ -1,1 +1,5 @@
-"""Deploying with Argo CD or Flux: the artifact, the tools' objects, and the next step toward a pinned digest."""
+"""Deploying with Argo CD or Flux, which this package calls the "tool", instead of Helm.
+
+Lockflight renders the chart itself and pushes the objects to a registry as an OCI "artifact". It then "pins" the tool:
+it writes the artifact's digest into the Application or the OCIRepository, and waits until the tool has applied it.
+"""

@@ -1,8 +1,9 @@
-"""What an ApplicationSet needs, so that it leaves the Applications that Lockflight pins alone.
+"""Checks that an Argo CD ApplicationSet leaves alone the Applications that Lockflight deploys with, and words the fix.
 
-Its controller replaces the spec, labels, annotations, and finalizers of each Application with those of the template
-(argoproj/argo-cd: applicationset/controllers/applicationset_controller.go). The pin's policy refuses that, and the set
-then stays in error.
+Lockflight deploys by "pinning": it writes the digest of the approved objects into the Application's source. The set's
+controller would replace the spec, labels, annotations, and finalizers with those of its template (argoproj/argo-cd:
+applicationset/controllers/applicationset_controller.go). An admission policy refuses that, and the set then stays in
+error. So the set needs settings such as ``ignoreApplicationDifferences``.
 """
 
 import json
@@ -37,7 +38,7 @@ def set_problem(site: Site, application: Manifest, application_set: Manifest) ->
 
 
 def threat(application: Manifest, application_set: Manifest) -> str:
-    """What is wrong with a set that needs a fix."""
+    """Say what the set would do to the Application unless it is fixed."""
     what, name = describe(APPLICATION_SET, application_set), text_at(application, "metadata", "name")
     return f"{what} would overwrite Application {name}, or delete what it deploys"
 
@@ -64,7 +65,7 @@ def set_fix(site: Site, application: Manifest, application_set: Manifest) -> str
 
 
 def lines_for_pins(application_set: Manifest, names: Sequence[str]) -> list[str]:
-    """What its spec lacks for new Applications that it generates as ``stack tool-objects`` prints them."""
+    """Return the lines that the set's spec lacks for new Applications as ``stack tool-objects`` prints them."""
     spec = application_set.get("spec") or {}
     lines = _preserving(spec, [PIN_ANNOTATION], [])
     lines += _ignoring(spec, names, [SOURCE])
@@ -72,7 +73,7 @@ def lines_for_pins(application_set: Manifest, names: Sequence[str]) -> list[str]
 
 
 def may_delete(application_set: Manifest) -> bool:
-    """Whether it deletes an Application as soon as its generators no longer produce it."""
+    """Whether the set deletes an Application as soon as its generators no longer produce it."""
     return at(application_set, "spec", "syncPolicy", "applicationsSync") not in ("create-only", "create-update")
 
 

@@ -1,4 +1,10 @@
-"""Argo CD: pin a digest in an Application, start a sync, and read its result."""
+"""Decides the next step of a deployment with Argo CD, from the Application as it was just read.
+
+Lockflight "pins" the Application: it sets the target revision to the digest of an OCI artifact with the approved
+objects. It then starts a sync and waits for the result. Each call of ``pin`` returns one step: a patch for the caller
+to send, Pending, Failed, or None when the sync has succeeded. "The policy" is the admission policy that protects pinned
+Applications.
+"""
 
 import re
 from collections.abc import Mapping, Sequence
@@ -88,7 +94,7 @@ class Application(FoundObjects):
 
     @property
     def may_apply(self) -> frozenset[str]:
-        """A sync of another digest is ended whenever the pin moves."""
+        """Only the pinned digest, because a sync of another one is ended whenever the pin moves."""
         return self.while_pinned(self.pinned)
 
     def problem(self) -> PlanProblem | None:
@@ -141,7 +147,7 @@ class Application(FoundObjects):
         return None if phase == "Succeeded" else self._after_failed_sync(request)
 
     def unpin(self, *, wait: bool = True) -> Step:
-        """Argo CD neither syncs nor prunes while it cannot read its source."""
+        """The next step toward an unreadable revision, with which Argo CD neither syncs nor prunes."""
         if not is_pinned(self.obj):
             return None
         ending = self._end_sync()
@@ -191,7 +197,7 @@ class Application(FoundObjects):
         return PlanProblem(reason, message)
 
     def _after_failed_sync(self, request: ApplyRequest) -> Step:
-        """One that has not reached the destination is repeated when Argo CD has seen that again."""
+        """Fail, unless the target cluster was unreachable: then sync again once Argo CD has reached it."""
         cause = self._destination_problem(self._messages())
         if cause is None or not request.waits_for_destination:
             return Failed(self._messages() or f"the sync ended in phase {self._state.get('phase')}")
@@ -214,7 +220,7 @@ class Application(FoundObjects):
         return Patch(APPLICATION, self.obj, {"status": {"operationState": None if self._state else state}})
 
     def _move_pin(self, request: ApplyRequest) -> Patch | None:
-        """The pin does not wait for a sync to end: if Argo CD is down, it would apply the old digest afterward."""
+        """Pin the new digest while a sync still runs: if Argo CD is down, it would apply the old one later."""
         is_moved = (self.repository, self.pinned) == (request.repository, request.digest)
         if is_moved or not self.pinned or self._end_sync() is None:
             return None
@@ -227,7 +233,7 @@ class Application(FoundObjects):
         return Patch(APPLICATION, self.obj, {"spec": {"source": source}, **_TERMINATE})
 
     def _end_sync(self) -> Step:
-        """Argo CD runs one sync at a time, and repeats a failed automatic one for minutes."""
+        """End the running sync, because Argo CD runs one at a time and repeats a failed one for minutes."""
         if not self.obj.get("operation"):
             return None
         if self._state.get("phase") == "Running":

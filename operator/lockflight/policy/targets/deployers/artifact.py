@@ -1,7 +1,7 @@
-"""The OCI artifact with the objects of one component, and what cannot be in it.
+"""Packs the rendered objects of one component into the OCI artifact that Argo CD or Flux (the "tool") applies.
 
-It is a function of the recorded objects, so a rollback can build it again. Its digest is not in the plan digest,
-because it differs between an installation and an upgrade.
+It also says which objects a tool cannot deploy. The same objects always give the same bytes, so a rollback can build
+the artifact again. Its digest is not in the plan digest, because it differs between an installation and an upgrade.
 """
 
 import hashlib
@@ -62,7 +62,7 @@ class Artifact:
 
     @property
     def digest(self) -> str:
-        """What is pinned."""
+        """The digest that Lockflight tells the tool to apply."""
         return blob_digest(self.manifest)
 
 
@@ -78,7 +78,7 @@ def tool_labels(tool: Tool, digest: str) -> dict[str, str]:
 
 
 def build_artifact(site: Site, objects: Sequence[Manifest], kinds: ClusterKinds) -> Artifact:
-    """What the tool applies of the objects. The same objects give the same bytes, in any order and on any machine."""
+    """Pack the objects that the tool applies. They give the same bytes in any order and on any machine."""
     objects = applied_by_tool(objects, site.tool.type)
     without_namespace = {id(obj) for _, obj in cluster_scoped(objects, kinds)}
     prepared = {
@@ -128,7 +128,7 @@ def unsupported_objects(objects: Iterable[Manifest], deployer: DeployerType, *, 
 
 
 def unsupported_services(components: Sequence[Sequence[Manifest]], deployer: DeployerType) -> str:
-    """The same for an active Service that is in an artifact, because its Rollout is in another component."""
+    """Say why a tool cannot deploy a blue-green Rollout whose active Service is in another component."""
     in_artifacts = {id(obj) for objects in components for obj in applied_by_tool(objects, deployer)}
     outside = applied_by_lockflight([obj for objects in components for obj in objects], deployer)
     services = [obj for obj in outside if obj.get("kind") == "Service" and id(obj) in in_artifacts]
@@ -173,7 +173,7 @@ def _tar(name: str, content: bytes) -> bytes:
 
 
 def _gzip(data: bytes) -> bytes:
-    """Without compression, because its output depends on the version of zlib."""
+    """Return gzip without compression, because compressed output depends on the version of zlib."""
     parts = [_GZIP_HEADER]
     for start in range(0, len(data), _MAX_BLOCK):
         block = data[start : start + _MAX_BLOCK]

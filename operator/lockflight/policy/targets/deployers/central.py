@@ -1,8 +1,9 @@
-"""A central Argo CD: what shows in the target itself that a destination is the approved cluster.
+"""Checks that an Argo CD that runs in another cluster (a "central" one) really deploys to the approved cluster.
 
-Only Argo CD's cluster Secrets say where a destination leads, and they can change. So the account has rights in one
-cluster only (see ``Tool.account_namespace``), and each object carries a stamp that Lockflight looks for there. Reading
-those Secrets would give the operator an administrator's credentials for every cluster.
+Only Argo CD's cluster Secrets say where a destination leads, and they can change. Reading them would give the operator
+an administrator's credentials for every cluster. So the service account with which Argo CD applies has rights in one
+cluster only (see ``Tool.account_namespace``), and each object gets an annotation, the "stamp", that Lockflight looks
+for there after the sync.
 """
 
 from collections.abc import Iterable, Mapping, Sequence
@@ -31,7 +32,7 @@ def stamped(obj: Manifest, stamp: str) -> Manifest:
 
 @dataclass(frozen=True, slots=True)
 class DeliveredObjects:
-    """What an artifact leaves in the target."""
+    """The objects that must be in the target namespace after a sync, and the stamp that they must have."""
 
     refs: Sequence[Ref]
     stamp: str
@@ -69,7 +70,7 @@ def account_problem(site: Site, namespace: TargetNamespace | None) -> PlanProble
 
 
 def nothing_arrived(site: Site) -> str:
-    """For the end of a message about a sync."""
+    """Say that a sync has not reached the target, for the end of a message."""
     return f"Argo CD has changed nothing in {site.namespace}"
 
 

@@ -1,4 +1,9 @@
-"""Flux: pin a digest in an OCIRepository, let its Kustomization apply it, and read the result."""
+"""Decides the next step of a deployment with Flux, from the OCIRepository and Kustomization as they were just read.
+
+Lockflight "pins" the OCIRepository to the digest of an artifact with the approved objects, and lets the Kustomization
+apply it. Each call of ``pin`` returns one step: a patch for the caller to send, Pending, Failed, or None when it is
+applied.
+"""
 
 from collections.abc import Mapping, Sequence
 from dataclasses import dataclass
@@ -85,7 +90,7 @@ class Kustomization(FoundObjects):
 
     @property
     def may_apply(self) -> frozenset[str]:
-        """Until the source has pulled the pinned digest, Flux applies the one before."""
+        """The pinned digest and the last one pulled, which Flux applies until it has pulled the new one."""
         return self.while_pinned(self.pinned, self._pulled)
 
     def problem(self) -> PlanProblem | None:
@@ -109,7 +114,7 @@ class Kustomization(FoundObjects):
         )
 
     def pin(self, request: ApplyRequest) -> Step:
-        """The source comes first: a Kustomization that is resumed applies whatever that has."""
+        """Return the next step. The source is pinned first, since a resumed Kustomization applies what it has."""
         requested = marked(request.token, _REQUESTED_AT)
         if annotation(self.source, PIN_ANNOTATION) != request.token:
             ref = replacing(at(self.source, "spec", "ref"), {"digest": request.digest})
@@ -129,7 +134,7 @@ class Kustomization(FoundObjects):
         return self._result(request)
 
     def unpin(self, *, wait: bool = True) -> Step:
-        """Flux keeps applying the last artifact that it has, whatever the digest is, unless it is suspended."""
+        """Suspend the Kustomization, because Flux otherwise keeps applying the last artifact that it pulled."""
         del wait
         changes = marked(NOT_PINNED)
         if is_pinned(self.obj):

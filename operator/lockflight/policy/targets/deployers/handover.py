@@ -1,4 +1,9 @@
-"""What a deployer needs in order to continue where another one, or a failed action, has stopped."""
+"""Lets a deployer (Helm, Argo CD, or Flux) continue after another one, or after a deployment that failed.
+
+When an environment switches from Helm to Flux, for example, Flux neither owns the fields that Helm applied nor prunes
+Helm's objects. This module computes the new managedFields, and the leftover objects that Lockflight has to delete
+itself.
+"""
 
 import copy
 from collections.abc import Iterable, Mapping, Sequence

@@ -1,4 +1,10 @@
-"""Keeps secrets out of the objects of an artifact, which everybody who can pull it can read."""
+"""Keeps secrets out of the OCI artifact that Argo CD or Flux deploys, since everybody who can pull it can read it.
+
+Secrets themselves are never in it, but a chart may copy a password into a ConfigMap, or put its checksum into an
+annotation. To find copies, the chart is rendered twice with "stand-ins", made-up values in place of the secret ones,
+and once with other values. What differs between the first two is random; what differs only in the third depends on a
+secret. Checksums are replaced with keyed digests, so that nobody can test guesses against them.
+"""
 
 import base64
 import hashlib
@@ -147,7 +153,7 @@ class _Search:
     has_other: bool
 
     def leaks(self, first: Any, again: Any, other: Any, path: str) -> Iterator[tuple[str, str]]:
-        """The path and the cause of each one."""
+        """Yield the path and the cause of each leak, given the same field from the three renderings."""
         if self.has_other and first == other:
             return
         versions = first, again, other

@@ -1,4 +1,9 @@
-"""What Argo CD and Flux have in common: a component's objects, a request to apply an artifact, and how far that is."""
+"""Defines what the code for Argo CD and for Flux (the "tools") shares: the interface ``ToolObjects`` and its types.
+
+A ``Site`` is one component of a release in one target namespace. The platform team creates an Application, or a
+Kustomization and an OCIRepository, for it. An annotation on them, the "consent", allows Lockflight to "pin" them, which
+means to set the digest of the OCI artifact that the tool applies.
+"""
 
 from collections.abc import Iterable, Mapping, Sequence
 from dataclasses import dataclass
@@ -38,7 +43,7 @@ class Site:
 
     @property
     def consent(self) -> str:
-        """The annotation's value on its objects."""
+        """The value that the consent annotation must have on the tool's objects."""
         return consent(self.stack, self.environment, self.helm_release, self.cluster_label)
 
     @property
@@ -64,7 +69,7 @@ class Site:
 
 @dataclass(frozen=True, slots=True)
 class ApplyRequest:
-    """Apply this artifact."""
+    """A request that the tool apply the artifact with this digest."""
 
     repository: str
     digest: str
@@ -171,7 +176,7 @@ def text_at(obj: Any, *path: str) -> str:
 
 
 def annotation(obj: Manifest, key: str) -> str:
-    """Empty if the object does not have it."""
+    """Return an annotation of the object; empty if it is absent."""
     return text_at(obj, "metadata", "annotations", key)
 
 
@@ -191,23 +196,23 @@ def replacing(current: Any, wanted: Manifest) -> dict[str, Any]:
 
 
 def one_line(*texts: object) -> str:
-    """Messages of a tool, for a status."""
+    """Join the messages of a tool into one short line for a status."""
     text = "; ".join(dict.fromkeys(" ".join(str(each).split()) for each in texts if each))
     return shortened(text, _MAX_MESSAGE)
 
 
 def describe(kind: ToolKind, obj: Manifest) -> str:
-    """The object in a message."""
+    """Name the object for a message, such as "Application argocd/payments"."""
     return f"{kind.kind} {at(obj, 'metadata', 'namespace')}/{at(obj, 'metadata', 'name')}"
 
 
 def for_cluster(site: Site, objects: Iterable[Manifest]) -> list[Manifest]:
-    """Those that deploy to the site's cluster, among the objects with the label of its namespace."""
+    """Return the objects that deploy to the site's cluster, among those with the label of its namespace."""
     return [obj for obj in objects if text_at(obj, "metadata", "labels", TARGET_CLUSTER_LABEL) == site.cluster_label]
 
 
 def consenting(site: Site, kind: ToolKind, objects: Sequence[Manifest]) -> Manifest | PlanProblem:
-    """The one object that consents to deploy the component, among those with the label of its target."""
+    """Return the one object whose consent annotation names this component, or else the problem and its fix."""
     objects = for_cluster(site, objects)
     found = [obj for obj in objects if annotation(obj, CONSENT_ANNOTATION) == site.consent]
     place, wanted = site.tool.namespace, f"{CONSENT_ANNOTATION}={site.consent}"

@@ -1,8 +1,9 @@
-"""What stays out of an artifact, so that Lockflight applies it itself, as Helm would.
+"""Decides which objects of a chart Lockflight applies itself, although Argo CD or Flux (the "tool") deploys the rest.
 
-The answer depends on nothing but the objects, so a rollback builds the same artifact again. A new rule may only cover
-objects that no tool has deployed before. Hooks stay out because Argo CD runs them on every sync, and Flux never.
-Secrets stay out because everybody who can pull an artifact can read it.
+The tool gets its objects in an OCI artifact. Hooks stay out of that because Argo CD runs them on every sync, and Flux
+never. Secrets stay out because everybody who can pull an artifact can read it. The answer depends on nothing but the
+objects, so a rollback builds the same artifact again. A new rule may only cover objects that no tool has deployed
+before.
 """
 
 import json
@@ -32,7 +33,7 @@ _SHA_256: Final = re.compile("[0-9a-f]{64}")
 
 
 def applied_by_tool(objects: Sequence[Manifest], deployer: DeployerType) -> list[Manifest]:
-    """The objects of the artifact."""
+    """Return the objects that go into the artifact."""
     own = set(map(id, applied_by_lockflight(objects, deployer)))
     return [obj for obj in objects if not is_hook(obj) and id(obj) not in own]
 
@@ -66,7 +67,7 @@ def deployment_hooks(objects: Iterable[Manifest]) -> list[Manifest]:
 
 
 def comes_first(obj: Manifest) -> bool:
-    """Whether it is applied before the artifact, as Helm applies its kind before workloads."""
+    """Whether the object is applied before the artifact, as Helm applies its kind before workloads."""
     return obj.get("kind") in _USED_BY_WORKLOADS
 
 
@@ -88,7 +89,7 @@ def needed_by_dry_run(artifact: Sequence[Manifest], deployer: DeployerType) -> l
 
 
 def runs_once(obj: Manifest) -> bool:
-    """Whether applying it again would create it again: it has generateName, or it is a Job with a time to live."""
+    """Whether each sync would create the object again: it has generateName, or is a Job with a time to live."""
     return is_temporary(obj) or not at(obj, "metadata", "name")
 
 
@@ -104,7 +105,7 @@ def has_secret_data(obj: Manifest) -> bool:
 
 
 def any_secret_data(objects: Iterable[Manifest]) -> bool:
-    """Whether a deployment applies such a Secret."""
+    """Whether a deployment applies a Secret with at least one value."""
     return any(has_secret_data(obj) and not is_test_hook(obj) for obj in objects)
 
 

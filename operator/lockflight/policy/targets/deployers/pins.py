@@ -1,4 +1,7 @@
-"""Compare what the objects of Argo CD or Flux deploy with the revisions that Lockflight has recorded."""
+"""Reports drift when somebody has pointed Argo CD or Flux at something that Lockflight did not deploy.
+
+Lockflight "pins" the tool's objects to the digest of an artifact, and records that digest with the Helm revision.
+"""
 
 from collections.abc import Iterator, Sequence
 from typing import Final
@@ -25,7 +28,7 @@ def deploying_tool(in_effect: Sequence[Revision]) -> Tool | None:
 def pin_differences(
     tool: Tool, found: ToolObjects | PlanProblem, in_effect: Sequence[Revision], *, must_be_pinned: bool
 ) -> Iterator[Difference]:
-    """What somebody else than Lockflight has made the tool deploy, or stop deploying."""
+    """Yield a difference if the tool is no longer pinned, or has or has synced a digest that is not recorded."""
     kind = APPLICATION if tool.type is DeployerType.ARGO_CD else KUSTOMIZATION
     name = in_effect[0].helm_release if isinstance(found, PlanProblem) else found.name
     ref = Ref(kind.api_version, kind.kind, name, tool.namespace)

@@ -1,9 +1,11 @@
-"""What admission and controllers add to pods, and whether a profile or the Environment accepts it.
+"""Finds what webhooks and controllers have added to a release's pods, and decides which of it is not drift.
+
+For example, EKS adds AWS_ROLE_ARN and a token volume. The Environment's spec.drift.additions or a platform profile can
+accept such additions. Some have an "obstacle" and are never accepted, such as the variable PATH, or a mount outside of
+a fixed list of folders, which could cover the program.
 
 An accepted addition is copied into the manifest before the comparison. So it can only excuse itself: whatever else
 differs is still found, and paths still lead to the same fields of the live object.
-
-Mounts are accepted in a fixed list of folders, because Lockflight does not know where an image keeps its program.
 """
 
 import copy
@@ -159,7 +161,7 @@ def _pull_secrets(desired: Manifest, live: Manifest, path: Path) -> Iterator[Add
 
 
 def _annotations(desired: Manifest, live: Manifest, spec_path: Path) -> Iterator[Addition]:
-    """Those of a template. A pod's own annotations are not compared."""
+    """Yield the annotations that were added to a pod template. A pod's own annotations are not compared."""
     if len(spec_path) < 2 or spec_path[-1] != "spec":
         return
     path = (*spec_path[:-1], "metadata", "annotations")

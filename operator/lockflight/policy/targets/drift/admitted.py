@@ -1,4 +1,8 @@
-"""Whether a deployment would accept what admission did to a pod, and which settings it needs otherwise."""
+"""Predicts whether the changes that a cluster's webhooks make to a pod would fail a deployment as drift.
+
+The caller sends a Pod as a dry run. The verdict lists the settings that would accept what was added, such as the image
+of an injected sidecar, and the changes that no setting accepts.
+"""
 
 from collections.abc import Collection
 from dataclasses import dataclass

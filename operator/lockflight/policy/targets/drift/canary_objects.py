@@ -1,7 +1,9 @@
-"""What Argo Rollouts and Flagger make of a release's objects: copies, pods, and fields that they keep changing.
+"""Describes what Argo Rollouts and Flagger do to a release's objects, so that this is not reported as drift.
 
-Unapproved images are detected in the pods, so one can run until the next look. An admission policy would also refuse
-the Jobs of an analysis, which are in no plan, and the pods that an abort starts after a sidecar's upgrade.
+Flagger copies a Deployment and its ConfigMaps under the suffix -primary, and both controllers keep changing selectors
+and weights. "Canary" here means a Rollout or Flagger's Canary. Their pods are checked for unapproved images afterward,
+so one can run until the next check. An admission policy would prevent that, but would also refuse the Jobs of an
+analysis, which are in no plan, and the pods that an abort starts after a sidecar's upgrade.
 """
 
 from collections.abc import Iterable, Iterator, Mapping, Sequence
@@ -36,7 +38,7 @@ def is_flagger_canary(obj: Manifest) -> bool:
 
 
 def is_canary(obj: Manifest) -> bool:
-    """Whether it tells one of the two controllers how to roll out pods."""
+    """Whether the object is a Rollout or a Canary of Flagger."""
     return is_rollout(obj) or is_flagger_canary(obj)
 
 

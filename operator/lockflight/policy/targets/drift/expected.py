@@ -1,6 +1,6 @@
-"""What Lockflight's own Helm actions may have left in a target, including those that failed or were rolled back.
+"""Works out which objects Lockflight's own Helm actions may have left in a target, so that they are not drift.
 
-A rollback does not bring back the objects of hooks, and a failed action stops anywhere. Both leave objects that differ
+A failed upgrade stops anywhere, and a rollback does not bring back the objects of hooks. Both leave objects that differ
 from the running release, although nobody else touched them. So an object is compared with the last action on it, and
 after a failed action, the version from before it is accepted, too. A hook's object is compared if the hook ran for the
 running release or a later attempt.

@@ -1,4 +1,9 @@
-"""Facts about live objects: the fields that affect what runs, field managers, and why pods are not ready."""
+"""Provides the helpers for reading live Kubernetes objects that drift detection and health checks build on.
+
+There are three groups. The first finds pod specs and normalizes values, so that 1Gi equals 1024Mi. The second reads and
+edits managedFields: who wrote a field, and how to give it to the deployer (Helm, Argo CD, or Flux) so that its next
+apply removes it. The third words why a pod is not ready.
+"""
 
 import copy
 import json
@@ -312,7 +317,10 @@ def keep_from_deployer(
 def _kept(
     fields: Mapping[str, Any], desired: Any, live: Any, path: Path, is_kept: Callable[[Path, Any], bool]
 ) -> Iterator[tuple[str, ...]]:
-    """Their keys of FieldsV1. An item of a list that the manifest lacks stays whole, or not at all."""
+    """Yield the FieldsV1 keys of the fields to keep.
+
+    A list item that the manifest lacks is kept whole or not at all.
+    """
     for key, children in fields.items():
         if (child := _place(key, live)) is None:
             continue
@@ -473,7 +481,7 @@ class PodProblem:
 
 
 def quoting(pod: str, kind: str, cause: str, message: object, of: str = "Pod") -> PodProblem:
-    """A problem with a message of Kubernetes, which may quote the pod's manifest."""
+    """Build a problem from a message of Kubernetes, with a brief form in case the message quotes secret values."""
     text, brief = (": ".join(filter(None, (cause, each))) for each in (one_line(message), stock_phrases(message)))
     return PodProblem(pod, kind, text, of, brief)
 
@@ -547,12 +555,12 @@ def _container_problem(pod_name: str, pod: Mapping[str, Any]) -> Iterator[PodPro
 
 
 def _exit(ended: Mapping[str, Any] | None) -> str:
-    """Without the container's own message, which can be the end of its log."""
+    """Describe how a container ended, without its own message, which can be the end of its log."""
     code, cause = (ended or {}).get("exitCode", "unknown"), (ended or {}).get("reason")
     return f"exit code {code}" if cause in (None, "Error", "Completed") else f"exit code {code} ({cause})"
 
 
 def one_line(text: object) -> str:
-    """What Kubernetes says, short enough for a status."""
+    """Shorten a message of Kubernetes to one line for a status."""
     text_words = " ".join(str(text or "").split())
     return shortened(text_words, _MAX_TEXT_LENGTH)

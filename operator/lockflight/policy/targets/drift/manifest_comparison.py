@@ -1,7 +1,9 @@
-"""How live objects differ from their manifests.
+"""Detects drift: compares the live objects in a target namespace with the manifests that were deployed.
 
-``runtime_differences`` compares only what affects pods, and also finds added fields. ``all_differences`` compares every
-field of the manifest; a dry run by the API server then rules out different notations of the same value.
+There are two checks. ``compare_with_manifests`` runs after each apply and every minute. It covers what decides what
+runs (pod specs, configuration data, RBAC rules), also in the pods themselves. The full check covers every field of the
+manifest: ``possible_drift`` finds candidates, and ``confirmed_drift`` uses a dry run by the API server to rule out
+different notations of one value. A ``Pair`` is a path with its value in the manifest and its live value.
 """
 
 import base64
@@ -560,6 +562,7 @@ def _added_image(path: tuple[str | int, ...], before: Any, now: Any) -> str | No
 
 
 def _has_known_writer(difference: Difference) -> Difference:
+    """Add to the difference of an added container that its image is not an allowed one."""
     allow = ", which entry.images.local lacks" if difference.adds_image else ""
     return replace(difference, what=difference.what + allow)
 

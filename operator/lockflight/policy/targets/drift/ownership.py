@@ -1,4 +1,8 @@
-"""Which Helm release an object belongs to, which may be taken over, and which must never be uninstalled."""
+"""Reads which Helm release a live object belongs to, and builds the metadata that gives it to another one.
+
+Helm only upgrades or uninstalls objects that have its label and annotations. Lockflight edits these to take over an
+object that kubectl or Argo CD created, to move one between Helm releases, or to keep one from being uninstalled.
+"""
 
 from collections.abc import Iterable, Mapping, Sequence
 from datetime import datetime
@@ -79,18 +83,18 @@ def is_owned_by(live: Mapping[str, Any], namespace: str, helm_release: str) -> b
 
 
 def metadata_to_hand_over(helm_release: str) -> dict[str, Any]:
-    """What gives an object to another Helm release in the same namespace."""
+    """Return the metadata that gives an object to another Helm release in the same namespace."""
     return {"labels": {_MANAGED_BY: "Helm"}, "annotations": {_RELEASE_NAME: helm_release}}
 
 
 def metadata_to_adopt(namespace: str, helm_release: str) -> dict[str, Any]:
-    """What gives an object to a Helm release, even if none has had it."""
+    """Return the metadata that gives an object to a Helm release, even if none has had it."""
     owner = {_RELEASE_NAME: helm_release, _RELEASE_NAMESPACE: namespace}
     return {**metadata_to_hand_over(helm_release), "annotations": owner}
 
 
 def metadata_to_leave_behind() -> dict[str, Any]:
-    """What keeps Helm from uninstalling an object. Its annotations still say whose it was."""
+    """Return the metadata that keeps Helm from uninstalling an object. Its annotations still name its owner."""
     return {"labels": {_MANAGED_BY: None}}
 
 

@@ -1,4 +1,9 @@
-"""Routine work as live objects show it: restarts, scaling, and Jobs that the on-call team creates from CronJobs."""
+"""Recognizes routine work by hand in a guarded namespace, so that it is recorded and not reported as drift.
+
+Routine work is a restart, scaling that the environment's rules permit, and a Job that somebody on call creates from a
+CronJob. Such a Job is "held": it starts suspended, and the operator resumes it only if it equals the CronJob's
+template. The guard is "open" during a break-glass session.
+"""
 
 from collections.abc import Iterable, Iterator, Mapping
 from dataclasses import dataclass
@@ -87,7 +92,7 @@ def was_drift(scaled: ScaledWorkload, drift: Iterable[DriftStatus]) -> bool:
 
 
 def scaled_by_hand_in(environment: Environment, application: str) -> list[str]:
-    """What the next deployment or rollback of an application undoes, whether it was permitted or is drift."""
+    """Describe the scaling by hand, permitted or not, that the application's next deployment or rollback undoes."""
     permitted = (
         f"{row.object} has {row.replicas} replicas, promoted was {row.promoted}"
         for row in environment.status.scaled or ()
@@ -157,7 +162,7 @@ def _fields(spec: Manifest) -> Mapping[str, Any]:
 
 
 def job_operation(job: Manifest) -> Operation:
-    """That a held Job is let run."""
+    """Return the operation to record when a held Job is allowed to run."""
     annotations = job["metadata"]["annotations"]
     # With an open guard, anybody can write any name there. The list of that opening has the true one.
     by = "" if BREAK_GLASS_ANNOTATION in annotations else str(annotations[STARTED_BY_ANNOTATION])

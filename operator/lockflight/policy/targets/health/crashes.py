@@ -1,4 +1,10 @@
-"""Which containers keep crashing, and which pods were evicted for exceeding their own limits."""
+"""Decides which containers keep crashing, and for how long that has gone on.
+
+Crashes that follow each other form a "series". It becomes "lasting" after three crashes over at least two minutes, and
+ends when the containers have run clearly longer than before. The kubelet keeps only a count and the last crash, so
+earlier times are estimated from its back-off. A pod that is evicted for exceeding its own storage limit counts as a
+crash.
+"""
 
 from collections.abc import Iterable, Iterator, Sequence
 from dataclasses import dataclass
@@ -68,7 +74,7 @@ def crashed_containers(pods: Iterable[Manifest], after: datetime) -> Iterator[Cr
 
 
 def as_one_container(evictions: Iterable[Eviction]) -> CrashedContainer:
-    """The latest evictions of a workload that follow each other. Each new pod is like a restart."""
+    """Present a workload's latest run of evictions as one crashing container, with each new pod as a restart."""
     last, *earlier = sorted(evictions, key=lambda each: (each.crash.at, each.crash.pod), reverse=True)
     first, count = last, 1
     for each in earlier:

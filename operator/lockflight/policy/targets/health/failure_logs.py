@@ -1,4 +1,7 @@
-"""Whose log explains a failure, what is masked in it, and where it may be kept."""
+"""Picks the container whose log best explains a failed deployment, and finds the secret values to mask in that log.
+
+It also decides whether the log may be copied into the promotion's status, or has to stay in the target namespace.
+"""
 
 import base64
 from collections.abc import Collection, Iterator, Sequence
@@ -29,7 +32,7 @@ class FailingContainer:
 
     @property
     def belongs_to_job(self) -> bool:
-        """Such a pod can be gone when its Job has failed."""
+        """Whether a Job owns the pod, which can then be gone by the time the Job has failed."""
         return any(owner.get("kind") == "Job" for owner in self.pod["metadata"].get("ownerReferences") or ())
 
 
@@ -99,5 +102,5 @@ def values_of(secret: Manifest) -> list[str]:
 
 
 def stays_in_target(tier: Tier | None, guarded: Collection[Tier]) -> bool:
-    """Whether a log can have the data of customers. More people may read a status than the logs of such a namespace."""
+    """Whether the log may have customers' data. It then stays out of the status, which more people can read."""
     return tier is None or tier.rank >= Tier.UAT.rank or tier in guarded

@@ -1,4 +1,8 @@
-"""Keep the times that do not count as soak in a short list."""
+"""Merges the periods in which a release was unhealthy into a list that is short enough for a status.
+
+Such an interruption does not count as soak, the time that a release has to run in one environment before it may enter
+the next.
+"""
 
 from collections.abc import Iterable
 from datetime import datetime
@@ -8,7 +12,7 @@ from lockflight.api.health import MAX_INTERRUPTIONS, Interruption, InterruptionC
 
 
 def merge_interruptions(interruptions: Iterable[Interruption]) -> tuple[Interruption, ...]:
-    """In order and without overlaps, then at most one that lasts. Of too many, the closest ones become one."""
+    """Sort and join overlapping periods, with an ongoing one last. If there are too many, join the closest."""
     given = sorted(interruptions, key=lambda each: (each.since, each.cause))
     merged: list[Interruption] = []
     for each in (each for each in given if each.until is not None):

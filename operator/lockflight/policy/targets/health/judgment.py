@@ -1,7 +1,8 @@
-"""The health of a target, from its workloads, their pods, and its health at the last check.
+"""Decides whether what is deployed in a target namespace is Healthy, Degraded, Crashing, or Gone.
 
-Crashes are judged by the kubelet's counts and times. Readiness alone would mislead: it drops with every drain, and a
-pod that exits every minute is mostly ready.
+Each check continues from the result of the last one, and notes "interruptions": periods that do not count as soak time.
+An "outage" is a period in which a workload has no ready replica. Crashes are judged by the kubelet's counts and times.
+Readiness alone would mislead: it drops with every drain, and a pod that exits every minute is mostly ready.
 """
 
 from collections.abc import Iterable, Iterator, Mapping, Sequence
@@ -58,7 +59,6 @@ class Workloads:
 
     @property
     def refs(self) -> tuple[Ref, ...]:
-        """All of them."""
         return (*self.required, *self.optional)
 
 
@@ -213,7 +213,7 @@ def _with_outage(
     start: datetime,
     now: datetime,
 ) -> TargetHealth:
-    """Each workload counts: a release whose database is ready, but not its API, does not serve."""
+    """Note an outage if any workload has no ready replica: a ready database does not make up for its API."""
     before = health.outage
     were_down = [ref for ref in counts if before is not None and f"{ref.kind} {ref.name}" in before.workloads]
     was_lasting = before is not None and before.is_lasting
@@ -250,7 +250,7 @@ def _with_interruption(health: TargetHealth, ended: Interruption) -> TargetHealt
 
 
 def _is_stuck(incomplete_since: datetime, pods: Iterable[Manifest], now: datetime) -> bool:
-    """A rollout, an autoscaler, and a drain keep creating pods for as long as they make progress."""
+    """Whether no pod was created for a while. A rollout, an autoscaler, or a drain would keep creating some."""
     return now - max([incomplete_since, *_births(pods)]) >= _GRACE
 
 
@@ -285,7 +285,7 @@ def _is_deleted(obj: Manifest) -> bool:
 
 
 def _should_run(pod: Manifest) -> bool:
-    """Containers are killed when their pod is deleted or evicted."""
+    """Whether the pod is neither being deleted nor finished. The end of its containers is no crash then."""
     return not _is_deleted(pod) and at(pod, "status", "phase") not in ("Succeeded", "Failed")
 
 

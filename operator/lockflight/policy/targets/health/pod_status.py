@@ -1,4 +1,4 @@
-"""The conditions and times in the status of a pod."""
+"""Reads conditions and times from the status of a pod."""
 
 from collections.abc import Iterable
 from datetime import datetime
@@ -8,12 +8,12 @@ from lockflight.api.schema import at
 
 
 def condition_of(pod: Manifest, kind: str) -> Manifest:
-    """Empty if the pod does not have it."""
+    """Return the pod's condition of this type; empty if it has none."""
     return next((each for each in at(pod, "status", "conditions") or () if each.get("type") == kind), {})
 
 
 def times(*texts: str | None) -> list[datetime]:
-    """Those that are given."""
+    """Parse the timestamps that are not empty."""
     return [datetime.fromisoformat(text) for text in texts if text]
 
 

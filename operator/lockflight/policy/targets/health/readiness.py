@@ -1,4 +1,7 @@
-"""Whether objects that Argo CD or Flux applied are ready. The rules are those of tools/helm-engine/readiness.go."""
+"""Decides whether an object that Argo CD or Flux applied is ready, such as a Deployment with all its new replicas.
+
+The rules are those of tools/helm-engine/readiness.go, so a deployment waits for the same things as with Helm.
+"""
 
 from collections.abc import Callable, Iterable, Mapping, Sequence
 from dataclasses import dataclass

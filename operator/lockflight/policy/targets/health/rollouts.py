@@ -1,4 +1,4 @@
-"""Which pods still have an earlier template, because their workload replaces them later or never."""
+"""Recognizes pods that may still have an earlier template, so that they are not reported as drift."""
 
 from collections.abc import Mapping
 from typing import Any, Final

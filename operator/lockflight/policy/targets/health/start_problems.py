@@ -1,6 +1,8 @@
-"""Why new pods do not start, in Kubernetes' words: from workloads, their pods, their claims, and events.
+"""Explains why the pods of a deployment in progress do not start, such as an image that cannot be pulled.
 
-What Kubernetes said counts only while the objects still show it, so no clock of ours is compared with the cluster's.
+The explanation is in Kubernetes' own words, from workloads, their pods, their volume claims, and events. An event
+counts only while the objects still show its problem, so no clock of ours is compared with the cluster's. ``awaited``
+are the objects that the deployment waits for.
 """
 
 from collections.abc import Collection, Iterable, Iterator, Mapping, Sequence
@@ -36,7 +38,7 @@ _LONG_AGO: Final = datetime.min.replace(tzinfo=UTC)
 
 @dataclass(frozen=True, slots=True)
 class Sighting:
-    """What was read in a target namespace."""
+    """The pods and events that were read in a target namespace."""
 
     pods: Sequence[Manifest] = ()
     events: Sequence[Manifest] = ()
@@ -96,7 +98,7 @@ def is_hook_object(obj: Manifest) -> bool:
 def _workload_problem(
     ref: Ref, obj: Manifest, pods: Sequence[Manifest], events: Sequence[Manifest]
 ) -> Iterator[PodProblem]:
-    """What its controller says, unless that has created a pod since."""
+    """Yield the problem that the workload's controller reports, unless it has created a pod since."""
     if refused := rejected_pods([obj]):
         # The condition keeps the first cause, and the events of a Deployment's ReplicaSets have the current one.
         of_sets = (e for e in events if _is_replica_set(*_subject(e), ref) and e.get("reason") == "FailedCreate")

@@ -1,4 +1,4 @@
-"""Health in words: the same on the command line, on the pages, and in events."""
+"""Words the health of a deployed release in the same way for the command line, the web pages, and events."""
 
 from collections.abc import Iterator
 from typing import TYPE_CHECKING, Final
@@ -81,7 +81,7 @@ def health_of_promotion(promotion: Promotion, environment: Environment | None) -
 
 
 def health_warnings(deployment_record: DeploymentRecord) -> Iterator[str]:
-    """What those who decide have to know. It has no numbers, because tickets get a comment whenever it changes."""
+    """Yield warnings for approvers. They have no numbers, because tickets get a comment whenever they change."""
     for cause in _NOW:
         found = [each for each in deployment_record.interruptions or () if each.cause is cause]
         if any(each.until is None for each in found):

@@ -1,4 +1,7 @@
-"""The schedules and durations of Argo CD's sync windows: robfig/cron with five fields, and Go's ParseDuration."""
+"""Parses and evaluates the cron schedules and durations of Argo CD's sync windows, exactly as Argo CD does.
+
+That means robfig/cron with five fields, and Go's ParseDuration.
+"""
 
 import re
 from bisect import bisect_right

@@ -1,4 +1,9 @@
-"""What is read of an installation of Argo CD. The operator and the command read the same."""
+"""Says which settings of an Argo CD installation are read, at which API paths, and what they mean together.
+
+The operator and the command line read the same ConfigMaps, AppProjects, and Deployments, and ``judgment.py`` judges
+them. One question is whether Argo CD's API server can impersonate the service account that deploys, since its users
+could then edit the target namespace past all gates.
+"""
 
 import re
 from collections.abc import Iterator, Mapping, Sequence

@@ -1,4 +1,9 @@
-"""One judgment of a tool's settings, for the gate Binding, the Environment's conditions, and the command."""
+"""Finds the settings of Argo CD or Flux (the "tool") that would bypass the gates or stall a deployment.
+
+For example, with impersonation off, Argo CD applies with its own account instead of the target's. Each flaw comes with
+its fix and its effect, from a warning to stopping even rollbacks. The gate Binding, the Environment's conditions, and
+``lockflight doctor`` all use this judgment. Paths such as util/settings/… are files in Argo CD's source.
+"""
 
 import json
 import shlex
@@ -46,7 +51,7 @@ _MAX_TEXT: Final = 3500
 
 
 class Effect(IntEnum):
-    """What a setting keeps from starting. Each one includes those before it."""
+    """Which promotions a flawed setting keeps from starting. Each effect includes those before it."""
 
     WARNS = auto()
     STOPS_ORDINARY_DEPLOYMENTS = auto()
@@ -81,7 +86,7 @@ class FlawedSetting:
 
 @dataclass(frozen=True, slots=True)
 class SettingsJudgment:
-    """What the settings mean for one target, at any time."""
+    """The flaws in the tool's settings for one target. It does not depend on the time."""
 
     flaws: tuple[FlawedSetting, ...] = ()
     windows: tuple[Windows, ...] = ()
@@ -93,7 +98,7 @@ class SettingsJudgment:
 
     @property
     def warnings(self) -> list[FlawedSetting]:
-        """The other flaws."""
+        """The flaws that stop nothing."""
         return [each for each in self.flaws if each.effect is Effect.WARNS]
 
 
@@ -263,7 +268,7 @@ def _respected_ignore_rules(application: Manifest, settings: ArgoSettings) -> It
 
 
 def _self_healing(application: Manifest) -> Iterator[FlawedSetting]:
-    """Argo CD's button Rollback switches it off before the rollback is refused."""
+    """Warn if self-healing is off. Argo CD's button Rollback switches it off before the rollback is refused."""
     automated = at(application, "spec", "syncPolicy", "automated")
     if not at(automated, "selfHeal") or at(automated, "enabled") is False:
         namespace, name = text_at(application, "metadata", "namespace"), text_at(application, "metadata", "name")

@@ -1,6 +1,7 @@
-"""Argo CD's patterns: globs without separators (util/glob), and the regular expressions of its RBAC.
+"""Matches the patterns in Argo CD's settings: globs without separators (util/glob), and regular expressions.
 
-A regular expression is never run, because it could take forever. The usual ones have an equivalent in globs.
+A regular expression is never run, because it could take forever. The usual ones are translated into globs. A "sample"
+is a text in which ``ANY_TEXT`` stands for anything, such as every Application of one project.
 """
 
 import re
@@ -37,7 +38,7 @@ class Pattern:
         return any(_may_begin_with(each, prefix) for each in self._globs)
 
     def covers(self, sample: str) -> bool:
-        """Whether it surely matches all of them."""
+        """Whether it surely matches all the texts for which the sample stands."""
         return any(fnmatchcase(sample, each) for each in self._globs or () if not {"?", "["} & set(each))
 
 

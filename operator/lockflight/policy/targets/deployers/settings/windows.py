@@ -1,7 +1,8 @@
-"""When the sync windows of Argo CD block a sync of Lockflight, which counts as a manual one.
+"""Works out when Argo CD's sync windows would block a deployment, and when they open for long enough again.
 
-See ``SyncWindows.Matches`` and ``CanSync`` in pkg/apis/application/v1alpha1/types.go. ``syncOverrun`` does not help,
-because each component, and each rollback, is a sync of its own.
+A sync that Lockflight starts counts as a manual one. See ``SyncWindows.Matches`` and ``CanSync`` in Argo CD's
+pkg/apis/application/v1alpha1/types.go. ``syncOverrun`` does not help, because each component, and each rollback, is a
+sync of its own.
 """
 
 import json
@@ -100,13 +101,13 @@ def windows_for(application: Manifest, projects: Sequence[Manifest]) -> Windows:
 
 
 def strict_windows(applications: Sequence[Windows]) -> Windows:
-    """Those that can block a sync of Lockflight."""
+    """Return the windows that can block a sync of Lockflight, because they do not allow manual syncs."""
     windows = (each for own in applications for each in own if each.kind in ("allow", "deny"))
     return tuple(dict.fromkeys(each for each in windows if not each.allows_manual_sync))
 
 
 def closure(applications: Sequence[Windows], now: datetime, needed: timedelta) -> Closure | None:
-    """None if all Applications can be synced from ``now`` on, for as long as is ``needed``."""
+    """Say which windows block a sync between ``now`` and the end of the time ``needed``; None if none does."""
     if not strict_windows(applications):
         return None
     first: Closure | None = None
