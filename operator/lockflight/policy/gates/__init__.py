@@ -1,4 +1,9 @@
-"""Evaluates the gates of a promotion. All gates are always evaluated, and a gate that fails with an error is closed."""
+"""Evaluates the gates, the checks that must all be open before a promotion may deploy a release to an environment.
+
+All gates are always evaluated, so that people see everything that is missing. One that raises an exception is closed.
+``s`` is the gates' input. Afterward, an approved emergency skips some closed gates, and the verdicts for the clusters
+of one environment are merged.
+"""
 
 from collections.abc import Callable, Iterable, Mapping
 from dataclasses import replace
@@ -98,7 +103,7 @@ def evaluate_all(s: PartialInput, now: datetime) -> tuple[NamedVerdict, ...]:
 
 
 def _in_turn(s: PartialInput, verdicts: tuple[NamedVerdict, ...], now: datetime) -> tuple[NamedVerdict, ...]:
-    """Gate Requires also makes a promotion that could start wait for its group, or for the rollbacks ahead of it."""
+    """Close gate Requires if the promotion could start, but must wait for its group or for other rollbacks."""
     by_gate = {each.gate: each.verdict for each in verdicts}
     try:
         waits = together.wait_for_companions(s, by_gate, now) or wait_for_dependents(s, by_gate, now)

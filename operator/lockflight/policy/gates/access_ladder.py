@@ -1,4 +1,10 @@
-"""Gate AccessLadder: nobody has more access here than upstream, or than the tier allows."""
+"""Gate AccessLadder: nobody has more access here than upstream, or than the tier allows.
+
+The "ladder" is the rule that access shrinks toward production: whoever may only view UAT must not be able to edit
+production. "Upstream" are the environments that a release passes before this one. A "holding" is the level that one
+RBAC binding gives one subject, and a "program" is a service account with cluster-wide rights, such as an ingress
+controller's.
+"""
 
 from collections.abc import Iterator, Sequence
 from datetime import datetime
@@ -92,7 +98,7 @@ def evaluate(inputs: GateInput, now: datetime) -> Verdict:
 
 
 def _repair(inputs: GateInput, what: str, options: str = "") -> NextStep:
-    """Its command shows who has which access."""
+    """Return a step for the platform team, with the command that shows who has which access."""
     request = inputs.request
     return platform_repairs(request, what, f"lockflight -n {request.stack} env access {request.environment}{options}")
 

@@ -1,4 +1,8 @@
-"""Gate Admission: the API server enforces the policies that protect approvals and target namespaces."""
+"""Gate Admission: the API server enforces the policies that protect approvals and target namespaces.
+
+Without those admission policies, anybody could forge an approval. The operator regularly checks them in a "self-test",
+and this gate only reads its last result.
+"""
 
 from datetime import datetime
 from typing import Final

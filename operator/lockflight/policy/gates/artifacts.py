@@ -1,7 +1,12 @@
 """Gate Artifacts: charts and images are pinned, and are the ones that passed upstream.
 
-A digest alone identifies an image only in ``entry.images.registries``. If any registry counted, a release would decide
-which host production depends on to start its pods.
+"Pinned" means named as precisely as ``entry.images.require`` asks, such as by digest. "Upstream" are the environments
+that the release has passed before, and the "plan" is what its charts render to here. So if production's values name an
+image that UAT never ran, the gate is closed. A Config release, which only changes values, is compared with its base
+release.
+
+The same digest in another registry counts only if ``entry.images.registries`` lists that registry. Otherwise, a release
+would decide which host production depends on to start its pods.
 """
 
 from collections.abc import Callable, Collection, Iterable, Iterator

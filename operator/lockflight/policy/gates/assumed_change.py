@@ -1,4 +1,9 @@
-"""A change as it would be if people acted now, for the gates that judge it. Only forecasts use this."""
+"""Makes up the change request that a promotion would have if people did their part now. Only forecasts use this.
+
+A forecast of when a release can start has to get past the gates that wait for people. So these functions return a copy
+of the gates' input ``s`` in which the change is created, submitted, completed, or approved by imaginary people named
+``SOMEBODY``.
+"""
 
 from collections.abc import Iterable
 from dataclasses import dataclass, field
@@ -44,7 +49,7 @@ class _AssumedRights(Rights):
 
 
 def assume_approved(s: PartialInput, verdict: Verdict, at: datetime, _now: datetime) -> PartialInput | None:
-    """The next missing step happens: the change is created, submitted, planned, or approved."""
+    """Return the input after the next missing step: the change is created, submitted, planned, or approved."""
     if verdict.reason == reasons.NO_MATCHING_CHANGE:
         return _new_change(s, at)
     change = s.change
@@ -95,7 +100,7 @@ def _placeholder_plan(s: PartialInput, change: ChangeRequest) -> Plan:
 
 
 def _replans(s: PartialInput, change: ChangeRequest, plan: Plan) -> PartialInput:
-    """The change gets the current plan."""
+    """Return the input in which the change has the current plan."""
     environment = s.effective.name if s.effective else ""
     rows = (
         *(row for row in change.status.plans if row.environment != environment),
@@ -105,7 +110,7 @@ def _replans(s: PartialInput, change: ChangeRequest, plan: Plan) -> PartialInput
 
 
 def with_approvals(s: PartialInput, change: ChangeRequest, asked: Iterable[str]) -> PartialInput | None:
-    """Enough people approve the change in each role. None if they have, because more of them would not help."""
+    """Return the input with enough approvals in each of the ``asked`` roles; None if they are assumed already."""
     given = {each.by for each in change.status.approvals if each.generation == change.metadata.generation}
     roles = sorted(role for role in asked if f"{SOMEBODY} 1 of {role}" not in given)
     if not roles or s.objects.bulk_change is not None:
@@ -131,7 +136,7 @@ def with_approvals(s: PartialInput, change: ChangeRequest, asked: Iterable[str])
 
 
 def assume_complete(s: PartialInput, verdict: Verdict, _at: datetime, _now: datetime) -> PartialInput | None:
-    """The requester adds what is missing, which voids earlier approvals."""
+    """Return the input after the requester has added the missing statements, which voids earlier approvals."""
     change = s.change
     if change is None or verdict.reason in (reasons.NO_MATCHING_CHANGE, reasons.PLAN_MISSING, reasons.CANNOT_EVALUATE):
         return None

@@ -1,4 +1,10 @@
-"""Gate Binding: the target namespace belongs to this environment, the deployer has its rights, and charts render."""
+"""Gate Binding: the target namespace belongs to this environment, the deployer has its rights, and charts render.
+
+This gate collects the technical preconditions of a deployment, and other gates point to it when there is no "plan", the
+rendered objects. It is also closed if the deployment would overwrite somebody else's Helm release, delete data, change
+an immutable field, or bring back an application that was removed or handed over to another deployer. The last two parts
+of the file cover the settings of Argo CD and Flux, and values that would not reach the chart.
+"""
 
 from collections.abc import Collection, Iterator, Mapping, Sequence
 from dataclasses import replace
@@ -114,7 +120,7 @@ def evaluate(inputs: GateInput, now: datetime) -> Verdict:
 
 
 def _check_room(inputs: GateInput, now: datetime) -> Verdict | None:
-    """The environment's status can list the target. Half of the room is left for further clusters of what runs."""
+    """Wait if the environment's status cannot list more targets. Half is kept for more clusters of what runs."""
     environment, application = inputs.environment, inputs.release.spec.application
     own = len(environment.targets_of(application))
     added, limit = max(len(environment.clusters), 1) - own, MAX_TARGETS if own else MAX_TARGETS // 2
@@ -130,7 +136,7 @@ def _check_room(inputs: GateInput, now: datetime) -> Verdict | None:
 
 
 def _check_namespace(inputs: GateInput, target: str, recheck_at: datetime) -> Verdict | None:
-    """The namespace exists, and its labels name this stack, environment, and tier."""
+    """Wait unless the namespace exists, and its labels name this stack, environment, and tier."""
     application = inputs.release.spec.application
     if inputs.observed.namespace is None or inputs.observed.namespace.name != target:
         return waiting(
@@ -186,7 +192,7 @@ def _check_permissions(inputs: GateInput, target: str, recheck_at: datetime) -> 
 
 
 def _check_deployer(inputs: GateInput, plan: Plan, now: datetime) -> Verdict | None:
-    """Helm, Argo CD, or Flux can carry out the plan as it is."""
+    """Wait unless Helm, Argo CD, or Flux can carry out the plan as it is."""
     if inputs.adopts:
         return None
     if (problem := if_read(inputs.observed.tool_problem, None)) is not None:
@@ -204,7 +210,7 @@ def _check_deployer(inputs: GateInput, plan: Plan, now: datetime) -> Verdict | N
 
 
 def _check_helm_releases(inputs: GateInput, plan: Plan, target: str, recheck_at: datetime) -> Verdict | None:
-    """No Helm release that belongs to somebody else is overwritten."""
+    """Wait if the plan would overwrite a Helm release that belongs to somebody else."""
     adopted = inputs.release.spec.adopted_helm_releases(inputs.effective.name)
     unmanaged = _unmanaged_release(plan, inputs.observed.revisions, adopted)
     if unmanaged is not None:
@@ -243,7 +249,7 @@ def _claimed(inputs: GateInput, subject: str, owner: str, recheck_at: datetime) 
 
 
 def _check_place(inputs: GateInput, target: str, recheck_at: datetime) -> Verdict | None:
-    """Only a deployment follows a target that has moved, and only one that somebody asks for ends a handover."""
+    """Check a target that has moved or was handed over. Only a deployment that a person asks for goes on there."""
     application, name = inputs.release.spec.application, inputs.effective.name
     if inputs.rollback and (row := inputs.environment.moving_from(application)) is not None:
         return waiting(
@@ -272,7 +278,7 @@ def _check_place(inputs: GateInput, target: str, recheck_at: datetime) -> Verdic
 
 
 def _deploying_anew(inputs: GateInput, what: str) -> NextStep:
-    """A deployment, whatever was asked. It counts as an end, because somebody wanted the service gone."""
+    """Return the step to deploy the release anew. It counts as an end, because somebody wanted the service gone."""
     request = replace(inputs.request, action=Action.DEPLOY, removal=None, promotion=None)
     again = ask_again(request, inputs.release.spec.application, what, has_change=False)
     return again.with_fields(action=StepAction.END, object=inputs.request.subject)
@@ -283,7 +289,7 @@ def _new_version(inputs: GateInput, first: str = "", options: str = "") -> NextS
 
 
 def _check_absence(inputs: GateInput, now: datetime) -> Verdict | None:
-    """A removal ends the promotions that waited, and the operator's own do not bring the service back."""
+    """Deny a promotion that would bring back a removed service, unless a person has asked for it since."""
     name, service = inputs.effective.name, service_in(inputs)
     left = service.retirement if service is not None and not inputs.removal else None
     if left is None or _tests_emergency(inputs, now):
@@ -307,7 +313,7 @@ def _tests_emergency(inputs: GateInput, now: datetime) -> bool:
 
 
 def _check_existing_objects(inputs: GateInput, target: str, now: datetime) -> Verdict:
-    """The last check: data is deleted, and objects are replaced, only where the release allows it."""
+    """Wait if data would be deleted, or an object replaced, without the release allowing it. Else pass."""
     if isinstance(inputs.observed.plan, Plan) and inputs.observed.plan.is_gone:
         return passed(f"nothing of it is installed in {target} anymore, so the removal only records that")
     if isinstance(inputs.observed.claimed_objects, PlanProblem):
@@ -328,7 +334,7 @@ def _check_existing_objects(inputs: GateInput, target: str, now: datetime) -> Ve
 
 
 def _canary_problem(inputs: GateInput, plan: Plan) -> str:
-    """The first one. It never keeps people from going back, or from restoring what runs."""
+    """Return the first reason why a canary cannot be followed. That never stops a rollback or a redeployment."""
     if inputs.rollback or is_deployed(plan, inputs.observed.revisions):
         return ""
     return next(unsupported_canaries(plan, inputs.effective.spec), "")
@@ -418,7 +424,7 @@ def _mildest_effect(inputs: GateInput) -> Effect:
 
 
 def _check_windows(inputs: GateInput, windows: Sequence[Windows], now: datetime) -> Verdict | None:
-    """No emergency can skip them, because Argo CD enforces them."""
+    """Wait while Argo CD's sync windows block syncs. No emergency skips them, because Argo CD enforces them."""
     needed = _time_needed(inputs)
     closed = closure(windows, now, needed)
     if closed is None or (closed.opens is not None and _is_later_cluster(inputs)):
@@ -442,7 +448,7 @@ def _check_windows(inputs: GateInput, windows: Sequence[Windows], now: datetime)
 
 
 def _is_later_cluster(inputs: GateInput) -> bool:
-    """Its windows are checked again when it is its turn. They may never be open together with those of the first."""
+    """Whether this cluster's turn comes later. Its windows may never be open together with those of the first."""
     pending = [wave.cluster for wave in inputs.observed.waves if wave.state == "Pending"]
     return inputs.environment.cluster in pending[1:]
 
@@ -452,7 +458,7 @@ def _is_urgent(inputs: GateInput) -> bool:
 
 
 def _time_needed(inputs: GateInput) -> timedelta:
-    """A deployment that hangs is rolled back after its timeout. A rollback or an emergency takes any opening."""
+    """Return how long syncs must stay possible: for a deployment and its timeout. Urgent work takes any opening."""
     if _is_urgent(inputs):
         return timedelta()
     return expected_duration(inputs).duration + parse_duration(inputs.effective.spec.timeout or DEFAULT_TIMEOUT)
@@ -465,7 +471,7 @@ _MAX_MESSAGE: Final = 4096
 
 
 def with_values(otherwise: Verdict, inputs: GateInput, now: datetime) -> Verdict:
-    """The verdict of gate Binding, given the one about everything else."""
+    """Close the verdict ``otherwise`` if values that people wrote would not reach the chart."""
     if not otherwise.open:
         return otherwise
     if isinstance(inputs.observed.lost_values, PlanProblem):
@@ -483,7 +489,7 @@ def with_values(otherwise: Verdict, inputs: GateInput, now: datetime) -> Verdict
 
 
 def _accepting(s: GateInput, rows: Sequence[UndoneFix]) -> Iterator[NextStep]:
-    """Only once a change has a plan that can be approved."""
+    """Yield the step with which an approver accepts the lost values, once the change has a plan to approve."""
     change = s.objects.bulk_change or s.change
     if change is None or (patch := how_to_accept(change, rows)) is None:
         return

@@ -1,7 +1,11 @@
-"""Which gates an approved emergency skips. They are shown as Bypassed, and each becomes a debt to settle later.
+"""Decides which closed gates an approved emergency change skips, and what it then owes.
 
-An environment without change control lets an emergency for production skip only sign-offs. The release's proof keeps
-those, so that each later environment asks for them again. In production, the emergency then owes them.
+For example, a fix during an incident may go to production without its soak time. The gate is shown as Bypassed, and
+becomes a "debt" that has to be made up for later. The environment's emergency "terms" say what may be skipped. To skip
+gate Order, the release must still have passed a shorter path of environments.
+
+A test environment without change control lets an emergency for production skip only sign-offs. The release's record of
+passing keeps those, so that each later environment asks for them again. In production, the emergency then owes them.
 """
 
 from collections.abc import Callable, Collection, Iterator, Mapping
@@ -140,7 +144,7 @@ class EarlierSignOffs:
 
 
 def earlier_sign_offs(environments: Mapping[str, EffectiveEnvironment]) -> Iterator[EarlierSignOffs]:
-    """Yield them for the environments of a stack."""
+    """Yield the sign-offs in a stack's test environments that an emergency for production may skip."""
     signing = {name for name, each in environments.items() if each.spec.exit and each.spec.exit.sign_offs}
     for production in (each for each in environments.values() if each.spec.tier is Tier.PRODUCTION):
         if (terms := _terms_with_sign_offs(production)) is None:

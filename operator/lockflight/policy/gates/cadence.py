@@ -1,4 +1,10 @@
-"""Gate Cadence: it is time for the release's train, and its change was created early enough."""
+"""Gate Cadence: it is time for the release's train, and its change was created early enough.
+
+A "train" is a release date of the calendar: releases created before its cut-off may enter UAT, and then production, at
+set times. The "lead time" is how long a change request must exist before it starts, so that the CAB can look at it. A
+release's "route" says whether it is exempt from either, as a confirmed hotfix may be. Its "place" says which train it
+is on, and a "candidate" is the release that has an application's place on a train.
+"""
 
 from dataclasses import replace
 from datetime import datetime
@@ -258,7 +264,7 @@ def unsettled_time(place: Place, *, is_production: bool) -> Verdict | None:
 def _unknown_move(
     place: Place, version: ReleaseCalendar, unknown: dict[MovedTrain, datetime], *, is_corrected: bool = False
 ) -> Verdict:
-    """Any train may be meant, so none leaves. ``version`` of the calendar has the mistake."""
+    """Hold the train, because a move in ``version`` of the calendar names an unknown train, and may mean any."""
     calendar, (first, *_) = place.calendar, unknown
     message = (
         f"calendar {calendar_key(calendar)}: {describe_unknown_moves(unknown)}; {place.release.metadata.name} is on "
@@ -307,7 +313,7 @@ def _postponement(place: Place, edited: ReleaseCalendar, *, is_production: bool)
 
 
 def _approval_steps(calendar: ReleaseCalendar, effect: str) -> tuple[NextStep, ...]:
-    """An edit with a mistake elsewhere cannot be approved. The calendar's status says what that is."""
+    """Return the steps to approve the calendar's edit, or to correct it if it has a mistake elsewhere."""
     if any(each.reason == reasons.EDIT_INVALID for each in calendar.status.conditions):
         return (_edit_step(calendar, "correct or undo"),)
     what = f"approve or reject the edit of calendar {calendar.metadata.name}, which {effect}"
@@ -319,7 +325,7 @@ def _edit_step(calendar: ReleaseCalendar, verb: str) -> NextStep:
 
 
 def calendar_step(calendar: ReleaseCalendar, verb: str) -> NextStep:
-    """The platform team edits the calendar, whose name follows ``verb``."""
+    """Return the step in which the platform team edits the calendar. Its name follows ``verb``."""
     meta = calendar.metadata
     edit = f"kubectl -n {meta.namespace} edit lfcal {meta.name}"
     return step(StepAction.REPAIR, PLATFORM_TEAM, f"{verb} calendar {meta.name}", calendar, command=edit, kubectl=edit)

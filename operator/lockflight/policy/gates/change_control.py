@@ -1,4 +1,10 @@
-"""Gate ChangeControl: an approved change of an accepted type permits this release in this environment."""
+"""Gate ChangeControl: an approved change of an accepted type permits this release in this environment.
+
+A "change" is a ChangeRequest. The gate finds the one for the promotion, checks that it has neither ended nor been used
+up by earlier promotions, and counts its approvals. They count only for the "plan" that the approvers saw, the rendered
+objects. A standard change is pre-approved. A rollback needs no change of its own while the change of the deployment
+still "covers" it. A "pause" is somebody's "not yet": a deferral, a hold, or an approval whose condition is not met.
+"""
 
 from collections.abc import Sequence
 from dataclasses import replace
@@ -69,7 +75,7 @@ def evaluate(inputs: GateInput, now: datetime) -> Verdict:
 
 
 def _has_only_debts(inputs: GateInput) -> Verdict | None:
-    """Also where no change is required, because a change can exempt from a freeze there."""
+    """Deny a change that was restored only for its debts, also where none is required: it could skip a freeze."""
     change = inputs.change
     if change is None or change.debts_only is None:
         return None
@@ -77,12 +83,12 @@ def _has_only_debts(inputs: GateInput) -> Verdict | None:
 
 
 def _refused(inputs: GateInput, reason: str, problem: str, advice: str = "create another change") -> Verdict:
-    """Nothing will ever start under this change."""
+    """Return a denial, with the step to raise another change."""
     return denied(reason, f"{problem}: {advice}", _raising(inputs))
 
 
 def _raising(inputs: GateInput) -> NextStep:
-    """Raising a change: for this environment, or for that of the change which a promotion to a test follows."""
+    """Return the step to raise a change: for this environment or, if it needs none, for the one that this leads to."""
     request = inputs.request
     if inputs.effective.spec.change_control is None:
         named = (
@@ -182,7 +188,7 @@ def _is_only_tried(inputs: GateInput, change: ChangeRequest) -> bool:
 
 
 def _followed_change_ended(inputs: GateInput) -> Verdict | None:
-    """A promotion to a test environment that nobody has asked for ends with the change that set it off."""
+    """End an automatic promotion to a test environment if the change that set it off has ended."""
     promotion, change = inputs.request.promotion, inputs.objects.followed_change
     follows = promotion.spec.follows if promotion and inputs.request.only_follows else None
     if follows is None or inputs.request.change or inputs.request.has_begun:
@@ -280,7 +286,7 @@ def _wrong_change(inputs: GateInput, change: ChangeRequest, control: ChangeContr
 
 
 def _for_other_environments(inputs: GateInput, change: ChangeRequest) -> Verdict:
-    """An edit would void the approvals, under which a used change may still be at work elsewhere."""
+    """Wait for a change that names this environment. A used one is not edited, which would void its approvals."""
     environment, named = inputs.effective.name, change.spec.environments
     message = (
         f"change {change.metadata.name} is for {', '.join(named)}: add {environment} to its spec.environments, or "

@@ -1,4 +1,9 @@
-"""Gate ChangeWindow: the change may start at this time, according to its schedule and the calendar's change windows."""
+"""Gate ChangeWindow: the change may start at this time, according to its schedule and the calendar's change windows.
+
+A "change" is a ChangeRequest, and its optional schedule has a start and an end. Change windows are recurring periods in
+the release calendar, such as Tuesday nights, for certain types of change. The deployment must also fit into the time
+that is left.
+"""
 
 from collections.abc import Mapping
 from datetime import datetime, timedelta
@@ -54,7 +59,7 @@ def _calendar_step(inputs: GateInput, what: str) -> NextStep:
 
 
 def _moving_step(change: ChangeRequest, what: str, start: datetime, end: datetime | None = None) -> NextStep:
-    """Without an ``end``, the requester chooses one."""
+    """Return the step that gives the change this schedule. Without an ``end``, the requester chooses one."""
     first, last = start.isoformat(timespec="seconds"), end.isoformat(timespec="seconds") if end else "END"
     options = f"--schedule-start {first} --schedule-end {last}"
     return edit_change(change, what, options, {"schedule": {"start": first, "end": last}})
@@ -77,7 +82,7 @@ def _schedule_ended(inputs: GateInput, change: ChangeRequest | None, now: dateti
 
 
 def _evaluate(inputs: GateInput, change: ChangeRequest | None, now: datetime) -> Verdict:
-    """Without a required change, the windows for standard changes apply."""
+    """Check the schedule and the windows. Without a change, the windows for standard changes apply."""
     kind = change.spec.type if change else ChangeType.STANDARD
     name, schedule = (change.metadata.name, change.spec.schedule) if change else ("", None)
     windows = _windows(inputs, kind, now)
@@ -205,7 +210,7 @@ def _local_time(inputs: GateInput, when: datetime) -> str:
 
 
 def _assume_done(s: PartialInput, verdict: Verdict, at: datetime, _now: datetime) -> PartialInput | None:
-    """If there is no window for it, the change gets a schedule of its own, which voids approvals."""
+    """For forecasts: if there is no window for it, the change gets a schedule, which voids its approvals."""
     change = s.change
     if verdict.reason != WINDOW_MISSING or change is None or change.spec.schedule is not None or s.objects.bulk_change:
         return None

@@ -1,4 +1,9 @@
-"""Gate Concurrency: nothing else is being deployed to the target, and no other promotion goes first."""
+"""Gate Concurrency: nothing else is being deployed to the target, and no other promotion goes first.
+
+The "target" is the application's namespace in this environment. A promotion that deploys to several clusters passes
+this gate again before each one, and waits here for the pause and the "watch period", in which metrics are measured, of
+the cluster before. A rollback is denied if another deployment has overtaken it, because it would undo that one, too.
+"""
 
 from collections.abc import Iterable
 from dataclasses import replace
@@ -271,7 +276,7 @@ def _is_foreign(revision: Revision) -> bool:
 
 
 def _assume_done(s: PartialInput, verdict: Verdict, _at: datetime, _now: datetime) -> PartialInput | None:
-    """The release is healthy in the cluster before."""
+    """For forecasts: assume that the release is healthy in the cluster before."""
     return s.assuming(Assumption.HEALTHY_SOAK) if verdict.reason == reasons.MEASURING else None
 
 

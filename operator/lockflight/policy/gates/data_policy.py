@@ -1,4 +1,9 @@
-"""Gate DataPolicy: the environment allows the data that a release brings and uses."""
+"""Gate DataPolicy: the environment allows the data that a release brings and uses.
+
+Data has a class, which a release declares for its components, and which labels state on the namespace and on objects
+that the chart uses. The gate keeps production data out of a test environment, for example, and is also closed if labels
+and declarations contradict each other.
+"""
 
 from collections.abc import Iterable, Iterator, Mapping, Sequence
 from datetime import datetime

@@ -1,4 +1,9 @@
-"""What the rules of an environment demand, and of whom. Every summary of these rules selects from this one list."""
+"""Lists, in words for people, what an environment's rules require of a release and who has to provide it.
+
+An item is, for example, "2 approvals of a normal change", given by the role cab. Entry requirements apply before a
+deployment, and exit requirements after it. The Environment's status, ``env show``, its report, and the picture of the
+flow all select from this one list. Nothing here decides a gate.
+"""
 
 from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
 from typing import Final, NamedTuple
@@ -84,7 +89,7 @@ def exit_requirements(environment: EffectiveEnvironment) -> tuple[Item, ...]:
 
 
 def _item(name: str, given_by: str, gate: str | None = None, *, verb: str = "attest", role: str = "") -> Item:
-    """A row whose texts are cut to fit, because they quote names. With a ``role``, people need ``verb`` on that."""
+    """Build an item, with its texts cut to fit. With a ``role``, people need the RBAC ``verb`` on that role."""
     item = Item(name=name[:_MAX_TEXT], given_by=given_by[:_MAX_TEXT], gate=gate)
     resource = "evidencetypes" if verb == "attest" else "approvalroles"
     return item.with_fields(right=f"{verb} on {resource}/{role}", verb=verb, role=role) if role else item

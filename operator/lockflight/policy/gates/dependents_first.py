@@ -1,4 +1,7 @@
-"""A rollback lets the rollbacks of the applications that it would break go first. This only closes gate Requires."""
+"""Makes a rollback wait, for 15 minutes at most, for those of the applications that require the current version.
+
+If web requires api 2, and both are being rolled back, web goes first. This only ever closes gate Requires.
+"""
 
 from collections.abc import Mapping
 from datetime import datetime, timedelta

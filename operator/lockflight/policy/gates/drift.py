@@ -1,4 +1,8 @@
-"""Gate Drift: what runs in the target is what was last promoted, or the change accepts the difference."""
+"""Gate Drift: what runs in the target is what was last promoted, or the change accepts the difference.
+
+Drift is a difference between the live objects and the deployed ones, such as after ``kubectl edit``. A deployment would
+silently overwrite it, so somebody first has to revert it, or accept its digest in the change request.
+"""
 
 from datetime import datetime
 from typing import Final
@@ -55,7 +59,7 @@ def evaluate(inputs: GateInput, now: datetime) -> Verdict:
 
 
 def _replaced_in_earlier_cluster(inputs: GateInput, now: datetime) -> Verdict | None:
-    """Whoever has taken the release out of one cluster by hand does not expect it to go to the next."""
+    """Wait if somebody has replaced the release by hand in an earlier cluster: it should not go to the next."""
     name, promotion = inputs.effective.name, inputs.request.promotion
     if promotion is None or inputs.request.action is not Action.DEPLOY or not is_between_clusters(promotion):
         return None

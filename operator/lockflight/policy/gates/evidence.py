@@ -1,4 +1,9 @@
-"""Gate Evidence: every type of evidence that the environment requires is there, from somebody entitled to give it."""
+"""Gate Evidence: every type of evidence that the environment requires is there, from somebody entitled to give it.
+
+Evidence is a result that people or pipelines report on a Release, such as "regression passed". Some types must be
+signed, and some can be waived. Two kinds have their own part below: reviews of pull requests, which are read from the
+Git server for the range of commits since what runs, and vulnerability scans of the images.
+"""
 
 from collections.abc import Iterator
 from dataclasses import replace
@@ -154,7 +159,7 @@ def _missing(rows: list[EvidenceStatus], inputs: GateInput, now: datetime) -> Ve
 
 
 def _does_not_count(inputs: GateInput, now: datetime) -> Iterator[Foreseen]:
-    """Evidence that was given in vain. Signed evidence is left out, because its signatures have not been read."""
+    """Yield the evidence that failed or does not count. Signed types are left out: no signature is read yet."""
     spec = inputs.effective.spec
     for kind in (each for each in required_evidence(spec) if each not in _signed_types(inputs)):
         row = evidence_status(inputs.release, spec, kind, inputs.observed.rights, {}, now)
@@ -198,7 +203,7 @@ HISTORY_DIVERGED = Reason("HistoryDiverged", "History has diverged", Awaits.PEOP
 
 
 def with_reviews(others: Verdict, inputs: GateInput, now: datetime) -> Verdict:
-    """The verdict of gate Evidence, given that about its ``others`` types."""
+    """Join the verdict on the reviews of pull requests with ``others``, the one on all other types of evidence."""
     entry = inputs.effective.spec.entry
     if entry is None or entry.reviews is None:
         return others

@@ -1,4 +1,10 @@
-"""Gate Freeze: no freeze covers the target, and none begins before the deployment is expected to end."""
+"""Gate Freeze: no freeze covers the target, and none begins before the deployment is expected to end.
+
+A freeze is a period without deployments: a FreezeWindow, or a critical date of the release calendar. It may exempt some
+types of change, and a change request may ask to "override" it, which takes further approvals. Most of this file words
+the way past it: wait, "lift" (end) the freeze, or override it. A freeze with a misspelled name in it applies more
+widely, through "stand-ins", until that is corrected.
+"""
 
 from collections.abc import Callable, Iterable, Iterator, Sequence
 from dataclasses import dataclass, replace
@@ -217,7 +223,7 @@ def _with_steps(
 
 
 def _once_due(inputs: GateInput, _now: datetime, due: datetime) -> Verdict | None:
-    """People have to know in time of a freeze that has not begun, or that only an edit would bring or end."""
+    """Return the closed verdict at the time ``due``, so that people learn early of a freeze that has not begun."""
     return None if (verdict := evaluate(inputs, due)).open else verdict
 
 
@@ -236,7 +242,7 @@ def _holds(s: PartialInput, freeze: FreezeWindow, now: datetime) -> bool:
 
 
 def _lifting(found: ActiveFreeze | InvalidFreeze, needs: Sequence[RoleCount], why: str) -> NextStep:
-    """Approvers and the platform team have the permission to lift a freeze. Whoever has declared it may not."""
+    """Return the step to lift a freeze. It goes to approvers or the platform team, since its author may not."""
     if needs:
         why += f"; lifting it needs the approval of {describe_people(needs)}, besides the approver or governor who asks"
     if isinstance(found, InvalidFreeze):
@@ -265,7 +271,7 @@ def _override_step(change: ChangeRequest, freezes: Sequence[BlockingFreeze]) -> 
 
 
 def _assume_done(s: PartialInput, _verdict: Verdict, _at: datetime, now: datetime) -> PartialInput | None:
-    """Overrides, lifts, and edits that wait are approved. Freezes without an end, and invalid ones, are lifted."""
+    """For forecasts: pending overrides, lifts, and edits are approved, and endless or invalid freezes lifted."""
     target = promotion_target(s)
     if target is None:
         return None

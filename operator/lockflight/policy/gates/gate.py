@@ -1,4 +1,9 @@
-"""What a gate is. Each one is declared as ``GATE`` at the end of its own file."""
+"""Defines ``Gate``, the declaration of one check that must be open before a promotion starts.
+
+Each gate's file ends with such a declaration, ``GATE``. Besides the function that evaluates it, it has the traits that
+other code asks about instead of naming gates: where it applies, whether an emergency may skip it, and how a forecast
+gets past it.
+"""
 
 from collections.abc import Callable, Iterable, Mapping
 from dataclasses import KW_ONLY, dataclass
@@ -54,7 +59,7 @@ class Opening(Enum):
 
 
 class Bearing(Enum):
-    """What a reason means for other steps than those of its verdict."""
+    """How the reason of a closed gate changes the advice that ``lockflight why`` gives about other things."""
 
     ONLY_TODAY = auto()
     """Something is ahead in the queue, which says nothing to a promotion that waits for a later time anyway."""
@@ -90,7 +95,7 @@ class Foreseen(NamedTuple):
 
 
 def denials(evaluate: Callable[[GateInput, datetime], Verdict]) -> Callable[[GateInput, datetime], Iterable[Foreseen]]:
-    """For ``Gate.foresees``: each denial of the gate is known ahead."""
+    """Turn a gate's function into one for ``Gate.foresees``, for a gate whose denials are all known in advance."""
     return lambda inputs, now: (
         [Foreseen(v.with_command)] if (v := evaluate(inputs, now)).outcome is Outcome.DENIED else []
     )

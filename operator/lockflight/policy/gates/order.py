@@ -1,4 +1,9 @@
-"""Gate Order: this release, with the same digest, was verified and signed off upstream."""
+"""Gate Order: this release, with the same digest, was verified and signed off upstream.
+
+"Upstream" are the environments in ``promotesFrom``, such as UAT for production. A confirmed hotfix may skip some, and
+so may a release that already runs here and only gets new values. A rollback instead needs a release that was verified
+here before. An "adoption" only takes over what already runs, so it needs no earlier environment.
+"""
 
 from collections.abc import Collection
 from dataclasses import replace
@@ -96,7 +101,7 @@ def _check_upstream(inputs: GateInput, now: datetime) -> Verdict:
 
 
 def _not_passed(verdicts: Collection[Verdict], note: str, *, one_is_enough: bool) -> Verdict:
-    """Denied if no way through the upstream environments is left."""
+    """Merge the verdicts of the upstream environments. The result is denied if no way through them is left."""
     closed = [verdict for verdict in verdicts if not verdict.open]
     final = [verdict for verdict in closed if verdict.outcome is Outcome.DENIED]
     message = "; ".join(verdict.message for verdict in closed) + note
@@ -128,7 +133,7 @@ def _never_verified(inputs: GateInput) -> Verdict:
 
 
 def _assume_done(s: PartialInput, _verdict: Verdict, at: datetime, _now: datetime) -> PartialInput | None:
-    """The release passes everything upstream at ``at``."""
+    """For forecasts: assume that the release passes every upstream environment at ``at``."""
     release = s.release
     if release is None or release.status.digest is None:
         return None

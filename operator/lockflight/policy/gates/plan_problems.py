@@ -1,6 +1,7 @@
-"""The part of gate Binding that says what to do about a PlanProblem.
+"""Turns a PlanProblem, such as a chart that cannot be pulled, into a verdict of gate Binding with its next step.
 
-Each reason has its step here. Code that knows a better one, such as an exact command, gives the problem an ``advice``.
+The table ``STEPS`` says for each reason who has to do what. Code that knows a better step, such as an exact command,
+gives the problem an ``advice``. A "final" problem denies the promotion, and any other lets it wait.
 """
 
 from collections.abc import Callable, Mapping

@@ -1,4 +1,9 @@
-"""Gate Provenance: trusted signers vouch for every chart and image of the plan, and for its commit."""
+"""Gate Provenance: trusted signers vouch for every chart and image of the plan, and for its commit.
+
+The "plan" is what the release renders to in this environment. policy/supply_chain/provenance.py judges the signatures
+and attestations against the environment's rules, and this file joins the results into one verdict. An emergency may
+skip a missing signature, and ``evaluate_debt`` later checks whether it was added.
+"""
 
 from collections.abc import Iterable, Sequence
 from dataclasses import replace

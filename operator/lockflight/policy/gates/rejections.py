@@ -1,4 +1,8 @@
-"""The part of gate Order for rejected sign-offs: no new test and no other signer outvotes one."""
+"""Keeps gate Order closed for a release whose sign-off somebody has rejected in a test environment.
+
+A new test or another signer does not outvote the rejection. It "stands" until its author takes it back, or the approver
+of a change accepts it. Even then, the release has to pass that environment again.
+"""
 
 from collections.abc import Iterator, Sequence
 from dataclasses import replace
@@ -63,7 +67,7 @@ def with_ways_on(standing: Verdict) -> str:
 
 
 def _rejections_on_the_way(inputs: GateInput) -> list[SignOffRejection]:
-    """Those given here or upstream. Production is stopped by all, also by one in an environment that a route skips."""
+    """Return the rejections given here or upstream. In production all count, even from a skipped environment."""
     here = inputs.effective
     # For an emergency, a new test with anybody's sign-off is enough.
     if not inputs.release.status.rejections or inputs.request.action is not Action.DEPLOY or serves_emergency(inputs):
@@ -78,7 +82,7 @@ def _rejections_on_the_way(inputs: GateInput) -> list[SignOffRejection]:
 
 
 def _taking_back(inputs: GateInput, rejections: Sequence[SignOffRejection]) -> Iterator[NextStep]:
-    """If its promotion was deleted, the author withdraws in this one. The API server asks for a plan for that."""
+    """Yield the steps with which authors withdraw their rejections: in this promotion, if theirs was deleted."""
     for each in rejections:
         is_here = each.environment == inputs.effective.name and isinstance(inputs.observed.plan, Plan)
         can_stand_in = is_here and inputs.request.promotion is not None
@@ -98,7 +102,7 @@ def _taking_back(inputs: GateInput, rejections: Sequence[SignOffRejection]) -> I
 
 
 def _accepting(inputs: GateInput, rejections: Sequence[SignOffRejection]) -> Iterator[NextStep]:
-    """Only if a change is ready for that approval."""
+    """Yield the step with which an approver accepts the rejections, if a change is ready for that approval."""
     for change in (*inputs.objects.changes, *inputs.objects.submitted_changes):
         role = next(iter(roles_to_accept_rejections(change)), None)
         is_own = change.spec.release == inputs.release.metadata.name and change.metadata.namespace == inputs.stack

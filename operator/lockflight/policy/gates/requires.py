@@ -1,4 +1,10 @@
-"""Gate Requires: the other applications that the release needs run here, and it does not break any of them."""
+"""Gate Requires: the other applications that the release needs run here, and it does not break any of them.
+
+A release's ``spec.requires`` names other applications with version ranges, such as api >=2. Such a "neighbor" must run
+here in a matching version, and be verified. In turn, the new version must be in the ranges that the neighbors require.
+Much of this file finds the neighbor's release that would fit, for the advice. A mismatch is only reported for a
+rollback, and for a fix of the "older line" that is tested beside versions that production does not have yet.
+"""
 
 from collections.abc import Iterator, Sequence
 from dataclasses import replace
@@ -133,7 +139,7 @@ def _closed(inputs: GateInput, problem: _Problem, now: datetime) -> Verdict:
 
 
 def _without_fitting_release(inputs: GateInput, problem: _Problem, compatible: Sequence[Release]) -> Verdict:
-    """The other team has to build one. The ``compatible`` releases would fit, but wait for this one."""
+    """Ask the other team for a new version. The ``compatible`` releases would fit, but wait for this one."""
     (n, reason, message), request = problem, inputs.request
     what = f"release a version of {n.application} that fits {request.release}, and promote it to {request.environment}"
     # Only its name still tells the application of a deleted release.
@@ -199,7 +205,7 @@ def _waiting_for_release(inputs: GateInput, needed: Release, reason: str, messag
 
 
 def promote_other(request: Request, other: Release) -> NextStep:
-    """Promoting a release of another application to the same environment."""
+    """Return the step to promote a release of another application to the same environment."""
     stack, name, environment = request.stack, other.metadata.name, request.environment
     spec = {"releaseRef": {"name": name}, "environmentRef": {"name": environment}}
     return step(
@@ -272,7 +278,7 @@ def _unmet_requirement(inputs: GateInput, n: RelatedApplication) -> _Problem | N
 
 
 def _check_removal(inputs: GateInput, now: datetime) -> Verdict:
-    """The rollback of a first deployment is as urgent as any other, so its dependents are only reported."""
+    """Wait while others require the application. Rolling back a first deployment is urgent, and only warns."""
     required = _required_by_others(inputs, now)
     if required is None:
         return passed(f"no other application here requires {inputs.release.spec.application}")

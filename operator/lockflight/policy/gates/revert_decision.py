@@ -1,4 +1,10 @@
-"""Decides when drift is reverted, and when to stop because somebody else keeps changing the same field."""
+"""Decides whether the operator reverts drift now, which means undoing edits by hand with Helm.
+
+It does so if the environment's drift mode is Correct, or if somebody asks for it in the ``record``, the ChangeRequest
+that was opened for the drift. It waits during a break-glass session, a hold, or a freeze, and gives up after three
+tries, because then another writer keeps changing the same field. ``row`` is the drift of one target in the
+Environment's status.
+"""
 
 from collections.abc import Mapping, Sequence
 from datetime import datetime, timedelta

@@ -1,4 +1,8 @@
-"""Gate ReviewDebt: no debt of an earlier emergency, and no review of an unauthorized change, is overdue here."""
+"""Gate ReviewDebt: no debt of an earlier emergency, and no review of an unauthorized change, is overdue here.
+
+A "debt" is something that an emergency change skipped and has to make up for, such as a test or its review. Once one is
+overdue, further changes to the same target wait, except for emergencies and those that help to settle it.
+"""
 
 from collections.abc import Mapping, Sequence
 from datetime import datetime
@@ -52,7 +56,7 @@ def evaluate(inputs: GateInput, now: datetime) -> Verdict:
 
 
 def _blocking_debts(s: GateInput, change: ChangeRequest, now: datetime) -> tuple[Debt, ...]:
-    """A debt ReviewDebt only stands for those of another change. If it blocked, two could wait for each other."""
+    """Return the overdue debts that block. One for skipping this very gate does not, or two could deadlock."""
     overdue = (debt for debt in overdue_debts(change, now) if debt.gate != Bypass.REVIEW_DEBT)
     return tuple(debt for debt in overdue if not is_step_to_settle(s, change, debt))
 
@@ -60,7 +64,7 @@ def _blocking_debts(s: GateInput, change: ChangeRequest, now: datetime) -> tuple
 def _overdue(
     inputs: GateInput, changes: Sequence[ChangeRequest], overdue: Mapping[str, Sequence[Debt]], now: datetime
 ) -> Verdict:
-    """Its own steps are only decisions: the tests that are owed stop no release that has passed them itself."""
+    """Return the closed verdict. Its steps are only ratifications and reviews, and not the tests that are owed."""
     owed = "; ".join(
         f"change {name} still owes {', '.join(describe_debt(debt, now) for debt in debts)}"
         for name, debts in overdue.items()
@@ -75,7 +79,7 @@ def _overdue(
 
 
 def _assume_done(s: PartialInput, _verdict: Verdict, _at: datetime, now: datetime) -> PartialInput:
-    """All overdue debts are settled."""
+    """For forecasts: assume that all overdue debts are settled."""
     return with_objects(s, changes_with_debts=tuple(_without_debts(c, now) for c in s.objects.changes_with_debts))
 
 

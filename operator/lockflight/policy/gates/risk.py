@@ -1,6 +1,8 @@
 """Gate Risk: a change states its risk and its impact on security, and keeps the analyses of its canaries.
 
-A high risk needs more approvals.
+A "change" is a ChangeRequest. Its risk is the higher of what the requester declares and what is computed from the
+difference to what runs. A high risk needs more approvals, which gate ChangeControl counts. Only an emergency may drop
+the analysis that Argo Rollouts or Flagger runs on a canary.
 """
 
 from datetime import datetime
@@ -82,7 +84,7 @@ def evaluate(inputs: GateInput, _now: datetime) -> Verdict:
 
 
 def _dropped_analyses(inputs: GateInput) -> list[str]:
-    """If it is unknown what runs, this gate or StandardPattern is closed for that reason."""
+    """Return the analyses that the plan drops. If what runs is unknown, this gate or StandardPattern says so."""
     if (
         inputs.rollback
         or not isinstance(inputs.observed.plan, Plan)

@@ -1,4 +1,9 @@
-"""Gate RollbackPlan: the change says how to roll back, and this is possible."""
+"""Gate RollbackPlan: the change says how to roll back, and this is possible.
+
+A "change" is a ChangeRequest, and its rollback plan names a strategy. HelmRollback is refused for a release with an
+irreversible migration, for example. For a promotion that is itself a rollback, the gate checks instead that nothing
+irreversible lies between the two versions, and that no fix is undone without somebody accepting that.
+"""
 
 from dataclasses import replace
 from datetime import datetime
@@ -78,7 +83,7 @@ def _check_strategy(inputs: GateInput, change: ChangeRequest, plan: RollbackPlan
 
 
 def _strategy_step(inputs: GateInput, change: ChangeRequest) -> NextStep:
-    """The edit to a strategy that is possible. Of several clusters, only the first one knows the others."""
+    """Return the step that edits the change to a possible strategy. Only the first cluster knows of the others."""
     if not isinstance(inputs.observed.plan, Plan):
         # Helm's history may not have been read.
         return field_step(change, "spec.rollbackPlan")

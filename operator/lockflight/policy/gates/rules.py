@@ -1,5 +1,10 @@
 """Gate Rules: the environment is as strict as its tier requires, and its rules are approved where required.
 
+"Rules" are the objects that say what a promotion needs: the Environment, its baseline, and its calendar, for example.
+With ``governance``, people approve each version of them by its digest, and the last approved version stays in force
+meanwhile. This file also computes those digests and the differences between versions. A "repair" is an emergency or a
+rollback, which goes on under the last approved rules when other releases have to wait.
+
 An edit that lowers or removes ``governance`` needs the approvals that were last in force, or it would approve itself. A
 GitOps tool counts as the editor of what it applies, so this gate cannot bar the author of the commit.
 """
@@ -93,7 +98,7 @@ def _correcting(inputs: GateInput, what: str) -> NextStep:
 
 
 def _unapproved_server(inputs: GateInput, repair: Repair) -> Verdict | None:
-    """The operator only reaches today's servers, so nothing can be judged by the approved ones."""
+    """Stop an emergency that needs a changed, unapproved server: the operator cannot reach the approved one."""
     servers = unapproved_servers(inputs) if repair is Repair.EMERGENCY else []
     closed = _unapproved_rule(inputs, None) if servers else None
     if closed is None:
@@ -171,7 +176,7 @@ class RuleStatus:
 
     @property
     def steps(self) -> list[NextStep]:
-        """What gets the current version approved."""
+        """The steps that get the current version approved."""
         rule, meta, digest = self.rule, self.rule.metadata, self._digest_as_written
         if meta.creator is None:
             return [step(StepAction.REPAIR, PLATFORM_TEAM, f"create {rule.kind} {meta.name} again", rule)]

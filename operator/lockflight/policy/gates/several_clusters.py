@@ -1,4 +1,4 @@
-"""Merges the verdicts for the clusters of one environment."""
+"""Merges the verdicts for the clusters of one environment, so that a gate is open only if it is open in all of them."""
 
 from collections.abc import Mapping, Sequence
 from dataclasses import replace

@@ -1,6 +1,9 @@
 """Gate Soak: the release has run upstream, verified and without interruption, for at least spec.soak.
 
-Time in which it did not serve does not count. With spec.soakMetrics, it was healthy for that long, too.
+To "soak" is to run in the environment before this one ("upstream"), such as for 24 hours in UAT before production. Time
+in which the release crashed or had no ready replica does not count. With spec.soakMetrics, its metrics must have been
+healthy for that long, too. The times come from the release's DeploymentRecord for that environment, also called its
+"proof".
 """
 
 from collections.abc import Iterable, Iterator, Mapping, Sequence
@@ -203,13 +206,13 @@ def _soaking(inputs: GateInput, message: str, end: datetime) -> Verdict:
 
 
 def _replaced(inputs: GateInput, name: str, message: str) -> Verdict:
-    """Whether it can return depends on what has taken its place."""
+    """Wait for a release that no longer runs upstream. Whether it can return depends on what runs there now."""
     verdict = waiting(reasons.NOT_RUNNING_UPSTREAM, message, promote_to(inputs.release, name))
     return verdict.behind(environment_named(inputs.request, name))
 
 
 def _to_continue(inputs: GateInput, name: str, cause: InterruptionCause) -> NextStep:
-    """What ends an interruption of the soak."""
+    """Return the step that ends an interruption of the soak."""
     request = inputs.request
     if cause is InterruptionCause.GONE:
         return promote_to(inputs.release, name)
@@ -278,7 +281,7 @@ def _soaked(
 
 
 def _assume_done(s: PartialInput, verdict: Verdict, at: datetime, _now: datetime) -> PartialInput | None:
-    """The release runs upstream again from ``at`` on, and its pods and metrics are healthy."""
+    """For forecasts: assume that the release runs upstream again from ``at`` on, with healthy pods and metrics."""
     release, is_unmeasured = s.release, verdict.reason == reasons.SOAK_NOT_MEASURED
     needs_people = verdict.reason in (reasons.NOT_RUNNING_UPSTREAM, CRASHING_UPSTREAM, reasons.CRASHES_UNSEEN)
     if release is None or not (is_unmeasured or needs_people):
@@ -330,7 +333,7 @@ _LONG_AGO: Final = datetime.min.replace(tzinfo=UTC)
 
 
 def with_crashes(soaked: Verdict, inputs: GateInput, now: datetime) -> Verdict:
-    """The verdict of gate Soak, given the open one about the time alone."""
+    """Close the open verdict ``soaked`` if the release keeps crashing upstream, and nobody has approved it since."""
     change, roles = inputs.change, accepting_roles(inputs.effective)
     if inputs.effective.spec.tier is not Tier.PRODUCTION or (change is not None and change.is_emergency):
         return soaked
@@ -397,7 +400,7 @@ def _crashes_upstream(inputs: GateInput) -> Iterator[tuple[datetime, str]]:
 
 
 def _crashing_until_replaced(deployment_record: DeploymentRecord, last_verified: datetime) -> datetime | None:
-    """Nor does a rollback, or the deployment of its fix. A later test in any upstream environment takes over."""
+    """Return since when it had been crashing when it was replaced, unless it was verified upstream afterward."""
     if deployment_record.replaced_at is None or deployment_record.replaced_at < last_verified:
         return None
     if deployment_record.crashing_since is not None or not deployment_record.interruptions:

@@ -1,4 +1,9 @@
-"""Gate Source: the release was built from an allowed repository and branch and, if required, from its version's tag."""
+"""Gate Source: the release was built from an allowed repository and branch and, if required, from its version's tag.
+
+The branch and tag are what the release's creator claims. With ``entry.reviews``, the Git server has to confirm them. A
+branch that is only for fixes also needs a change request that gives the release the "route" of a fix, such as a hotfix
+or an emergency.
+"""
 
 from datetime import datetime
 from typing import Final

@@ -1,4 +1,9 @@
-"""Gate StandardPattern: a standard change stays within its pre-approved pattern."""
+"""Gate StandardPattern: a standard change stays within its pre-approved pattern.
+
+A StandardChange describes a kind of change that is approved once, such as patch versions of one application. A change
+request that refers to it needs no approvals of its own. This gate gathers what the deployment would really change, and
+``check_pattern`` compares that with the pattern.
+"""
 
 from datetime import datetime
 from typing import Final

@@ -1,4 +1,8 @@
-"""Decides whether a promotion starts, waits, or ends, and what happens after a failure."""
+"""Turns the verdicts of all gates into the decision whether a promotion starts, waits, or ends.
+
+The result is ``Start``, ``Wait``, or ``Finish``. This file also chooses what happens after a failed deployment
+(``remediation``), and says whether a deployment has its sign-offs.
+"""
 
 from collections import Counter
 from collections.abc import Iterator, Sequence

@@ -1,4 +1,7 @@
-"""The part of gate Order that names the next step in an upstream environment. It never changes an outcome."""
+"""Adds advice to a closed verdict of gate Order: the first earlier environment to pass, and what to do there.
+
+For example: "promote it to uat", or "its promotion there is open". This never opens or closes the gate.
+"""
 
 from dataclasses import replace
 from datetime import datetime

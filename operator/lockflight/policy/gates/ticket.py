@@ -1,4 +1,9 @@
-"""Gate Ticket: a recent reading says that the ticket for this plan is approved and may be implemented now."""
+"""Gate Ticket: a recent reading says that the ticket for this plan is approved and may be implemented now.
+
+The ticket is the copy of a ChangeRequest in a system such as ServiceNow. The operator never asks that system. A
+separate process, the connector, writes what it last saw into the change's status: that is the "reading". A promotion
+starts only on a fresh one. If the system is down, a rollback goes on without it.
+"""
 
 from datetime import datetime
 from typing import Final
@@ -115,7 +120,7 @@ def last_reading(request: Request, change: ChangeRequest, system: str, now: date
 
 
 def _in_system(request: Request, what: str, who: str = "change manager") -> NextStep:
-    """People do it in the change system, so there is no command."""
+    """Return a step that people take in the change system, so it has no command."""
     return repair(request, who, what)
 
 

@@ -1,6 +1,8 @@
-"""Releases that belong together: none starts until all may, one goes at a time, and a failure stops the rest.
+"""Makes releases that belong together wait for each other: none starts until all may, and a failure stops the rest.
 
-This only ever closes gate Requires. Each release still needs its own change, and all its own gates. See ADR 0300.
+A change request's ``spec.together`` names the other releases of such a "group", its "companions". They are deployed one
+at a time, in an order that meets their requirements. This only ever closes gate Requires. Each release still needs its
+own change, and all its own gates. See ADR 0300.
 """
 
 from collections.abc import Mapping, Sequence
@@ -67,7 +69,7 @@ def obstacle_in_group(s: PartialInput, group: Companions, now: datetime) -> Verd
 
 
 def _is_stopped(companion: Companion) -> bool:
-    """Whether something has gone wrong with it, which is more than that tests, decisions, or time are missing."""
+    """Whether something has gone wrong with the companion, beyond missing tests, decisions, or time."""
     promotion = companion.promotion
     if promotion is None or companion.progress in (ProgressInGroup.UNDER_WAY, ProgressInGroup.DONE):
         return bool(standing_rejections(companion.release))
@@ -147,7 +149,7 @@ def _polled(reason: str, message: str, step: NextStep, now: datetime) -> Verdict
 
 
 def _turn(request: Request, release: Release, group: Companions, now: datetime) -> Verdict | None:
-    """All may start. The verdict unless this release is the next one."""
+    """Given that the whole group may start, return a waiting verdict unless this release is the next one."""
     first = next((each.release for each in group.others if each.progress is ProgressInGroup.UNDER_WAY), None)
     if first is None:
         pending = [

@@ -1,4 +1,8 @@
-"""The verdicts of gates that lack their input. Gate Binding tells why there is no plan, or why nothing can be read."""
+"""Builds the closed verdicts that gates share for when their input is missing: the plan, the target, or the change.
+
+Such a verdict is marked as a consequence of gate Binding or ChangeControl, which tells the cause, so that people see it
+once.
+"""
 
 from datetime import datetime
 from typing import Final
@@ -16,12 +20,12 @@ PLANNING: Final = "the operator to plan it"
 
 
 def plan_missing(inputs: GateInput, message: str = _NO_PLAN, *, follows_from: str = reasons.BINDING) -> Verdict:
-    """The gate needs the plan, or what another gate lacks, too."""
+    """Return the verdict of a gate that needs the rendered charts, or whatever gate ``follows_from`` lacks."""
     return waiting(reasons.PLAN_MISSING, message, in_progress(inputs.request, PLANNING)).consequence_of(follows_from)
 
 
 def unreadable(inputs: GateInput, what: str, problem: PlanProblem, retry_at: datetime) -> Verdict:
-    """Reading has failed. ``what`` begins the message."""
+    """Return the verdict for something that could not be read. ``what`` begins the message."""
     advice = problem.advice
     step = repair(inputs.request, advice.who, advice.what, advice.command) if advice else None
     return not_read(inputs, f"{what}: {problem.cause}", step, retry_at=retry_at)
@@ -44,14 +48,14 @@ def not_read(
 
 
 def no_change_yet(inputs: GateInput, problem: str) -> Verdict:
-    """The gate cannot judge anything before there is a change."""
+    """Return the verdict of a gate that has nothing to judge before there is a change."""
     raising = raise_change(inputs.request, inputs.release.spec.application)
     closed = waiting(reasons.NO_MATCHING_CHANGE, f"{problem}: see gate ChangeControl", raising)
     return closed.consequence_of(reasons.CHANGE_CONTROL)
 
 
 def unless_for_another_release(verdict: Verdict, inputs: GateInput) -> Verdict:
-    """Nobody has to correct the change of another release, such as one that no longer covers its rollback."""
+    """Blame gate ChangeControl if the change is that of another release, so that nobody is asked to correct it."""
     change = inputs.change
     if verdict.open or change is None or change.spec.release in ("", inputs.release.metadata.name):
         return verdict

@@ -1,4 +1,9 @@
-"""What gates Freeze and Hold say about a stop that cannot be placed, and the steps that correct it."""
+"""Words the messages and steps of gates Freeze and Hold for a freeze or hold that has an unknown name in it.
+
+Suppose somebody puts "paymnets" on hold. Such a "stop" is "unplaced": since it is unclear what was meant, it stops more
+than it names in UAT and Production. People end that by correcting the name, or by marking it as one that is yet to
+come.
+"""
 
 import shlex
 from collections.abc import Sequence
@@ -39,7 +44,7 @@ def describe_unplaced(found: UnplacedStop) -> str:
 
 
 def describe_beside_step(found: UnplacedStop) -> str:
-    """The same for a verdict whose step is the ``correction``."""
+    """Describe the mistakes without the correcting command, for a verdict that has that as its step."""
     return f"{_STOPS_MORE} {found.problem}{_if_yet_to_come(found)}"
 
 
@@ -54,7 +59,7 @@ def _if_yet_to_come(found: UnplacedStop) -> str:
 
 
 def lift_step(stop: FreezeWindow, who: str, what: str) -> NextStep:
-    """Lifting a freeze, or the hold of a train."""
+    """Return the step to lift a freeze, or the hold of a train."""
     kubectl = patch_spec(stop, {"lift": {"reason": "WHY"}})
     return step(StepAction.UNHOLD, who, what, stop, command=lift_command(stop), kubectl=kubectl)
 
@@ -82,7 +87,7 @@ def correction(found: UnplacedStop) -> NextStep:
 
 
 def _correction_of_hold(found: UnplacedStop, environment: Environment) -> NextStep:
-    """One hold at a time, because each has its own reason."""
+    """Return the step that corrects the first wrong name only, because each hold has its own reason."""
     mistake = found.mistakes[0]
     wrong, right = mistake.name, mistake.nearest.name if mistake.nearest else _RIGHT_NAME
     hold, rest = holds_in(environment)[wrong], without_hold(environment, wrong)

@@ -1,7 +1,8 @@
-"""The part of gate Order for new values: they reach the environments of one change in their order.
+"""Keeps gate Order closed until the new Helm values of a change have passed its earlier environments.
 
-A release's proofs name its digest, which leaves out the values of an Environment. So a release that has passed the
-first region long ago would otherwise take new values to the second region first.
+Suppose a change brings new values for the running release to prod-eu and then prod-us. The release passed prod-eu long
+ago, and the record of that names only its digest, which leaves out the values of an Environment. Without this check,
+the new values could reach prod-us first.
 """
 
 from lockflight.api import reasons

@@ -1,4 +1,10 @@
-"""Gate Version: the version is not lower than what runs here, and undoes no fix that production has."""
+"""Gate Version: the version is not lower than what runs here, and undoes no fix that production has.
+
+Going back takes a promotion with action Rollback instead. In a test environment, a fix may "displace" a higher version
+if its "route", such as that of a confirmed hotfix, allows it. The gate also refuses a version that was used for other
+content, a hotfix that is not based on what production runs, and older code after an irreversible migration. The last
+part of the file stops a release that lacks a hotfix which production has.
+"""
 
 from collections.abc import Mapping, Sequence
 from datetime import datetime
@@ -149,7 +155,7 @@ def _higher_version(inputs: GateInput, than: str) -> NextStep:
 
 
 def _below_last_version(inputs: GateInput, absence: Departure, now: datetime) -> Verdict | None:
-    """The data of a service outlasts its absence, so it returns with no lower version than it has left with."""
+    """Refuse a lower version than a removed service last had, because its data has outlasted it."""
     recorded = [each for each in if_read(inputs.observed.recorded_promotions, ()) if each.left_changes]
     last = absence.version or _last_version([each for each in recorded if each.started_at <= absence.left_at])
     irreversible = {each.version for each in recorded if each.reversible is False}
@@ -167,7 +173,7 @@ def _below_last_version(inputs: GateInput, absence: Departure, now: datetime) ->
 
 
 def _below_lost_version(inputs: GateInput) -> Verdict | None:
-    """What went live after the backup may have been lost with the hub, but its data has outlasted it."""
+    """Refuse a version below one that went live after the restored backup, because its data is still there."""
     stayed = [
         each
         for each in if_read(inputs.observed.recorded_promotions, ())
@@ -195,7 +201,7 @@ def _last_version(recorded: Sequence[RecordedPromotion]) -> str | None:
 
 
 def _crosses_irreversible(inputs: GateInput, started: str, *, is_certain: bool) -> Verdict:
-    """A migration that has failed, or is under way, may have got anywhere, so older code must not meet it."""
+    """Refuse a version below an irreversible one that was started: even a failed migration may have changed data."""
     version, environment = inputs.release.spec.version, inputs.effective.name
     problem = f"version {version} is lower than {started}, which was started in {environment}"
     if is_certain:
@@ -290,7 +296,7 @@ _MAX_MESSAGE: Final = 4096
 
 
 def with_fixes(otherwise: Verdict, inputs: GateInput, now: datetime) -> Verdict:
-    """The verdict of gate Version, given the open one about the version alone."""
+    """Close the open verdict ``otherwise`` if the release would undo a fix or a rollback without acceptance."""
     if inputs.effective.spec.tier is not Tier.PRODUCTION:
         return otherwise
     if version := _running_without_release(inputs):

@@ -1,1 +1,1 @@
-"""Forecasts: the gates evaluated at later times."""
+"""Forecasts when a release can start in each environment, by evaluating the real gates at later times."""

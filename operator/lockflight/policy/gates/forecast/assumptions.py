@@ -1,6 +1,6 @@
-"""What would change if people acted now: a copy of the input with their part done, in all clusters.
+"""Builds copies of the gates' input ``s`` in which people have done their part, such as approving the change request.
 
-The forecast evaluates the real gates with these copies. They are never used for decisions.
+The forecast of a start time evaluates the real gates with these copies. They are never used for decisions.
 """
 
 from collections.abc import Callable

@@ -1,7 +1,8 @@
 """Forecasts when a promotion can start if everybody acts right away.
 
-It evaluates the real gates at later times, assuming that people take the steps of their verdicts. It jumps from one
-opening to the next, and the number of evaluations is limited.
+It evaluates the real gates in rounds. If a closed gate waits for people, it assumes that they take the verdict's steps.
+If it waits for a time, such as the end of a freeze, it jumps to that time. It stops when all gates are open, when
+nobody can open one, or after a limited number of rounds.
 """
 
 from collections.abc import Callable, Iterable, Sequence

@@ -1,7 +1,8 @@
-"""Lets `lockflight plan` evaluate the gates without the operator's rights.
+"""Builds the gates' input for ``lockflight plan``, which runs with a person's rights instead of the operator's.
 
 What the person cannot read, such as access and the admission policies, comes from the status that the operator wrote.
-The rest is assumed to be fine and listed in ``ForecastInput.not_checked``. This is never used for decisions.
+The rest is assumed to be fine and listed in ``ForecastInput.not_checked``. This is never used for decisions. ``as_of``
+turns an object back to an earlier time.
 """
 
 from collections.abc import Mapping, Sequence

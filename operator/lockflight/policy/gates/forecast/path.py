@@ -1,4 +1,9 @@
-"""The path of a release to an environment as a timeline. Each forecast starts where the previous environment ends."""
+"""Forecasts the way of a release through the environments up to a given one, as the timeline of ``lockflight plan``.
+
+Each environment is a "stage" or "leg", with its start, its end, and what people have to do. Its forecast begins where
+the one before ends, with a copy of the release that has a "proof", a record of having passed there. If the release
+waits for a release of another application, that one is forecast, too.
+"""
 
 from collections.abc import Iterator, Sequence
 from contextlib import suppress
@@ -260,7 +265,7 @@ class _Forecaster:
         self._following: list[str] = []
 
     def forecast_input(self, release: Release, environment: str, request: Request | None = None) -> ForecastInput:
-        """A path asks for most inputs three times."""
+        """Return the cached input of the gates, because a path asks for most of them three times."""
         known = self._forecast_inputs.get(key := (release.metadata.name, environment))
         if known is None or known[0] is not release or known[1] is not request:
             known = self._forecast_inputs[key] = (
@@ -279,7 +284,7 @@ class _Forecaster:
         return tuple(stages.values())
 
     def follow(self, inputs: GateInput, verdict: Verdict) -> Followed | None:
-        """A group starts when its last release can. Any other release has to be deployed first."""
+        """Forecast the other release behind a verdict: until it starts if both are in a group, else until it ends."""
         others = filter(None, map(self.release_of, verdict.blockers if verdict.is_behind_blockers else ()))
         other = next((each for each in others if each.spec.application != inputs.release.spec.application), None)
         if other is None:
@@ -324,7 +329,7 @@ def _waits_to_deploy(promotion: Promotion) -> bool:
 
 
 def _under_unused_change(s: PartialInput, release: Release) -> Request | None:
-    """What somebody will ask for under an open change."""
+    """Return the request that somebody will make under the open change; None if it is used or has ended."""
     change = s.change
     if change is None or change.status.used_by or change.status.has_ended:
         return None

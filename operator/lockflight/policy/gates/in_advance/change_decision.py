@@ -1,4 +1,9 @@
-"""Decides the next status of a change from what was gathered about it."""
+"""Computes the next status of a ChangeRequest from what the operator has gathered about it.
+
+Besides the phase and the approvals, it sets the condition Authorized, for which pipelines wait that carry out a change
+themselves. An "activity" is a change without a release, such as database maintenance. A "reading" is what the connector
+last read from the change's ticket in a system such as ServiceNow.
+"""
 
 from collections.abc import Mapping, Sequence
 from dataclasses import dataclass, field, replace

@@ -1,7 +1,11 @@
-"""Finds out early what later environments will refuse, and whether others may carry out a change right now.
+"""Asks the gates three questions before a promotion exists.
 
-For gates that need a plan, a change takes the verdicts of its waiting promotion. Evaluating them here would render the
-charts again, and never authorize a change that another tool carries out.
+``find_obstacles`` tells a new release what a later environment will refuse, such as an image without a digest.
+``check_authorized`` says whether a pipeline or Argo CD may carry out an approved change right now.
+``closed_after_approval`` warns the approvers of an emergency of the gates that will stay closed anyway.
+
+For gates that need the rendered charts, a change takes the verdicts of its waiting promotion. Evaluating them here
+would render the charts again, and never authorize a change that another tool carries out.
 """
 
 from collections.abc import Iterator, Mapping, Sequence
@@ -179,7 +183,7 @@ def check_authorized(
 
 
 def _paused(change: ChangeRequest | None) -> Verdict | None:
-    """Deferrals and inherited pauses leave a change approved, because a rollback under it does not wait for them."""
+    """Wait if the change is deferred or has inherited a pause. It stays approved, since a rollback need not wait."""
     if change is None or not is_planned_work(change):
         return None
     if unmet := change.status.unmet_conditions:
@@ -197,7 +201,7 @@ def why_replaced(change: ChangeRequest, targets: Sequence[PartialInput], now: da
 
 
 def _still_asked(gates: Sequence[str], s: PartialInput) -> Sequence[str]:
-    """The train only says when a deployment may begin."""
+    """Return the gates without Cadence once the deployment has begun: a train only says when it may begin."""
     used = {use.promotion_uid for use in s.change.status.used_by} if s.change is not None else set()
     phases = (
         each.status.phase

@@ -1,7 +1,7 @@
-"""What certainly stops a promotion that does not exist yet. Commands and forms ask this before they create one.
+"""Finds what would certainly stop a promotion, so that commands and forms can refuse before they create one.
 
-It asks the operator's own gates, but believes only the verdicts that depend on nothing that people cannot read. In
-doubt, it finds nothing, and the operator decides.
+For example, ``lockflight promote`` reports a downgrade at once. This module asks the operator's own gates, but believes
+only the verdicts that depend on nothing that people cannot read. In doubt, it finds nothing, and the operator decides.
 
 Creating the promotion to get its verdict would leave rejected objects in the audit trail, and could not fill a form. A
 webhook would make every write depend on the operator.
@@ -96,7 +96,7 @@ def rejection_ahead(s: GateInput) -> Verdict | None:
 
 
 def step_without_digest(release: Release, environment: str) -> NextStep:
-    """What a promotion of a release whose charts are not resolved would ask for."""
+    """Return the step that a promotion would ask for while the charts of its release are not resolved."""
     request = Request(stack=release.metadata.namespace, release=release.metadata.name, environment=environment)
     return step_to_resolve(request, release)
 
@@ -170,13 +170,13 @@ def _without_overlay(release: Release, effective: EffectiveEnvironment) -> Named
 def _denials(
     gates: tuple[str, ...], s: PartialInput, now: datetime, reason: str | None = None
 ) -> Iterator[NamedVerdict]:
-    """With a ``reason``, only those for that reason."""
+    """Yield the denials of these gates; with a ``reason``, only those for that reason."""
     denials = (each for each in evaluate(gates, s, now) if each.verdict.outcome is Outcome.DENIED)
     return (each for each in denials if reason in (None, each.verdict.reason))
 
 
 def _has_succeeded_here(s: PartialInput) -> bool:
-    """Then the release's status may be about to say so."""
+    """Whether a promotion of the release has succeeded here, which the release's status may not show yet."""
     name = s.request.release
     return any(
         p.spec.release_ref.name == name and p.status.phase is Phase.SUCCEEDED for p in s.objects.other_promotions
