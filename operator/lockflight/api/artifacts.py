@@ -14,7 +14,7 @@ MAX_SIGNATURES: Final = 16
 """For one chart or image."""
 MAX_PLATFORMS: Final = 32
 MAX_ARTIFACTS: Final = 2048
-"""The limit in bytes is reached earlier: see policy.artifacts.facts."""
+"""The limit in bytes is reached earlier: see policy.supply_chain.artifacts.facts."""
 MAX_NOTE: Final = 512
 
 _HOST: Final = "(localhost|[A-Za-z0-9-]+([.][A-Za-z0-9-]+)+|[A-Za-z0-9.-]+:[0-9]+)"

@@ -76,7 +76,7 @@ class HelmJob:
     values: Mapping[str, Any]
     timeout: timedelta
     labels: Mapping[str, str] = field(default_factory=dict)
-    """Our labels for the Helm release: release digest, plan, promotion UID and version (see policy.terms.plan)."""
+    """Our labels for the Helm release: release digest, plan, promotion UID and version (policy.plans.model)."""
     description: str = ""
     images: Mapping[str, str] = field(default_factory=dict)
     """By image as the chart names it: the reference that is deployed instead. Rendering ignores it."""

@@ -118,7 +118,7 @@ def read_orders(annotations: Mapping[str, str]) -> TrailOrders:
     holds = under(LEGAL_HOLD_PREFIX)
     if HOLD_ALL in holds:
         holds[ALL_STACKS] = holds.pop(HOLD_ALL)
-    # The order for all stacks restores a backup: see policy.backup.orders.
+    # The order for all stacks restores a backup: see policy.audit.backup.orders.
     return TrailOrders(holds, {stack: text for stack, text in under(RESTORE_PREFIX).items() if stack != HOLD_ALL})
 
 

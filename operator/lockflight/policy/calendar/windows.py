@@ -91,7 +91,7 @@ def _span(start: str, end: str | None, time_zone: str) -> Span:
 def freeze_selects(freeze: FreezeWindow, target: Target) -> bool:
     """Whether the freeze covers the target. All selectors have to match; an empty selector matches everything."""
     if freeze.spec.train is not None:
-        # It concerns releases by their train, not targets: see policy.calendar.aboard.
+        # It concerns releases by their train, not targets: see policy.calendar.on_train.
         return False
     selector = freeze.spec.environments
     if selector is not None and selector.tiers and target.tier not in selector.tiers:

@@ -26,7 +26,7 @@ class PromotionKind(StrEnum):
     DEPLOY = "Deploy"
     ROLLBACK = "Rollback"
     BACK_OUT = "Back-out"
-    """A rollback that the change it reverts still covers: see policy.changes.back_out."""
+    """A rollback that the change it reverts still covers: see policy.changes.covered_rollback."""
     REMOVE = "Remove"
 
 

@@ -21,8 +21,6 @@ from lockflight.policy.promotions.gate_input import ApplicationReleases, TargetP
 from lockflight.policy.promotions.observed import RelatedApplication
 from lockflight.policy.releases.versions import in_version_range
 
-"""How many neighbors a release's status records at most."""
-
 
 @dataclass(frozen=True, slots=True)
 class NeighborQuery:

@@ -74,7 +74,7 @@ EFFECTS: Final[Mapping[AuditAction, EffectOfRecord]] = {
     AuditAction.RESUMED: EffectOfRecord.RESTRICTS,
     AuditAction.EVIDENCE_FAILED: EffectOfRecord.RESTRICTS,
     AuditAction.SCANNED: EffectOfRecord.RESTRICTS,
-    # A later waiver is lost, and a later withdrawal is added: see policy.scans.keeping.
+    # A later waiver is lost, and a later withdrawal is added: see policy.supply_chain.scans.keeping.
     AuditAction.WAIVED: EffectOfRecord.NONE,
     AuditAction.OVERRIDDEN: EffectOfRecord.NONE,
     AuditAction.DRIFT_CORRECTED: EffectOfRecord.NONE,
