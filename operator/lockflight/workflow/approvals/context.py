@@ -1,4 +1,8 @@
-"""Give the plans of a change their context, without voiding approvals from before there was one."""
+"""Adds to each plan of a change its context: the rules of the environment on which an approval relies.
+
+When those rules are edited, approvers have to decide again. A change that was approved before plans had a context gets
+the rules of that time from the audit trail, so that an upgrade voids no approval.
+"""
 
 from collections.abc import Callable, Mapping, Sequence
 
@@ -17,7 +21,7 @@ from lockflight.workflow.runtime.deps import Deps
 async def with_contexts(
     deps: Deps, change: ChangeRequest, plans: Sequence[ChangePlan], environments: Mapping[str, EffectiveEnvironment]
 ) -> tuple[ChangePlan, ...]:
-    """``plans`` with their current context. Where the change is finished, it stays as it was. Raises PortError."""
+    """Return ``plans`` with their current contexts, unchanged where the change is finished. Raises PortError."""
     status, servers = change.status, deps.options.metrics_servers
     failures = status.known_failures or ()
     promotions = tuple(filter(None, (deps.store.promotion(use.promotion_uid) for use in status.used_by)))
@@ -64,6 +68,6 @@ async def _rules_when_approved(
 async def records_of(
     deps: Deps, action: AuditAction, is_needed: Callable[[AuditRecordSpec], bool]
 ) -> list[AuditRecordSpec]:
-    """The records in the cluster with this action that are needed, by their number. Raises PortError."""
+    """Return the cluster's audit records with this action that ``is_needed`` selects, in order. Raises PortError."""
     records = stream_records(deps.hub, deps.options.root_namespace, f"{ACTION_LABEL}={action}")
     return sorted([each.spec async for each in records if is_needed(each.spec)], key=lambda spec: spec.sequence)

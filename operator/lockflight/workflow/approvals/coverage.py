@@ -1,4 +1,8 @@
-"""Find who made the releases that a promotion brings, and keep that beyond their deletion."""
+"""Finds the releases that a sign-off covers, and keeps the names of their makers after they are deleted.
+
+Version 1.3 also brings the code of 1.2 if production never ran that. Nobody who made either one may approve or sign
+off, so the status of 1.3 lists who contributed to 1.2.
+"""
 
 from collections.abc import Collection, Mapping, Sequence
 from dataclasses import replace
@@ -55,7 +59,10 @@ def covered_by_sign_offs(deps: Deps, s: PartialInput) -> Coverage | None:
 def undone_deployments(
     deps: Deps, stack: str, environments: Collection[str], releases: Mapping[str, Release], running: Sequence[str]
 ) -> UndoneDeployments | None:
-    """Those of ``releases`` that were in the environments and are higher than what runs. None without retention."""
+    """Return the ``releases`` that once ran in the environments and are higher than what runs there now.
+
+    Returns None unless retention has moved some of the stack's objects to the archive.
+    """
     with deps.store.without_tracking():
         if not running or not any(each.status.pruned for each in deps.store.list(Environment, stack)):
             return None
@@ -85,7 +92,7 @@ def with_covered_releases(deps: Deps, s: PartialInput) -> PartialInput:
 def kept_contributions(
     deps: Deps, release: Release, environments: Collection[EffectiveEnvironment], *, runs: bool
 ) -> tuple[Contribution, ...]:
-    """``status.contributions`` of a release. It is empty in a stack in which nobody approves or signs off."""
+    """Return ``status.contributions``: who made the earlier releases that this one brings. Empty if nobody approves."""
     deciding = deciding_environments(environments)
     if not deciding or not (runs or release.status.contributions):
         return ()
@@ -111,7 +118,7 @@ def kept_contributions(
 
 
 def kept_fixes(deps: Deps, release: Release, contributions: Sequence[Contribution]) -> ContributedFixes | None:
-    """``status.contributedFixes`` of a release that keeps these ``contributions``."""
+    """Return ``status.contributedFixes``: the fixes of the earlier releases that ``contributions`` name."""
     if not contributions:
         return None
     stack, application = release.metadata.namespace, release.spec.application

@@ -1,4 +1,7 @@
-"""Record the ends of a release's rejected sign-offs, and show them in its status."""
+"""Records in the audit trail that a rejected sign-off no longer stands, and updates the release's status.
+
+For example, a tester rejects a release in UAT, and an approver of its change later accepts that rejection by name.
+"""
 
 from dataclasses import replace
 
@@ -18,7 +21,10 @@ from lockflight.workflow.runtime.status import write_status
 
 
 async def keep_rejections(deps: Deps, release: Release) -> None:
-    """Call it once the adverse events of the release are sealed. Raises PortError."""
+    """Seal the rejections that have ended, and write ``status.rejections``. Raises PortError.
+
+    Call it after the adverse events of the release are sealed.
+    """
     tests = await rejected_tests(deps, release)
     for test in tests:
         ends = [each.end or await _acceptance(deps, release, each) for each in test.rejections]
@@ -32,7 +38,7 @@ async def keep_rejections(deps: Deps, release: Release) -> None:
 
 
 async def _acceptance(deps: Deps, release: Release, rejection: SignOffRejection) -> RejectionEnd | None:
-    """Who has accepted the rejection, if anybody has. Once that is on record, it outlasts their approval."""
+    """Return the end of the rejection if an approver has accepted it. Once sealed, that outlasts their approval."""
     stack = release.metadata.namespace
     for listed in deps.store.by_index(ChangeRequest, Index.CHANGES_NAMING, stack, release.metadata.name):
         # Read it by name, too: the index alone does not track its status.

@@ -1,4 +1,8 @@
-"""Read the rejected sign-offs that concern a release."""
+"""Finds the rejected sign-offs of a release, in the audit trail and in the promotions.
+
+A sign-off is a person's verdict on a test, so a promotion with a rejected one is called a rejected test. It also counts
+against other Releases of the same build, so that a new name does not clear it.
+"""
 
 from collections.abc import Iterator, Sequence
 from dataclasses import dataclass
@@ -30,15 +34,15 @@ class RejectedTest:
     """A promotion in which the sign-off was rejected."""
 
     release: Release
-    """The release, or the other one of its build, that has the digest of the event."""
+    """The Release that was tested: this one, or another one of the same build."""
     event: AdverseEvent
     rejections: tuple[SignOffRejection, ...]
     promotions: Sequence[Promotion]
-    """Those in which people may have decided on it."""
+    """The promotions in which people may have decided on the sign-off."""
 
 
 async def rejected_tests(deps: Deps, release: Release) -> list[RejectedTest]:
-    """From the audit trail and from the objects, which may be ahead of it. Raises PortError."""
+    """Return the rejected tests in the audit trail and in the objects, which may be ahead of it. Raises PortError."""
     build = _same_build(deps, release)
     # Nothing else wakes a release that nobody has rejected. Its own promotions do, and each start reads this again.
     with deps.store.without_tracking():
@@ -47,7 +51,7 @@ async def rejected_tests(deps: Deps, release: Release) -> list[RejectedTest]:
 
 
 def rejected_tests_in_objects(context: ReadContext, release: Release) -> list[RejectedTest]:
-    """Those whose promotions still exist. For a release whose status an earlier version has written."""
+    """Return the rejected tests whose promotions still exist, for a status that an older Lockflight has written."""
     build = _same_build(context, release)
     return [test for each in build for test in _tests(context, release, each, shown_events(context, each))]
 

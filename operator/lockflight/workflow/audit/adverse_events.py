@@ -1,4 +1,7 @@
-"""Find the adverse events of a release in the store's objects. Does no I/O."""
+"""Finds what speaks against a release, such as a rejection or a rollback, in the store's objects. Does no I/O.
+
+The audit trail also has the events of deleted objects. ``release_record.py`` joins both sources.
+"""
 
 from collections.abc import Iterator
 
@@ -16,7 +19,7 @@ from lockflight.workflow.runtime.store import Store
 
 
 def shown_events(context: ReadContext, release: Release, besides: ChangeRequest | None = None) -> list[AdverseEvent]:
-    """What its changes and promotions show, including lifted events. The change ``besides`` is not read."""
+    """Return the adverse events in the release's changes and promotions, also lifted ones, except in ``besides``."""
     store, stack, name = context.store, release.metadata.namespace, release.metadata.name
     listed = (
         *store.by_index(ChangeRequest, Index.CHANGES_NAMING, stack, name),
@@ -40,7 +43,7 @@ def _setbacks(store: Store, release: Release) -> Iterator[Outcome]:
 
 
 def later_rollbacks(store: Store, release: Release) -> list[Promotion]:
-    """The rollbacks that may have undone the release. Without any, other promotions do not matter."""
+    """Return the application's rollbacks that started after the release's first deployment, and may have undone it."""
     stack = release.metadata.namespace
     own = store.by_index(Promotion, Index.PROMOTIONS_OF_RELEASE, stack, release.metadata.name)
     starts = [each.status.execution.started_at for each in own if each.status.execution]
@@ -54,7 +57,7 @@ def later_rollbacks(store: Store, release: Release) -> list[Promotion]:
 
 
 def outcomes_of(store: Store, stack: str, application: str) -> Outcomes:
-    """What became of the application's deployments. These reads only explain its rollbacks, which are tracked."""
+    """Return what became of each deployment of the application. The caller is not reconciled when these change."""
 
     def replay() -> Outcomes:
         rollbacks = store.by_index(Promotion, Index.ROLLBACKS_OF_APPLICATION, stack, application)

@@ -1,11 +1,11 @@
-"""Regular work on the audit trail: archive it, post checkpoints, and prune it.
+"""Copies audit records to the archive, deletes old ones from the cluster, and posts checkpoints of the chains.
 
-Years of records do not belong in etcd, but the chain has to stay verifiable. So records leave only from its start,
-after they were read back from the archive. First, an Archived record names the last one to go, and keeps what is needed
-to avoid recording anything twice.
+Each stack has a hash chain of records. Years of them do not belong in etcd, but the chain has to stay verifiable. So
+records are deleted only from its start, after they were read back from the archive. Before that, a record of the type
+Archived is appended. It names the last record to go, and keeps what is needed to avoid recording anything twice.
 
-It takes over only the failed evidence of the records that leave with it, because the whole list would outgrow a record.
-Forgetting a failure would let the same content be released again.
+It also repeats the failed evidence in the deleted records, or the same content could be released again. It does not
+repeat older failures, because the whole list would outgrow a record.
 """
 
 import asyncio
@@ -63,7 +63,7 @@ _SLACK: Final = timedelta(days=1)
 _MAX_LEAVING: Final = 2_000
 """How many records of a stack leave the cluster in one round. They are in memory at once."""
 _MAX_LEAVING_BYTES: Final = 16 * 1024 * 1024
-"""Of their JSON. One that describes a change can be as large as a hundred others."""
+"""The same limit in bytes of JSON. A record that describes a change can be as large as a hundred others."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -107,7 +107,7 @@ class Archiver:
     _done: dict[str, Head] = field(default_factory=dict)
     """By stack: the last record known to be in the archive."""
     _working: asyncio.Lock = field(default_factory=asyncio.Lock)
-    """A backup asks for a round out of turn."""
+    """Keeps two rounds apart, because a backup starts an extra one."""
     _checks: dict[str, ContinuityCheck] = field(default_factory=dict)
 
     async def round(self, *, check_now: bool = False) -> None:
@@ -132,7 +132,7 @@ class Archiver:
             await self._show(problems)
 
     def gaps(self, stacks: Iterable[str]) -> Iterator[str]:
-        """After a round: why the archive is not known to continue the chains of these stacks."""
+        """After a round, yield a message for each of these stacks whose archive is incomplete or was not checked."""
         for stack in sorted(stacks):
             check = self._checks.get(stack)
             if check is None or check.checked_at is None:
@@ -148,7 +148,7 @@ class Archiver:
                 await self._check(stack, span)
 
     async def accept(self, stack: str, loss: AcceptedGaps) -> None:
-        """Put a loss on record. The lock keeps a record Archived from repeating the list without it."""
+        """Record that people have accepted a loss of records. The lock keeps a new Archived record from omitting it."""
         async with self._working:
             span = (await self.trail.spans())[stack]
             await self.trail.seal(stack, loss_entry(stack, span.head, with_loss(span.losses, loss)))
@@ -183,7 +183,7 @@ class Archiver:
         self.deps.metrics.gauge("audit_archive_failing", failing, stack=stack)
 
     async def _show(self, problems: Mapping[str, str]) -> None:
-        """Update the Environments. One that cannot be written now is updated by its reconciler or the next round."""
+        """Write the problems into the Environments' conditions. A write that fails is repeated in the next round."""
         self.deps.last_seen.archive_problems = problems
         for environment in self.deps.store.list(Environment):
             conditions = with_archive_condition(self.deps, environment, environment.status.conditions)
@@ -372,7 +372,7 @@ class Archiver:
 
 
 def _following(sequence: int, span: Span) -> int:
-    """The number of the next record. After a restore, the cluster lacks those that were lost."""
+    """Return the number of the record after ``sequence``, skipping those whose loss was accepted in a restore."""
     expected = unaccepted(Gap(sequence + 1, span.head.sequence), span.losses) if span.losses else ()
     return expected[0].first if expected else sequence + 1
 
@@ -411,7 +411,6 @@ class CheckpointPoster:
 
 
 async def keep_archiving(archiver: Archiver, interval: timedelta) -> None:
-    """Archive at regular intervals, forever."""
     while True:
         try:
             await archiver.round()
@@ -421,7 +420,6 @@ async def keep_archiving(archiver: Archiver, interval: timedelta) -> None:
 
 
 async def keep_posting(notary: CheckpointPoster, interval: timedelta) -> None:
-    """Post at regular intervals, forever."""
     while True:
         await notary.round()
         await notary.deps.clock.sleep(interval)

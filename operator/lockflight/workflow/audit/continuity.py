@@ -1,4 +1,8 @@
-"""Checks that the archive continues the chains in the cluster. See ADR 0396."""
+"""Checks that the archive has every audit record that has left the cluster, unchanged (ADR 0396).
+
+Files can vanish unnoticed, for example by a bucket's lifecycle rule. A run of missing records or files is a gap. It is
+reported until somebody copies it back, or accepts the loss with ``lockflight audit accept-loss``.
+"""
 
 from collections import defaultdict
 from collections.abc import AsyncIterator, Awaitable, Callable, Mapping, Sequence
@@ -68,7 +72,7 @@ class ContinuityCheck:
         return self.checked_at is None or now - self.checked_at >= _INTERVAL
 
     async def run(self, span: Span, archived: Head, now: datetime) -> None:
-        """Set ``problem``. Records after ``archived`` still await their turn. Raises PortError."""
+        """Check the records up to ``archived``, and set ``problem`` to what is wrong. Raises PortError."""
         try:
             await self._check(span, archived, now)
             self.problem = ""
@@ -130,7 +134,7 @@ class ContinuityCheck:
         self._next = spec.sequence + 1
 
     async def _read_records(self, first: int, last: int, known: Sequence[Head]) -> list[AuditRecordSpec]:
-        """Verify that they follow each other, and that they have the hashes which the cluster knows."""
+        """Read the records, and verify that they form a chain with the ``known`` hashes from the cluster."""
         heads, specs = {head.sequence: head for head in known}, list[AuditRecordSpec]()
         paths = [record_path(self.stack, each) for each in range(first, last + 1)]
         async for path, content in read_files(self.archive, paths):
@@ -145,7 +149,7 @@ class ContinuityCheck:
         return specs
 
     async def _read_files(self, spec: AuditRecordSpec, losses: Sequence[AcceptedGaps]) -> int:
-        """Returns how many files the record names."""
+        """Verify the files of archived objects that the record names, and return their number."""
         entries = pruned_entries(spec)
         for index, entry in enumerate(entries):
             is_expected = not is_lost(file_number(spec.sequence, index), losses, files=True)

@@ -1,4 +1,7 @@
-"""Gauges that are computed from all objects, so that they are also correct after a restart."""
+"""Computes Prometheus gauges, such as waiting promotions and overdue debts, from all objects in the store.
+
+Nothing is counted as it happens, so the gauges are also correct after a restart.
+"""
 
 import asyncio
 from collections import Counter
@@ -45,8 +48,6 @@ Rows = list[tuple[float, Mapping[str, str]]]
 
 @dataclass(slots=True)
 class Figures:
-    """Computes the gauges, in rounds."""
-
     deps: Deps
     _delivery_at: datetime | None = None
 
@@ -80,7 +81,7 @@ class Figures:
             self._delivery_at = now
 
     def _waiting(self) -> Rows:
-        """By environment and gate: the promotions that it holds up."""
+        """Count the waiting promotions by stack, environment, and closed gate."""
         closed = Counter(
             (promotion.metadata.namespace, promotion.spec.environment_ref.name, gate.name)
             for promotion in self.deps.store.list(Promotion)
@@ -121,7 +122,7 @@ class Figures:
         self.deps.metrics.gauges("target_restarts", restarts)
 
     def _change_systems(self) -> Rows:
-        """From the condition Connected, because a connector that does not run has no metrics of its own."""
+        """Return whether each change system is connected, from its status: a dead connector has no metrics."""
         return [
             (float(connected.status == "True"), {"system": system.metadata.name})
             for system in self.deps.store.list(ChangeSystem, self.deps.options.root_namespace)
@@ -188,7 +189,6 @@ def _add(rows: Rows, value: float | timedelta | None, labels: Mapping[str, str])
 
 
 async def keep_computing(figures: Figures) -> None:
-    """Compute at regular intervals, forever."""
     while True:
         try:
             await figures.round()

@@ -1,4 +1,8 @@
-"""Regularly compares the audit trail with Helm's storage, so that auditors need not read that."""
+"""Regularly compares the audit trail with Helm's storage, to find deployments that have no record.
+
+For example, somebody may have run ``helm upgrade`` by hand. The result is sealed, so auditors need no right to read
+Helm's Secrets.
+"""
 
 from collections.abc import Sequence
 from dataclasses import dataclass, field, replace
@@ -47,7 +51,7 @@ class RecordComparer:
     _known: set[str] = field(default_factory=set)
     """The stacks whose last result this process has."""
     _attempted: dict[str, int] = field(default_factory=dict)
-    """By stack: the last record when it was compared out of turn. If that failed, the next round tries again."""
+    """By stack: its last record when a first deployment caused a comparison. A failed one waits for the next round."""
 
     async def recall(self) -> None:
         """Continue from the last recorded comparisons, so that a restart does not end an alert. Raises PortError."""
@@ -135,7 +139,7 @@ class RecordComparer:
         return ActualState(deployed, frozenset(names) - unread.keys(), unread=unread, environments=environments)
 
     def _without_contact(self, stack: str) -> set[str]:
-        """The targets in other clusters whose namespaces the store lacks, because it gets them with each contact."""
+        """Return the target namespaces in other clusters that have not answered since the operator started."""
         store = self.deps.store
         answered = {"", *map(cluster_of, store.namespaces)}
         return {

@@ -1,4 +1,7 @@
-"""Looks ahead for limits and for rules that run out, for the alerts and for ``lockflight doctor``."""
+"""Forecasts when the installation will reach a limit of size, and when calendars and standard changes run out.
+
+The results become gauges for alerts, and a saved report that ``lockflight doctor`` reads.
+"""
 
 import asyncio
 from collections.abc import Callable
@@ -72,7 +75,7 @@ class Lookout:
         )
 
     async def _rule_ends(self, now: datetime) -> list[RuleEnd]:
-        """The first end of each rule that works today, the earliest first."""
+        """Return the day on which each ready calendar and StandardChange first runs out, the earliest first."""
         ends: list[RuleEnd] = []
         store = self.deps.store
         rules: list[StandardChange | ReleaseCalendar] = [*store.list(StandardChange), *store.list(ReleaseCalendar)]
@@ -88,7 +91,6 @@ def _until(day: date, now: datetime) -> float:
 
 
 async def keep_looking_ahead(lookout: Lookout) -> None:
-    """Look ahead at regular intervals, forever."""
     while True:
         try:
             await lookout.round()

@@ -1,4 +1,9 @@
-"""Read and keep the lasting record of a release. Every function raises PortError."""
+"""Reads and extends what the audit trail remembers about a release, even after its objects are deleted.
+
+That is its adverse events, its promotions, and which content its version has stood for. So deleting and recreating a
+Release clears no rejection. A pruned release is one that retention has moved to the archive. Every function that reads
+the trail raises PortError.
+"""
 
 import re
 from collections.abc import Iterable
@@ -56,7 +61,7 @@ def _forerunners(deps: Deps, release: Release, change: ChangeRequest) -> list[Re
 
 
 async def _standing_events(deps: Deps, release: Release, change: ChangeRequest | None) -> tuple[AdverseEvent, ...]:
-    """The objects may be ahead of the audit trail."""
+    """Return the events that still stand, from the audit trail and from the objects, which may be ahead of it."""
     records = await deps.audit.release_records(release.metadata.namespace)
     shown = shown_events(deps, release, besides=change)
     names = names_of(deps, release)
@@ -65,7 +70,7 @@ async def _standing_events(deps: Deps, release: Release, change: ChangeRequest |
 
 
 def names_of(deps: Deps, release: Release) -> tuple[str, ...]:
-    """The names of its application under which something may be on record about its digest."""
+    """Return the present and former names of the application, under which the release may have records."""
     # Thousands of old releases must not wake with each environment. Promotions and changes read those anyway.
     with deps.store.without_tracking():
         return names_in_stack(deps.store.list(Environment, release.metadata.namespace), release)
@@ -84,7 +89,7 @@ async def seal_adverse_events(deps: Deps, stack: str, names: Iterable[str]) -> N
 
 
 async def seal_events_of_promotion(deps: Deps, promotion: Promotion) -> None:
-    """The same for the release of a deployment, or for those that a rollback has taken back."""
+    """Seal the adverse events of the release that was deployed, or of those that a rollback has undone."""
     stack, application = promotion.metadata.namespace, promotion.status.application
     if promotion.spec.action is Action.DEPLOY:
         await seal_adverse_events(deps, stack, [promotion.spec.release_ref.name])
@@ -101,7 +106,7 @@ async def recorded_promotions(deps: Deps, environment: Environment, application:
 
 
 async def recorded_in_target(deps: Deps, environment: Environment, release: Release) -> tuple[RecordedPromotion, ...]:
-    """Those of the release's application, and before them those under its earlier names."""
+    """Return the recorded promotions of the release's application, starting with those under its former names."""
     earlier = [
         each
         for name, until in service_of(environment, release).ran_as.items()
@@ -113,7 +118,7 @@ async def recorded_in_target(deps: Deps, environment: Environment, release: Rele
 
 
 async def earlier_passages(deps: Deps, release: Release) -> tuple[EarlierDeploymentRecord, ...]:
-    """Where a deleted Release of the same version and content was verified."""
+    """Return the environments in which a deleted Release of the same version and content was verified."""
     stack, deployment_records = release.metadata.namespace, []
     for environment in tuple(deps.store.list(Environment, stack)):
         verified = [
@@ -157,10 +162,10 @@ async def used_versions(deps: Deps, release: Release) -> tuple[UsedVersion, ...]
 
 
 async def archived_images(deps: Deps, release: Release) -> tuple[ResolvedImage, ...]:
-    """The images of the pruned Release that it brings back. Raises ArchiveNeededError.
+    """Return the images of the pruned Release that this one recreates. Raises ArchiveNeededError.
 
-    The audit trail names no file if that never reached UAT, or was pruned after the backup that was restored. Then its
-    author may name one. That grants nothing, because an author can choose any image anyway.
+    The audit trail names no file if that Release never reached UAT, or was pruned after the backup that was restored.
+    Then the author may name one. That grants nothing, because an author can choose any image anyway.
     """
     meta, pruned = release.metadata, await _recorded_pruned(deps, release)
     if pruned is None and _FILE_DIGEST.fullmatch(file := meta.annotations.get(RESTORED_FROM_ANNOTATION, "")):
@@ -169,7 +174,7 @@ async def archived_images(deps: Deps, release: Release) -> tuple[ResolvedImage, 
 
 
 async def _recorded_pruned(deps: Deps, release: Release) -> Release | None:
-    """The pruned Release that it brings back, from the file that the audit trail names. Raises ArchiveNeededError."""
+    """Read the pruned Release of the same content from the file that the trail names. Raises ArchiveNeededError."""
     used = next((each for each in await used_versions(deps, release) if each.digest == release.status.digest), None)
     return await _read_pruned(deps, release.metadata.namespace, used.release, used.file) if used and used.file else None
 

@@ -146,7 +146,7 @@ class _Chain:
         self._join(spec)
 
     def _add_comparison(self, spec: AuditRecordSpec) -> None:
-        """One that cannot be read covers nothing, and counts as a finding."""
+        """Note the result of a comparison with Helm's storage. An unreadable one counts as a finding."""
         result = found if isinstance(found := read(spec), Compared) else Compared(more_findings=1)
         self.findings = len(result.findings) + result.more_findings + len(result.not_compared)
         self.compared_at, self.unread = spec.instant, frozenset(each.namespace for each in result.not_compared)
@@ -405,7 +405,7 @@ class AuditTrail:
         return self._chains[stack]
 
     def _is_read(self, stack: str | None) -> bool:
-        """None stands for all stacks."""
+        """Whether the stack's records have all been read; for None, those of all stacks."""
         return self._is_complete or (stack is not None and is_after_chain(self._passed, stack))
 
     async def _read_until(self, stack: str | None) -> None:
@@ -420,10 +420,10 @@ class AuditTrail:
                 self._tell_progress()
 
     async def _read(self) -> None:
-        """Read all chains that an earlier attempt has not.
+        """Read all chains that an earlier attempt has not read, in one list of all records.
 
-        None is asked for by its label: an API server that lists from etcd would decode all other records for one page,
-        and time out. A stored summary would be quicker, but gates would then trust what the chain does not prove.
+        A list by label would time out, because an API server that reads from etcd decodes all other records for each
+        page. A stored summary would be quicker, but gates would then trust what the chain does not prove.
         """
         unfinished: dict[str, _Chain] = {}
         async for record in stream_records(self._hub, self._root):
@@ -444,7 +444,7 @@ class AuditTrail:
         self.on_read()
 
     async def _note_unreadable_before(self, spec: AuditRecordSpec, chain: _Chain) -> None:
-        """A list leaves out what it cannot parse. Records that were archived are missing, too, but do not exist."""
+        """Note the records before ``spec`` that exist, but that the list left out because they are unreadable."""
         for sequence in range(spec.sequence - 1, chain.head.sequence, -1):
             try:
                 if await self._hub.get("AuditRecord", self._root, record_name(spec.stack, sequence)) is None:
@@ -599,7 +599,7 @@ async def seal_finished_promotion(deps: Deps, obj: Promotion) -> None:
 
 
 async def seal_finished_change(deps: Deps, obj: ChangeRequest) -> None:
-    """The same for a change."""
+    """Record the end of a change, and later decisions, if they are not recorded yet. Raises PortError."""
     if await has_unsealed_entries(deps, obj):
         await seal_change(deps, obj, only=await entries_after_archived_end(deps, obj))
 

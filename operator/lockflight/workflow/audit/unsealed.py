@@ -1,8 +1,9 @@
-"""Which records an ended promotion or change still lacks, even if its other records are in the archive.
+"""Finds the audit records that an ended promotion or change still lacks, for example after a crash.
 
-A decision has no time, so each record Archived lists those that may have come after the end. Searching the archive
-would take a request for each record. Without that list, as after an upgrade or a restore, nothing is recorded about
-such objects, and ``audit verify --archive`` reports what is missing.
+That is hard if its other records have moved to the archive, where a search takes a request for each record. So each
+Archived record lists the late decisions, those that people may have made after an object ended, which are recorded
+already. Without that list, as after an upgrade or a restore, nothing is added, and ``audit verify --archive`` reports
+what is missing.
 """
 
 from collections.abc import Iterable
@@ -36,9 +37,9 @@ def _entries_of_change(change: ChangeRequest) -> list[EntryKey]:
 
 
 async def entries_after_archived_end(deps: Deps, obj: Promotion | ChangeRequest) -> list[EntryKey] | None:
-    """All that may still be recorded about an object that ended before the oldest record in the cluster.
+    """Return what may still be recorded about an object that ended before the cluster's oldest record.
 
-    Anything else could repeat a record in the archive. None if it ended later. Raises PortError.
+    Anything else could repeat a record in the archive. Returns None if the object ended later. Raises PortError.
     """
     meta = obj.metadata
     oldest_record_at, ended = await deps.audit.began(meta.namespace), ended_at(obj)

@@ -1,4 +1,8 @@
-"""Looks up the names in freezes and holds, in the store. Does no I/O."""
+"""Finds freezes and holds that name a stack, environment, application, or train that does not exist. Does no I/O.
+
+Freezes and holds are called stops here, and one with such a name is unplaced. A typing error must not let a release
+through, so the gates apply an unplaced stop more widely. This file collects the names that do exist from the store.
+"""
 
 from collections.abc import Iterable, Sequence
 
@@ -29,7 +33,7 @@ from lockflight.workflow.runtime.keys import Index
 def unplaced_stops(
     context: ReadContext, effective: EffectiveEnvironment, freezes: Iterable[FreezeWindow]
 ) -> tuple[UnplacedStop, ...]:
-    """Those of the freezes, and of the holds in an environment and its baseline, that cannot be placed."""
+    """Return the unplaced stops among the freezes, and among the holds of the environment and its baseline."""
     if effective.spec.tier not in WIDENED_TIERS:
         return ()
     stops = (each for each in (effective.baseline, effective.environment, *freezes) if each is not None)
@@ -38,12 +42,15 @@ def unplaced_stops(
 
 
 def _names_something(stop: Stop) -> bool:
-    """A quick look, because each pass of each promotion asks about all freezes, and most name only tiers."""
+    """Whether the stop may name anything.
+
+    This saves time: each pass asks about all freezes, and most name only tiers.
+    """
     return isinstance(stop, Environment) or bool(selected_names(stop))
 
 
 def names_for(context: ReadContext, stop: Stop) -> set[KnownName]:
-    """The names in the scope of a stop. Nothing is read once its status knows all that it needs."""
+    """Return the existing names that the stop could mean. Nothing is read if its status already knows all of them."""
     if unplaced(stop, (), context.now()) is None:
         return set()
     store, root, selected = context.store, context.options.root_namespace, selected_names(stop)

@@ -122,12 +122,12 @@ class Assessment:
     immutable: tuple[ImmutableChange, ...] = ()
     """The objects that cannot be updated, in any cluster."""
     removals: tuple[Removal, ...] = ()
-    """What it and its rollback remove, in any cluster."""
+    """The objects that the deployment and its rollback delete, in any cluster."""
     reversal: Reversal | None = None
     """How it can be taken back; None if that is not known, or no change is required there."""
     adopts: bool = False
     replaced: tuple[Revision, ...] = ()
-    """What it follows: ``revisions``, or those in the place from which the target has moved."""
+    """The revisions that it replaces: ``revisions``, or those in the old namespace if the target has moved."""
     releases: Mapping[str, Release] = field(default_factory=dict)
     """The releases of the application, and while it is renamed those of its old name."""
     running: tuple[Footprint, ...] = ()
@@ -135,7 +135,7 @@ class Assessment:
 
     @property
     def rollback(self) -> RollbackWay | None:
-        """How it is carried out if it is a rollback: in a cluster that loses its secret values, if there is one."""
+        """If this is a rollback, how it is carried out. A cluster that would lose secret values is shown first."""
         ways = [each.plan.rollback for each in self.by_cluster.values() or (self,) if each.plan.rollback]
         return max(ways, key=lambda way: way.drops_secrets, default=None)
 
@@ -146,7 +146,7 @@ class Assessment:
 
     @property
     def targets(self) -> tuple[PatternTarget, ...]:
-        """The form in which a StandardChange is matched with it, for each cluster, apart from new charts."""
+        """The facts of each cluster that a StandardChange is matched against. ``pattern_targets`` adds new charts."""
         each = tuple(self.by_cluster.values()) or (self,)
         return tuple(
             PatternTarget(a.environment, a.application, a.delta, a.risk.level, a.risk.unhealthy, a.risk.deleted_data)
@@ -455,7 +455,7 @@ async def _assess_target(  # noqa: PLR0913
 async def _unless_gone(
     deps: Deps, namespace: str, revisions: tuple[Revision, ...] | PlanProblem
 ) -> tuple[Revision, ...] | PlanProblem:
-    """Helm's storage cannot be read in a namespace that does not exist, and has nothing there. Raises PortError."""
+    """Return no revisions instead of a read error if the namespace does not exist. Raises PortError."""
     is_gone = isinstance(revisions, PlanProblem) and await deps.target.namespace(namespace) is None
     return () if is_gone else revisions
 
@@ -469,7 +469,7 @@ async def _assess_adoption(  # noqa: PLR0913
     planned: Planned,
     revisions: tuple[Revision, ...] | PlanProblem,
 ) -> Assessment | PlanProblem:
-    """Nobody is asked to approve a release that differs from what runs."""
+    """Assess the takeover of what already runs. If the release differs from that, return a problem instead."""
     if isinstance(revisions, PlanProblem):
         return revisions
     if not ignored_promotions and (
@@ -659,7 +659,7 @@ def _is_current(change: ChangeRequest, previous: ChangePlan, plan: ChangePlan) -
 
 
 async def _compare_clusters(deps: Deps, assessment: Assessment) -> Sequence[WholeChange]:
-    """The changed fields. Those that are not the same in all clusters name theirs."""
+    """Return the changed fields. If the clusters differ, each field is prefixed with the name of its cluster."""
     if not assessment.by_cluster:
         return await _compare_fields(deps, assessment)
     found = await asyncio.gather(*(_compare_fields(deps, a) for a in assessment.by_cluster.values()))
@@ -763,7 +763,6 @@ def _values_of_releases(deps: Deps, release: Release) -> Iterator[str]:
 
 
 def _strings_in(values: Mapping[str, Any] | None) -> Iterator[str]:
-    """All strings in ``values``."""
     yield from (value for value in fields_of(values or {}).values() if isinstance(value, str))
 
 

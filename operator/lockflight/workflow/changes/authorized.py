@@ -1,4 +1,7 @@
-"""Whether a change may be carried out now: its condition Authorized, for which pipelines wait."""
+"""Collects the gates' input for each target of a change, from which its condition Authorized is computed.
+
+That condition says whether the change may be carried out now. Pipelines that deploy by other means wait for it.
+"""
 
 from lockflight.api.changerequest import ChangeRequest
 from lockflight.policy.common.request import Request

@@ -1,4 +1,8 @@
-"""Write into a change what its approvers have to know besides the plan: its history, and its route."""
+"""Collects the history that approvers of a change should know besides its plan, for ``status.history``.
+
+Examples are an earlier rejection of the same release, a rollback, and a hold on its train. The events come from the
+objects in the store and from the audit trail.
+"""
 
 from collections.abc import Iterator, Sequence
 from itertools import product
@@ -48,7 +52,7 @@ from lockflight.workflow.runtime.status import truncate
 
 
 async def with_past(deps: Deps, change: ChangeRequest, status: ChangeRequestStatus) -> ChangeRequestStatus:
-    """``status``, the next one of the change, with history and route. An outage of the archive holds nothing up."""
+    """Return ``status``, the change's next status, with its history. An outage of the archive is only noted in it."""
     is_misplaced = change.spec.releases and change.metadata.namespace != deps.options.root_namespace
     if is_misplaced or change.spec.unauthorized is not None:
         # A bulk change in a stack must not learn about other stacks.
@@ -94,7 +98,7 @@ def _stops(deps: Deps, stack: str) -> list[FreezeWindow]:
 
 
 def _train_holds(deps: Deps, change: ChangeRequest, releases: Sequence[Release]) -> Iterator[HistoryEvent]:
-    """Those in force, if it waits for a train, or has told of a hold of that."""
+    """Yield the holds on the change's train, if it waits for one or its history already has such a hold."""
     status = change.status
     told = [each for each in status.history.events if each.train] if status.history else []
     waits_for_train = status.train is not None and not status.used_by and change.is_open
@@ -118,7 +122,7 @@ def _lost_companions(deps: Deps, change: ChangeRequest) -> Iterator[HistoryEvent
 
 
 async def _predecessor_setbacks(deps: Deps, change: ChangeRequest, releases: Sequence[Release]) -> list[HistoryEvent]:
-    """Raises PortError."""
+    """Return the setbacks of the earlier releases that the change also brings. Raises PortError."""
     found: list[HistoryEvent] = []
     for release in () if change.spec.removes or change.status.used_by else releases:
         stack, application = release.metadata.namespace, release.spec.application
@@ -141,7 +145,7 @@ async def _predecessor_setbacks(deps: Deps, change: ChangeRequest, releases: Seq
 
 
 async def _adverse_events(deps: Deps, change: ChangeRequest, release: Release) -> list[HistoryEvent]:
-    """Those outside the change, under the name that their content has now. Raises PortError."""
+    """Return the release's adverse events that did not come from this change. Raises PortError."""
     events = await adverse_events(deps, release, change)
     others = (
         each.event for each in events if each.source_uid != change.metadata.uid and not is_passed_on(each, release)
@@ -150,9 +154,10 @@ async def _adverse_events(deps: Deps, change: ChangeRequest, release: Release) -
 
 
 async def _needs_trail(deps: Deps, change: ChangeRequest, releases: Sequence[Release]) -> bool:
-    """Until it was read with a plan, and if it has a rejection whose change was gone before this one saw it.
+    """Whether the audit trail has to be read for the history. Raises PortError.
 
-    Everything else is seen in the objects, and kept in the status. Raises PortError.
+    That is so until it was read once with a plan, and if a change that is now deleted had rejected the release. All
+    other events are seen in the objects, and kept in the status.
     """
     history = change.status.history
     if history is None or history.incomplete is not None or change.status.plan_digest is None:
@@ -168,7 +173,7 @@ async def _needs_trail(deps: Deps, change: ChangeRequest, releases: Sequence[Rel
 
 
 async def _recorded_events(deps: Deps, change: ChangeRequest, releases: Sequence[Release]) -> list[HistoryEvent]:
-    """No request is made for a release that was never rejected or on hold. Raises PortError."""
+    """Return the rejections and holds in the audit trail, without a request if there are none. Raises PortError."""
     events: list[HistoryEvent] = []
     refusals: list[AuditRecordSpec] | None = None
     for release in releases:
@@ -214,7 +219,7 @@ def _past(
 
 
 def _related_changes(deps: Deps, change: ChangeRequest, replaced: Sequence[str]) -> Iterator[ChangeRequest]:
-    """The other changes for its own and the replaced releases, or the other activities. Its writes do not wake it."""
+    """Yield the other changes for the same or the replaced releases; for an activity, the other activities."""
     store, candidates = deps.store, list[ChangeRequest]()
     if change.spec.activity is not None:
         scheduled = store.by_index(ChangeRequest, Index.CHANGES_SCHEDULED, change.metadata.namespace, "")

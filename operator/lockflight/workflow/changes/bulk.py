@@ -125,7 +125,7 @@ def _conflicts(deps: Deps, change: ChangeRequest, stack: str) -> Iterator[Confli
 
 
 def _wrong_namespace(change: ChangeRequest, root: str) -> tuple[str, ...]:
-    """A problem if it is not in the root namespace: otherwise, one stack could grant approval rights for all others."""
+    """Return a problem unless the change is in the root namespace: no stack may approve for the others."""
     if change.metadata.namespace == root:
         return ()
     return (f"a bulk change must be created in {root}, where it is approved for all stacks: this one has no effect",)

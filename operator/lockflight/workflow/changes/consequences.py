@@ -1,4 +1,8 @@
-"""Write into a change what follows from it, so that its approvers and reviewers read that in every channel."""
+"""Computes ``status.consequences`` of a change: what else follows if it is carried out.
+
+For example, an application that requires this one may break, or a hold may be in the way. They are stored in the
+status, so that commands, pages, and notifications show approvers the same text.
+"""
 
 from collections.abc import Iterator
 from typing import Final
@@ -19,7 +23,7 @@ _HOLDS: Final = (reasons.ENVIRONMENT_HELD, reasons.APPLICATION_HELD)
 
 
 def with_consequences(context: ReadContext, change: ChangeRequest, status: ChangeRequestStatus) -> ChangeRequestStatus:
-    """``status``, the next one of the change, with ``consequences``. They are about today, so none outlasts it."""
+    """Return ``status``, the change's next status, with its consequences. An ended change has none."""
     is_misplaced = change.spec.releases and change.metadata.namespace != context.options.root_namespace
     if is_misplaced or change.spec.unauthorized is not None or status.has_ended:
         return status.with_fields(consequences=None)
@@ -57,7 +61,7 @@ def _of_releases(context: ReadContext, change: ChangeRequest) -> Iterator[Conseq
 
 
 def _order(change: ChangeRequest, release: Release, environment: str, around: StoredSurroundings) -> Order:
-    """A change does not say that it is for a rollback, but only a rollback returns to a lower version that ran."""
+    """Describe what the change orders in one environment. A lower version that has run there counts as a rollback."""
     spec, own = change.spec, version_order(release.spec.version)
     has_run = any(each.name == environment for each in release.status.environments)
     running = around.running(environment, release.spec.application) if has_run else ()

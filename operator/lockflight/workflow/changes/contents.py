@@ -1,4 +1,8 @@
-"""Gathers what a change brings: the releases that it covers, how much of them was reviewed, and their scans."""
+"""Summarizes for approvers what a change brings: the releases that it covers, their reviews, and their scans.
+
+A change for version 1.3 also covers 1.2 if that never reached the environment. "Custody" counts how many of the commits
+were reviewed and how many of the images are signed.
+"""
 
 from collections.abc import Mapping
 from contextlib import suppress
@@ -33,7 +37,7 @@ from lockflight.workflow.supply_chain.recorded_scans import with_recorded_scans
 def covered_releases(
     deps: Deps, change: ChangeRequest, assessed: Mapping[str, Assessment | PlanProblem]
 ) -> tuple[Coverage, ...]:
-    """``status.covers``. It stays as it is where the change was used, and while it is not known what runs."""
+    """Return ``status.covers``. It is kept where the change was used, and while it is not known what runs."""
     if change.spec.removes:
         return ()
     used, limit = used_environments(change), listed_per_environment(len(change.spec.environments))
@@ -59,7 +63,7 @@ def covered_releases(
 
 
 def _knows_what_runs(assessment: Assessment) -> bool:
-    """If Helm's storage cannot be read, there are no revisions, and a message instead of the difference."""
+    """Whether Helm's storage could be read in every cluster. If not, ``delta`` is an error message."""
     clusters = assessment.by_cluster.values() or (assessment,)
     return all(each.revisions or not isinstance(each.delta, str) for each in clusters)
 
@@ -73,7 +77,10 @@ async def summarize_custody(
     assessed: Mapping[str, Assessment | PlanProblem],
     effective_environments: Mapping[str, EffectiveEnvironment],
 ) -> tuple[CustodySummary, ...] | None:
-    """``status.custody``, given ``status.scans``. It stays where the change was used, or has lost its plan."""
+    """Return ``status.custody``; compute ``status.scans`` first.
+
+    It is kept where the change was used or has no plan.
+    """
     if change.spec.removes:
         return None
     used, stored = used_environments(change), {each.environment: each for each in change.status.custody or ()}

@@ -1,4 +1,8 @@
-"""Obligations ("debts") of a change, such as skipped gates or a later approval."""
+"""Keeps track of the debts of an emergency change: the gates that it skipped, and its approval after the fact.
+
+That later approval is called ratification. A debt passes when its gate opens, for example because the release has now
+passed UAT. It lapses if the release stops running before then, and is owed again if the release returns.
+"""
 
 from collections import defaultdict
 from collections.abc import Mapping, Sequence
@@ -55,7 +59,7 @@ async def settle_debts(
     approvals: Ballot[Approval],
     rights: Rights,
 ) -> tuple[tuple[Debt, ...], Ratification | None, datetime | None]:
-    """Its debts, the state of the ratification, and when the next debt may be settled by time."""
+    """Return the change's updated debts, the state of its ratification, and when to check again."""
     now, rules = deps.clock.now(), emergency_terms_of(change, effective_environments)
     change_with_debts = change.with_fields(
         status=change.status.with_fields(debts=emergency.unauthorized_change_debts(change, rules, now))
@@ -90,7 +94,7 @@ def debts_of_rollback(deps: Deps, change: ChangeRequest, promotion: Promotion) -
 
 
 def debts_owed_again(deps: Deps, change: ChangeRequest, promotion: Promotion) -> tuple[Debt, ...]:
-    """Those of a rollback, or the change's own tests that had lapsed because an earlier attempt was backed out."""
+    """Return the lapsed debts that the promotion revives, as a rollback or as another attempt after a back-out."""
     if promotion.spec.action is Action.DEPLOY:
         revived = lapsed_debts.revived_debts(change, promotion, (change,), deps.clock.now())
         # This attempt is measured anew, and owes the metrics only if it skips them, too.
@@ -177,7 +181,10 @@ async def _add_progress(
 
 
 def _how_to_make_up(deps: Deps, change: ChangeRequest, debt: Debt, verdict: Verdict, s: PartialInput) -> str | None:
-    """What takes the release through an environment may affect other releases, so that is left to the next steps."""
+    """Return the text that says how to settle the debt.
+
+    For order and soak time, that is the release's next step, because a promotion may affect other releases.
+    """
     if debt.upstream is None and debt.gate != Bypass.SOAK:
         return how_to_make_up(verdict, s)
     if (found := step_for_debt(deps, change, debt)) is None:
@@ -188,7 +195,7 @@ def _how_to_make_up(deps: Deps, change: ChangeRequest, debt: Debt, verdict: Verd
 
 
 async def _read_successor(deps: Deps, release: str, s: PartialInput) -> Promotion | None:
-    """The promotion that replaced it, read from the API server: the store does not keep gates. Raises PortError."""
+    """Read the promotion that replaced the release from the API server, for its gates. Raises PortError."""
     successor = replacing_promotion(release, s.objects.other_promotions)
     if successor is None:
         return None

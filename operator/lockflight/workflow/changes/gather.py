@@ -1,4 +1,8 @@
-"""Gather what the status of a change depends on: its plans, its surroundings, and the rights of its approvers."""
+"""Collects what the status of a change depends on: its plans, conflicts, freezes, and the rights of its approvers.
+
+A "use" is an entry of ``status.usedBy``: a promotion has started under the change in one environment. From then on,
+most of what the status says about that environment is kept, because it is what people approved.
+"""
 
 import asyncio
 from collections import defaultdict
@@ -136,7 +140,7 @@ async def gather_change(deps: Deps, change: ChangeRequest) -> ChangeInputs:
 
 
 def _with_finished_uses(change: ChangeRequest, promotions: Sequence[Promotion]) -> ChangeRequest:
-    """The change with the uses that have just succeeded with its stored plan, which need not be made once more."""
+    """Mark the uses as finished that have just succeeded with the stored plan, so that it is not computed again."""
     planned = {(plan.environment, plan.digest) for plan in change.status.plans if plan.more_changes is not None}
     uses = tuple(
         use.with_fields(finished=True) if now.finished and (use.environment, use.plan_digest) in planned else use
@@ -199,7 +203,7 @@ async def with_plans(  # noqa: PLR0913
 
 
 def with_later_rollbacks(deps: Deps, change: ChangeRequest, releases: Mapping[str, Release | None]) -> ChangeRequest:
-    """The change with the rollbacks by other changes or by hand in its uses. ``releases`` are by their environments."""
+    """Note in the change's uses whether another change or a person undid them. ``releases`` is by environment."""
     if change.spec.removes or not change.status.used_by:
         return change
     own = {use.promotion_uid for use in change.status.used_by}
@@ -226,7 +230,7 @@ def with_later_rollbacks(deps: Deps, change: ChangeRequest, releases: Mapping[st
 
 
 def _with_replacement(deps: Deps, use: Use, release: Release | None) -> Use:
-    """The use with whether somebody has replaced its release. That ends when the drift is reverted."""
+    """Note in the use whether somebody has replaced its release by hand. Reverting that drift clears the note."""
     name = use.environment.rpartition("/")[2]
     environment = deps.store.get(Environment, release.metadata.namespace, name) if release is not None else None
     is_replaced = environment is not None and is_replaced_by_hand(environment, use.promotion_uid)
@@ -271,7 +275,7 @@ def reversals_in(assessed: Mapping[str, EnvironmentAssessment | PlanProblem]) ->
 def _is_overtaken_everywhere(
     assessed: Mapping[str, EnvironmentAssessment | PlanProblem], effective: Mapping[str, EffectiveEnvironment]
 ) -> bool:
-    """Below production, a route may still let a lower version in."""
+    """Whether all environments are in production and run a higher version. Elsewhere, a lower one may still enter."""
     return bool(assessed) and all(
         isinstance(answer, EnvironmentAssessment)
         and effective[name].spec.tier is Tier.PRODUCTION
@@ -299,7 +303,7 @@ def _with_last_known(
 
 
 def _is_unknown(answer: EnvironmentAssessment | PlanProblem, stored: ChangePlan) -> bool:
-    """Whether the answer says less than the stored plan, and nothing that contradicts it."""
+    """Whether the new assessment failed for now, in whole or in part, without contradicting the stored plan."""
     if isinstance(answer, PlanProblem):
         return not answer.final
     unread = [each for each in answer.by_cluster.values() or (answer,) if isinstance(each.delta, str)]

@@ -1,4 +1,7 @@
-"""Find out what would still hold an emergency after its approval, so that everybody learns about all of it at once."""
+"""Finds the gates that would stay closed after an emergency change is approved, for ``status.obstacles``.
+
+In an incident, people should learn of a freeze, drift, or a missing ConfigMap at once, not one after the other.
+"""
 
 from collections.abc import Iterable
 from dataclasses import replace
@@ -96,7 +99,7 @@ def _waiting_promotion(deps: Deps, change: ChangeRequest, release: Release, name
 
 
 def _request(deps: Deps, change: ChangeRequest, release: Release, environment: Environment) -> Request:
-    """That of the promotion that waits for the change; without one, that of the change."""
+    """Return the request of the promotion that waits for the change, or else the one that the change would make."""
     name = environment.metadata.name
     if (waiting := _waiting_promotion(deps, change, release, name)) is not None:
         return Request.of(waiting)

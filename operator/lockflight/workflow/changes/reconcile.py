@@ -1,4 +1,8 @@
-"""Reconcile a ChangeRequest: gather what its status depends on, decide, and write."""
+"""Reconciles a ChangeRequest: gathers what its status depends on, decides, and writes.
+
+A promotion "uses" a change by adding itself to ``status.usedBy`` before it deploys (``record_use``). That write goes
+first, so the reconciliation of the change waits for it.
+"""
 
 from dataclasses import replace
 from datetime import datetime, timedelta

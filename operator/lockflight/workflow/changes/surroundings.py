@@ -1,4 +1,7 @@
-"""A stack in the store, as the consequences of an order ask for it. Does no I/O."""
+"""Answers questions about a stack from the store, for the code that works out the consequences of an action.
+
+For example, a rollback's consequences depend on which applications require this one, and on what runs. Does no I/O.
+"""
 
 from collections.abc import Callable, Iterator, Mapping, Sequence
 from dataclasses import dataclass
@@ -19,15 +22,14 @@ from lockflight.workflow.runtime.keys import Index
 
 @dataclass(frozen=True, slots=True)
 class StoredSurroundings:
-    """Its readers are woken by the applications that they have asked about, not by all in an environment."""
+    """One stack in the store. A caller is reconciled again only for the applications that it has asked about."""
 
     context: ReadContext
     stack: str
     write_command: Callable[[str], str] | None = None
-    """For a session that has more to say than the namespace."""
+    """Formats a command line, for callers that need more options than ``-n``."""
 
     def environments(self) -> Mapping[str, EffectiveEnvironment]:
-        """By name."""
         environments = self.context.store.list(Environment, self.stack)
         return {each.metadata.name: effective_environment(self.context, each) for each in environments}
 
@@ -43,27 +45,25 @@ class StoredSurroundings:
         return sorted(own, key=lambda each: each.deployed_at, reverse=True)
 
     def release(self, name: str) -> Release | None:
-        """That of any application."""
         return self.context.store.get(Release, self.stack, name)
 
     def releases(self, application: str) -> Mapping[str, Release]:
-        """By name."""
         # They explain what promotions have done, and those are tracked.
         with self.context.store.without_tracking():
             return self.context.store.siblings(self.stack, application)
 
     def dependents(self, application: str) -> list[str]:
-        """The other applications of which some release requires it."""
+        """Return the other applications with a release that requires this application."""
         requiring = self.context.store.by_index(Release, Index.RELEASES_REQUIRING, self.stack, application)
         return sorted({each.spec.application for each in requiring} - {application})
 
     def outcomes(self, application: str) -> Outcomes:
-        """What became of its deployments."""
+        """Return what became of each deployment of the application."""
         self.context.store.by_index(Promotion, Index.ROLLBACKS_OF_APPLICATION, self.stack, application)
         return outcomes_of(self.context.store, self.stack, application)
 
     def open_changes(self) -> Iterator[ChangeRequest]:
-        """Those that deploy a release of the stack. Of a bulk change, the part for the stack."""
+        """Yield the open changes that deploy a release of the stack. Of a bulk change, yield the stack's part."""
         for change in self.context.store.list_cached(ChangeRequest, self.stack, self.context.options.root_namespace):
             part, phase = part_for_stack(change, self.stack), change.status.phase
             is_of_stack = change.metadata.namespace == self.stack or change.spec.releases is not None

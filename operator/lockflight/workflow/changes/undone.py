@@ -1,4 +1,8 @@
-"""The fixes that a change would undo, and the values that it would lose, for its status."""
+"""Finds the fixes that a change would undo, and the Helm values that it would lose, for its status.
+
+For example, production runs the hotfix 1.2.1, and the change deploys a 1.3.0 that lacks it. Approvers have to see that
+loss, and accept it.
+"""
 
 from collections.abc import Sequence
 from dataclasses import replace
@@ -27,7 +31,7 @@ from lockflight.workflow.runtime.keys import Index
 
 
 async def with_undone_fixes(deps: Deps, change: ChangeRequest) -> ChangeRequest:
-    """The change, which has its current plans, with what it undoes. That is kept once it was used. Raises PortError."""
+    """Add ``status.undoes`` to a change that has its current plans. It is kept after a deployment. Raises PortError."""
     meta, spec, status = change.metadata, change.spec, change.status
     if spec.removes or (spec.releases and meta.namespace != deps.options.root_namespace):
         return change
@@ -61,7 +65,7 @@ def _as_obstacle(change: ChangeRequest, values: JudgedValues) -> ClosedGate:
 
 
 def _undone_by_use(deps: Deps, change: ChangeRequest, name: str) -> Sequence[UndoneFix] | None:
-    """What its deployment to that environment has undone; None if it has none, or may try again."""
+    """Return the fixes that the change's deployment there has undone; None if it has not deployed, or may retry."""
     uses = [use for use in change.status.used_by if use.environment == name]
     deployments = [use for use in uses if not use.rollback] or uses
     promotion = deps.store.promotion(deployments[-1].promotion_uid) if uses else None
@@ -98,7 +102,7 @@ async def _gate_input(deps: Deps, change: ChangeRequest, target: BulkTarget) -> 
 
 
 async def _lost_in(deps: Deps, change: ChangeRequest, target: BulkTarget) -> Sequence[JudgedValues]:
-    """In its environment, and in those without approvers where its release waits for the acceptance of a loss."""
+    """Return the values lost in the target, and in earlier environments that have no approvers to accept a loss."""
     release = deps.store.get(Release, target.stack, target.release)
     environment = deps.store.get(Environment, target.stack, target.environment)
     if release is None or environment is None or not change.is_open:
@@ -120,7 +124,7 @@ async def _lost_in(deps: Deps, change: ChangeRequest, target: BulkTarget) -> Seq
 
 
 async def _lost_values(deps: Deps, release: Release, environment: Environment) -> Sequence[LostValues]:
-    """If a source cannot be read, the change has no plan, and says so."""
+    """Return the values that the release would lose there. An unreadable source is reported by the plan instead."""
     effective = effective_environment(deps, environment)
     found = await find_lost_values(deps, release, environment, effective, may_read_secrets=gatherer.secrets_allowed)
     return () if isinstance(found, PlanProblem) else found

@@ -36,7 +36,7 @@ _OF_BUILDS: Final = (ChangeRequest, Promotion, Release)
 
 
 class _List(NamedTuple):
-    """The objects of a kind in a namespace. Builds are divided into the present and the past of each application."""
+    """The objects of one kind in a namespace; with ``past_of``, those labeled as that application's old builds."""
 
     kind: type[AnyObject]
     namespace: str
@@ -87,7 +87,7 @@ def relies_on_delegations(deps: Deps, request: Request) -> bool:
 
 
 def _confirm_what_is_referred_to(deps: Deps, request: Request) -> Iterator[Awaitable[None]]:
-    """What most promotions do not need, as the objects that were just confirmed tell."""
+    """Yield the reads that only some promotions need, such as those of standard changes and clusters."""
     stack, root = request.stack, deps.options.root_namespace
     if any(change.spec.standard_change_ref for change in candidate_changes(deps, request)):
         yield from (_confirm(deps, _List(StandardChange, namespace)) for namespace in (root, stack))
@@ -107,9 +107,9 @@ def _confirm_what_is_referred_to(deps: Deps, request: Request) -> Iterator[Await
 
 
 def _applications_with_past(deps: Deps, request: Request) -> set[str]:
-    """The application, if the promotion brings back a past build or one that is based on it, as a rollback does.
+    """Return the application if its old builds have to be confirmed too, as for a rollback to one of them.
 
-    Of any other past build, the gates use only what cannot be edited, or what the operator itself has written.
+    Of any other old build, the gates use only what cannot be edited, or what the operator itself has written.
     """
     store, stack = deps.store, request.stack
     if (release := store.get(Release, stack, request.release)) is None:
@@ -155,7 +155,7 @@ async def _read(deps: Deps, key: Key) -> None:
 
 
 async def _confirm_namespace(deps: Deps, name: str) -> None:
-    """The store has no versions of namespaces, so an answer only counts if the watch has delivered none meanwhile."""
+    """Read the namespace into the store. It has no version there, so read again if the watch was faster."""
     while True:
         known = deps.store.namespaces.get(name)
         current = await deps.target.namespace(name)

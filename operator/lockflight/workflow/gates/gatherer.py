@@ -1,7 +1,8 @@
-"""Collect the input of the gates.
+"""Collects the gates' input: adds rights, the audit trail, Helm's storage, and the plan to the stack's objects.
 
-Cached reads are good enough to show status and to wait. Before anything irreversible, read from the API server again.
-Those reads form one step, which shares what it has in common with other steps: see runtime/shared_reads.py.
+``gather_cached`` reads from the store, which is good enough to show a status and to wait. ``gather_fresh`` asks the API
+server again, before anything irreversible. Its reads form one "step", which shares identical requests with steps that
+run at the same time: see ``runtime/shared_reads.py``.
 """
 
 import asyncio
@@ -168,7 +169,7 @@ async def gather_fresh(deps: Deps, promotion: Promotion, cluster: str | None = N
 
 
 async def gather_in_step(deps: Deps, promotion: Promotion, cluster: str | None = None) -> Gathered:
-    """The same within the caller's step of shared reads, so that several promotions cost little more than one."""
+    """Like ``gather_fresh``, but in the caller's step, so that several promotions cost little more than one."""
     s = await _confirmed_input(deps, promotion)
     own, baselines = s.objects, deps.store.list(Environment, deps.options.root_namespace)
     rules: tuple[Living | None, ...] = (*own.environments, *baselines, *own.freezes, *own.delegations)
@@ -183,13 +184,13 @@ async def input_without_helm(deps: Deps, request: Request) -> PartialInput:
 
 
 async def fresh_input_without_helm(deps: Deps, promotion: Promotion) -> PartialInput:
-    """The same, as the API server has it now. Raises PortError; GoneError if the promotion was deleted."""
+    """Like ``input_without_helm``, but read fresh. Raises PortError; GoneError if the promotion was deleted."""
     with deps.shared_reads.step():
         return await _add_rights(deps, await _confirmed_input(deps, promotion), fresh=True)
 
 
 async def _confirmed_input(deps: Deps, promotion: Promotion) -> PartialInput:
-    """The status of a release or an environment may be behind the promotions, so what it says of them is renewed."""
+    """Build the input from confirmed objects, and recompute the statuses that may lag behind the promotions."""
     request = await confirm_objects(deps, promotion)
     release = deps.store.get(Release, request.stack, request.release)
     environments = tuple(deps.store.list(Environment, request.stack))
@@ -202,7 +203,7 @@ async def _confirmed_input(deps: Deps, promotion: Promotion) -> PartialInput:
 
 
 def _with_current_targets(deps: Deps, environment: Environment) -> Environment:
-    """With several clusters, the targets prove the base of a hotfix."""
+    """Recompute ``status.targets`` if there are several clusters, where it proves what a hotfix is based on."""
     if not environment.clusters:
         return environment
     return environment.with_fields(status=environment.status.with_fields(targets=current_targets(deps, environment)))
@@ -231,7 +232,7 @@ async def _add_rights(deps: Deps, gate_input: PartialInput, *, fresh: bool) -> P
 
 
 async def _with_record(deps: Deps, s: PartialInput) -> PartialInput:
-    """The input with the lasting record of the release and of its target."""
+    """Add what the audit trail remembers about the release and its target."""
     if s.release is None or s.environment is None or s.effective is None:
         return s
     people_decide = s.change is not None or (s.effective.spec.exit is not None and s.effective.spec.exit.sign_offs)
@@ -245,7 +246,7 @@ async def _with_record(deps: Deps, s: PartialInput) -> PartialInput:
 
 
 async def _recorded_rejections(deps: Deps, s: PartialInput, release: Release) -> tuple[str, ...]:
-    """For a standard change: a rejected change for the same content. Version 0.2.0 has left no other record of it."""
+    """For a standard change, find a rejected change for the same content, as version 0.2.0 recorded it."""
     if s.objects.standard_change is None:
         return ()
     environment = s.request.environment
@@ -476,7 +477,7 @@ async def _with_facts_for_applying(
 async def _with_lost_values(
     deps: Deps, s: PartialInput, release: Release, effective: EffectiveEnvironment
 ) -> PartialInput:
-    """Nothing about values stops a rollback or a removal."""
+    """Add the Helm values that a deployment would lose. Lost values never stop a rollback or a removal."""
     if s.environment is None or s.request.action is not Action.DEPLOY:
         return with_observed(s, lost_values=())
     releases = ApplicationReleases.of(s.objects.releases_by_name)
@@ -633,7 +634,7 @@ async def _make_plan(
 
 
 def with_recorded_contents(deps: Deps, order: RollbackOrder, environment: Environment, target: str) -> RollbackOrder:
-    """The rollback with what tells whether Helm's records are still those that Lockflight has stored."""
+    """Add what Lockflight recorded of Helm's revisions to the rollback, so that edited ones are noticed."""
     meta, names = environment.metadata, (each.helm_release for each in order.history.revisions)
     ledger = live_objects.recorded_revisions(deps, meta.namespace, meta.name, environment.cluster, names, target)
     return replace(order, contents=ledger.contents)

@@ -1,4 +1,8 @@
-"""Find what decides who goes first, in the store. Does no I/O."""
+"""Collects from the store what decides which of several promotions goes first. Does no I/O.
+
+That is the competing releases, the changes that ask to replace one, and the incidents in production. An incident is a
+pending emergency change or a rollback that is due.
+"""
 
 from collections.abc import Iterable, Iterator
 from datetime import datetime
@@ -21,7 +25,7 @@ from lockflight.workflow.runtime.store import Store
 
 
 def with_precedence(store: Store, s: PartialInput, bulk_parts: Iterable[ChangeRequest], now: datetime) -> PartialInput:
-    """The input with the incidents, and with how the releases stand that run in the target or are promoted there."""
+    """Add the incidents to the input, and the state of each release that runs in the target or waits for it."""
     promotions = TargetPromotions.of(s.objects.other_promotions).open
     running = s.environment.targets_of(s.release.spec.application) if s.environment and s.release else ()
     promoted = (each.spec.release_ref.name for each in promotions)
@@ -54,7 +58,7 @@ def _is_pending(change: ChangeRequest) -> bool:
 
 
 def _replacement_requests(store: Store, s: PartialInput) -> Iterator[ChangeRequest]:
-    """An edit by a program has to be submitted again. That must not set the candidate free in the meantime."""
+    """Yield the submitted changes that ask to replace a release, also while an edit awaits a new submission."""
     for change in store.by_index(ChangeRequest, Index.CHANGES_REPLACING, s.stack, "") if is_production(s) else ():
         was_submitted = any(is_person(each.by or "", s.observed.rights.persons) for each in change.status.submissions)
         if _is_submitted(s, change) or (was_submitted and _is_pending(change)):
@@ -130,7 +134,7 @@ def _needs_of(store: Store, environment: Environment, emergency: ChangeRequest, 
 
 
 def _rollbacks(store: Store, environment: Environment) -> Iterator[OpenIncident]:
-    """A rollback needs no other promotion, because gate Requires only warns it."""
+    """Yield an incident for each rollback that is due. It needs no other release: gate Requires only warns it."""
     stack = environment.metadata.namespace
     for promotion in store.by_index(Promotion, Index.OPEN_ROLLBACKS_IN, stack, environment.metadata.name):
         release = store.get(Release, stack, promotion.spec.release_ref.name)
@@ -146,7 +150,7 @@ def _rollbacks(store: Store, environment: Environment) -> Iterator[OpenIncident]
 
 
 def _due_at(store: Store, rollback: Promotion) -> datetime | None:
-    """When it is both approved and due, according to its status; None while that is not known."""
+    """Return when the rollback is both approved and due, according to its status; None while that is not known."""
     status, closed = rollback.status, {each.name: each for each in closed_gates(rollback.status.gates)}
     if not status.gates or status.verified_at or rollback.spec.abort or reasons.CHANGE_CONTROL in closed:
         return None

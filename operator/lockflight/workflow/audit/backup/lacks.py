@@ -1,4 +1,7 @@
-"""Finds what a backup refers to, but does not contain, and the new hub lacks."""
+"""Finds what a restored backup would need, but neither the backup nor the new hub has.
+
+Examples are the namespace of a stack, the Secret of a Notifier, and a legal hold. The restore reports them.
+"""
 
 from collections.abc import AsyncIterator, Iterator, Mapping, Sequence
 from typing import Final
@@ -17,7 +20,7 @@ from lockflight.workflow.audit.backup.store import BackupStore
 from lockflight.workflow.runtime.deps import Deps
 
 _REFERRING: Final = ("Environment", "Notifier", "ChangeSystem")
-"""The kinds that name a ConfigMap or Secret. Those of Clusters are tried by the survey."""
+"""The kinds that name a ConfigMap or Secret. ``survey.py`` tests the Secrets of Clusters by connecting."""
 _LOGINS: Final = ("clientSecret", "password", "apiKey", "token")
 
 
@@ -28,7 +31,10 @@ async def missing_stacks(store: BackupStore, backup: Backup) -> Sequence[str]:
 
 
 async def lost_legal_holds(deps: Deps, backup: Backup, archived: Mapping[str, Sequence[AuditRecord]]) -> Sequence[str]:
-    """Holds are annotations that only their holders can set. Without them, they would be recorded as lifted."""
+    """Return a message for each legal hold that the archive shows, but the new hub lacks.
+
+    Holds are annotations that only their holders can set. A restore without them would record them as lifted.
+    """
     placed, problems = (await deps.hub.orders(backup.root)).holds, []
     for stack, records in sorted(archived.items()):
         hold = last_legal_hold(records)
@@ -39,7 +45,7 @@ async def lost_legal_holds(deps: Deps, backup: Backup, archived: Mapping[str, Se
 
 
 async def lacking(store: BackupStore, backup: Backup, absent_stacks: Sequence[str]) -> list[RestoreNote]:
-    """What can still be added after the restore, because whatever needs it waits. Raises PortError."""
+    """Return notes on missing ConfigMaps, Secrets, and chart values, which can be added later. Raises PortError."""
     notes = [RestoreNote(backup.root, text) for text in _other_values(backup.chart_values, store.chart_values)]
     for manifest in backup.objects:
         if manifest["kind"] in _REFERRING and (obj := parse(manifest)) is not None:

@@ -1,7 +1,7 @@
-"""Deletes old backups from a volume, which has no lifecycle rules.
+"""Deletes old backups from an archive on a volume, which has no lifecycle rules as S3 does.
 
-A CronJob would need a second pod on a volume that often only one node can mount. The Archive port cannot delete, so
-that no other code can remove a record.
+A CronJob would need a second pod on a volume that often only one node can mount. This module gets its own function for
+deleting, because the Archive port has none, so that no other code can remove a record.
 """
 
 from collections.abc import Awaitable, Callable
@@ -26,7 +26,7 @@ class OldBackups:
     delete: Callable[[str], Awaitable[None]]
 
     async def remove(self, archive: Archive, latest: datetime) -> None:
-        """Delete those that are that much older than the time ``latest``, except the newest. Other files stay."""
+        """Delete the backups that are ``kept_for`` older than the time ``latest``, except the newest ones."""
         try:
             ages = {
                 path: age

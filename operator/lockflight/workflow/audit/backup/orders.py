@@ -1,4 +1,8 @@
-"""Carries out orders for backups and restores, and answers them. A scheduled backup is answered like an order."""
+"""Makes backups and restores when a person orders one, and makes backups on a schedule.
+
+``lockflight backup`` and ``lockflight restore`` write their order as an annotation on the operator's namespace. The
+operator writes its answer into another annotation there, also after a scheduled backup.
+"""
 
 import asyncio
 import math
@@ -53,7 +57,7 @@ class BackupOrders:
     """Whether the operator was installed for a restore."""
     schedule: BackupSchedule = field(default_factory=BackupSchedule)
     chart_values: Callable[[], Mapping[str, str]] = dict
-    """See ``Backup``."""
+    """Returns the settings of the operator's chart that a backup keeps, for comparison with the new hub."""
     _last: str | None = None
     """The last backup of this hub; empty if it has none. None while that is not known, as on a standby."""
     _is_empty: bool = False
@@ -246,7 +250,6 @@ async def wait_for_restore(orders: BackupOrders) -> None:
 
 
 async def keep_answering(orders: BackupOrders) -> None:
-    """Answer orders and make backups at regular intervals, forever."""
     while True:
         try:
             await orders.round()

@@ -48,7 +48,7 @@ class Restore:
     plan: RestorePlan
     existing: Mapping[ObjectKey, Manifest]
     records: Sequence[AuditRecord]
-    """Those that the cluster lacks."""
+    """The audit records that the cluster lacks."""
     accepted: Mapping[str, AcceptedGaps] = field(default_factory=dict)
     """By stack: the loss that the order accepts."""
 
@@ -115,13 +115,16 @@ class Restore:
         return with_loss(signed, self.accepted[stack]) if stack in self.accepted else signed
 
     def _unknown_record(self, stack: str) -> int:
-        """The number of a newly lost record of which no record Archived tells what it said; 0 if there is none."""
+        """Return the number of the last newly lost record that no Archived record summarizes, or 0."""
         first = self.backup.chains[stack].first if stack in self.backup.chains else 1
         gaps = self.accepted[stack].gaps if stack in self.accepted else ()
         return max((gap.last for gap in gaps if gap.last >= first), default=0)
 
     def _signed_up_to(self, stack: str) -> int:
-        """Hashes carry the signature back only as far as a gap, so restored records before one prove nothing."""
+        """Return the number of the last record that the backup's signature proves.
+
+        The signature covers the chain's last hash, and through it the earlier records, but not across a gap.
+        """
         if (chain := self.backup.chains.get(stack)) is None:
             return 0
         starts = (gap.first for loss in self._losses(stack) for gap in loss.gaps if not gap.files)
@@ -225,7 +228,7 @@ async def _backup(store: BackupStore, order: BackupOrder, unfinished: str, spans
 async def _read_archive(
     store: BackupStore, backup: Backup, spans: Mapping[str, Span]
 ) -> tuple[TrailDivider, Mapping[str, Sequence[AuditRecord]], Sequence[AuditRecord]]:
-    """The divided trail, its records of legal holds by stack, and the records that the cluster lacks."""
+    """Return the trail divided at the backup, each stack's record of legal holds, and the records to restore."""
     # In a thread, because the liveness probe needs the event loop.
     divider = await asyncio.to_thread(TrailDivider, backup)
     holds, missing = defaultdict[str, list[AuditRecord]](list), Serialized()
@@ -265,7 +268,7 @@ async def _plan(
     holds: Mapping[str, Sequence[AuditRecord]],
     existing: Sequence[Manifest],
 ) -> RestorePlan:
-    """Raises BackupError with everything that is in the way or lacking, so that one attempt shows it all."""
+    """Return the plan of the restore. Raises BackupError with all problems at once, so that one attempt shows all."""
     problems: list[str] = []
     if absent := await missing_stacks(store, backup):
         names = ", ".join(absent)
@@ -296,7 +299,7 @@ def _is_unchanged(current: Manifest, wanted: Manifest) -> bool:
 
 
 def _can_become(current: Manifest, wanted: Manifest) -> bool:
-    """Whether an earlier attempt created the object."""
+    """Whether an earlier attempt of this restore created the object, so that this attempt can complete it."""
     is_same_origin = current.get("restored", {}) | {"step": 1} == wanted["restored"]
     is_behind = current["metadata"]["generation"] <= wanted["metadata"]["generation"]
     return bool(is_same_origin and is_behind and current["spec"] == wanted["spec"])

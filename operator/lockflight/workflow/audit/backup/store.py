@@ -1,7 +1,8 @@
-"""Makes backups, and keeps them in the archive.
+"""Makes signed backups of the hub's objects, saves them in the archive, and loads them.
 
-Without a checkpoint key, the signing key is derived from the key for digests of secret values, which a restore needs
-anyway. A key in the archive would let whoever writes there forge approvals.
+They are signed with the key for checkpoints of the audit trail. Without one, the key is derived from the key for
+digests of secret values, which a restore needs anyway. A key in the archive would let whoever writes there forge
+approvals.
 """
 
 import asyncio
@@ -49,14 +50,14 @@ from lockflight.workflow.runtime.deps import Deps
 
 @dataclass(frozen=True, slots=True)
 class BackupStore:
-    """Every method raises PortError, and BackupError or another ValueError with what is wrong."""
+    """The backups in the archive. Every method raises PortError, and BackupError or another ValueError."""
 
     deps: Deps
     manifests: Manifests
     archive: Archive
     key: SigningKey
     chart_values: Mapping[str, str] = field(default_factory=dict)
-    """Those of this hub: see ``Backup``."""
+    """The settings of this hub's chart, which a restore compares with those of the new hub."""
 
     async def objects(self) -> Sequence[Manifest]:
         """All objects in the cluster, except audit records."""
@@ -66,7 +67,7 @@ class BackupStore:
         return objects
 
     async def collect(self, spans: Mapping[str, Span], *, snapshot: bool = False) -> Backup:
-        """A backup of the objects as they are now, which is after ``spans`` were read."""
+        """Return a backup of the current objects. ``spans``, each chain's range of records, must be read before."""
         now = self.deps.clock.now()
         chains = {stack: ChainRange(span.first, span.head, span.losses) for stack, span in spans.items()}
         name = backup_name(now, snapshot=snapshot)

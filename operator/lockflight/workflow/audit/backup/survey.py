@@ -46,7 +46,7 @@ async def survey_targets(deps: Deps, backup: Backup, absent_stacks: Container[st
 
 
 async def compare_restored(deps: Deps, backup: Backup) -> None:
-    """Seal a comparison of each restored trail with Helm's storage, without which ``audit verify`` has a finding.
+    """Compare each restored audit trail with Helm's storage, and seal the result, which ``audit verify`` expects.
 
     A stack with a cluster that does not answer is left to the regular comparison.
     """

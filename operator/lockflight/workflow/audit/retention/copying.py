@@ -1,7 +1,7 @@
-"""Copies each change to the archive when it ends, with what its audit records have no room for: its release, their
-promotions, and all changed fields. See ADR 0398.
+"""Copies each change to the archive when it ends, so that auditors can read it after its deletion (ADR 0398).
 
-The archive itself says which copies exist, so nothing is written to the cluster, and a restart repeats no copy.
+The copy has what the audit records have no room for: the release, the promotions, and all changed fields. The archive
+itself says which copies exist, so nothing is written to the cluster, and a restart repeats no copy.
 """
 
 import asyncio
@@ -34,7 +34,7 @@ log = structlog.get_logger()
 
 _INTERVAL: Final = timedelta(seconds=2)
 _START: Final = timedelta(minutes=1)
-"""For this long after the operator's start, the changes that have stayed as they were wait."""
+"""For this long after the operator's start, only changes that were modified since then are looked at."""
 _RETRY: Final = timedelta(minutes=1)
 _PER_ROUND: Final = 20
 _COPY_SECONDS: Final = 60.0
@@ -42,7 +42,7 @@ _COPY_SECONDS: Final = 60.0
 
 @dataclass(slots=True)
 class ChangeCopier:
-    """Compares the changes in the store with the archive. No change affects another, whatever is wrong with it."""
+    """Copies the changes in the store that the archive lacks. An error with one change does not stop the others."""
 
     deps: Deps
     documents: DocumentArchive
@@ -51,13 +51,13 @@ class ChangeCopier:
     _copied: dict[str, str] = field(default_factory=dict)
     """By UID: the state of its last copy."""
     _due: dict[str, ArchivedObjects] = field(default_factory=dict)
-    """By UID. They are held here so that they are copied even if they are deleted while the archive fails."""
+    """The objects to copy, by UID of the change. They are copied even if they are deleted while the archive fails."""
     _failed: dict[str, tuple[datetime, str]] = field(default_factory=dict)
     """By UID: when to try again, and the stack."""
     _stacks: set[str] = field(default_factory=set)
 
     async def keep_copying(self) -> None:
-        """Every few seconds, forever."""
+        """Find and copy the changes that are due, every few seconds, forever."""
         clock = self.deps.clock
         self._versions = {each.metadata.uid: self._version(each) for each in self.deps.store.list(ChangeRequest)}
         for _ in range(_START // _INTERVAL):
@@ -148,7 +148,7 @@ class ChangeCopier:
         return change.metadata.resource_version, release.metadata.resource_version if release else None
 
     def _objects(self, change: ChangeRequest) -> ArchivedObjects:
-        """With the promotions of its release, those under it, and those that have replaced what it deployed."""
+        """Return the change with its release, the promotions of both, and the promotions that ran before its own."""
         store, stack, release = self.deps.store, change.metadata.namespace, self._release(change)
         promotions = [
             *store.by_index(Promotion, Index.PROMOTIONS_OF_RELEASE, stack, change.spec.release),
@@ -175,7 +175,7 @@ class ChangeCopier:
         return state
 
     async def _whole[Trimmed: (Promotion, ChangeRequest)](self, obj: Trimmed) -> Trimmed:
-        """The store does not keep all of a finished object. If that has been deleted since, the rest has to do."""
+        """Read the object again, because the store trims finished ones. If it is gone, return the trimmed one."""
         current = await self.deps.hub.get(obj.kind, obj.metadata.namespace, obj.metadata.name)
         return cast("Trimmed", current) if current is not None and current.metadata.uid == obj.metadata.uid else obj
 

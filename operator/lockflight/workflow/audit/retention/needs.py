@@ -1,4 +1,7 @@
-"""Gather why the releases of an application are still needed."""
+"""Finds out why each release of an application must not be deleted yet, for example as the target of a rollback.
+
+This file collects the objects and caches the result; ``policy/audit/retention/needs.py`` decides.
+"""
 
 from collections.abc import Mapping
 from itertools import chain
@@ -22,7 +25,7 @@ def needs_of(store: Store, stack: str, application: str) -> Mapping[str, Need]:
 
 
 def with_protection(store: Store, release: Release, status: ReleaseStatus) -> ReleaseStatus:
-    """The new status of a release. If that ends ``inUse``, ``neededBecause`` takes over in the same write."""
+    """Return ``status``, with ``neededBecause`` set if it clears ``inUse``, so that the release stays protected."""
     if status.in_use or not release.status.in_use:
         return status
     with store.without_tracking():
@@ -42,6 +45,6 @@ def _objects_of(store: Store, stack: str, application: str) -> StackObjects:
 
 
 def inputs_of_needs(stack: str, application: str) -> list[Place]:
-    """The places in the store on which the needs of the application depend."""
+    """Return the indexes and lists of the store whose changes invalidate the cached needs of the application."""
     of_application = (Index.RELEASES_OF_APPLICATION, Index.PROMOTIONS_OF_APPLICATION)
     return [*((index, stack, application) for index in of_application), (ChangeRequest, stack), (Environment, stack)]

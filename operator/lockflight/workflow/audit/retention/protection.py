@@ -1,4 +1,8 @@
-"""Marks what is still needed, so that the API server refuses to delete it, and GitOps tools do not try."""
+"""Marks the objects that are still needed, so that the API server refuses to delete them, and GitOps tools do not try.
+
+The marks are ``status.inUse``, ``status.neededBecause``, and annotations for Argo CD and Flux. For example, a release
+is needed while it runs somewhere.
+"""
 
 from collections.abc import Mapping
 
@@ -58,7 +62,7 @@ def _is_listed(deps: Deps, promotion: Promotion) -> bool:
 
 
 def promotions_awaiting(store: Store, old: AnyObject | None, new: AnyObject | None) -> set[Key]:
-    """The promotions that may cease to be in use with this change of an environment or a release."""
+    """Return the promotions that stay in use until the changed environment or release lists them in its status."""
     changed = new or old
     if not isinstance(changed, Environment | Release) or _listing(old) == _listing(new):
         return set()
@@ -72,21 +76,21 @@ def promotions_awaiting(store: Store, old: AnyObject | None, new: AnyObject | No
 
 
 def _listing(obj: AnyObject | None) -> object:
-    """What its status says of promotions."""
+    """Return the part of an environment's or a release's status that lists promotions."""
     if isinstance(obj, Environment):
         return obj.installed
     return obj.status.environments if isinstance(obj, Release) else None
 
 
 def _running(environment: Environment) -> set[tuple[str, str]]:
-    """Each application with each of its releases there."""
+    """Return the pairs of application and release that run in the environment, or that it has left behind."""
     targets = (*environment.status.targets, *(environment.status.left_behind or ()))
     parts = {(each.application, part.release or "") for each in targets for part in each.components or ()}
     return {(each.application, each.release) for each in targets} | parts
 
 
 async def _protect_releases(deps: Deps, stack: str, application: str) -> None:
-    """All releases of the application, because each new one changes which of the others are needed."""
+    """Update the marks of all releases of the application, because a new one changes which others are needed."""
     store = deps.store
 
     def outdated() -> list[tuple[Release, str | None, Mapping[str, str | None]]]:

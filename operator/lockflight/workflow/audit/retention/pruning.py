@@ -55,7 +55,7 @@ _KINDS: Final = (Release, Promotion, ChangeRequest)
 
 @dataclass(frozen=True, slots=True)
 class ReleasePruner:
-    """All that deletes releases, promotions, and changes. It deletes only what the archive has."""
+    """The only code that deletes releases, promotions, and changes. It deletes only what the archive has."""
 
     deps: Deps
     archive: DocumentArchive
@@ -84,13 +84,13 @@ class ReleasePruner:
         return has_more
 
     async def keep_pruning(self) -> None:
-        """Once per hour, forever, and without that pause while it catches up."""
+        """Prune once per hour, forever, or every few seconds while more is due."""
         while True:
             has_more = await self.round()
             await self.deps.clock.sleep(_CATCH_UP_PAUSE if has_more else PRUNE_INTERVAL)
 
     async def _prune_stack(self, stack: str) -> int:
-        """Returns for how many releases something was deleted."""
+        """Archive and delete what is due in the stack. Returns for how many releases something was deleted."""
         count, due = 0, self._due(stack)
         if due and self.archiver is not None:
             await self.archiver.require_whole(stack)
@@ -126,7 +126,7 @@ class ReleasePruner:
                 await write_status(self.deps, release, release.status.with_fields(pruned=True))
 
     def _due(self, stack: str) -> Sequence[Leaving]:
-        """Raises ValueError if an object cannot be read, because it may need any release of its stack."""
+        """Return what may leave now. Raises ValueError if an object is unreadable, because it may need any release."""
         deps, store = self.deps, self.deps.store
         kinds = {kind.__name__ for kind in (*_KINDS, Environment)}
         for key in (each for each in store.unreadable_objects if each.namespace == stack and each.kind in kinds):
@@ -180,7 +180,10 @@ class ReleasePruner:
         return leaving, whole.entry(content_digest(content))
 
     async def _delete(self, stack: str, leaving: Leaving) -> bool:
-        """The release goes first: without its promotions, it might be promoted again."""
+        """Delete the objects, and return whether all are gone.
+
+        The release goes first, or it might be promoted again.
+        """
         if leaving.objects.release is not None and self._has_become_needed(leaving.objects.release, leaving):
             return False
         for obj in leaving.objects.objects:
@@ -214,5 +217,5 @@ class ReleasePruner:
 
 
 def _identity(leaving: Leaving) -> frozenset[tuple[str, str | None]]:
-    """The same as long as none of the objects is edited, and no other one joins them."""
+    """Return a value that changes when one of the objects is edited, or another one joins them."""
     return frozenset((each.metadata.uid, each.metadata.resource_version) for each in leaving.objects.objects)
