@@ -20,6 +20,7 @@ environments: []
 people:
   releasers: []                 # create releases, promotions and changes, and submit changes created by automation
   promoters: {}                 # by environment: {production: [subjects]}: of the releasers, only these may promote there
+  onCall: []                    # abort, roll back, raise emergencies, hold releases, and declare freezes
   approvers: {}                 # by role: {cab: [subjects]}: approve and review changes, declare and lift freezes
   deputies: {}                  # by role: {cab: [subjects]}: approve for whoever delegated to them (Delegation)
   signers: {}                   # by role: {business: [subjects]}: sign off releases

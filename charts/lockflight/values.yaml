@@ -226,6 +226,7 @@ people:
   incidentManagers: []          # start and end emergency access to guarded namespaces
   platformAdmins: []            # change all rules, and assign namespaces to stacks
   releaseManagers: []           # steer the trains of all stacks, and approve nothing
+  onCall: []                    # abort, roll back, raise emergencies, hold releases, and declare freezes
   cab: []
   emergencyCab: []
   auditors: []                  # read everything, including the audit trail and RBAC

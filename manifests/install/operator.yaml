@@ -356,6 +356,19 @@ aggregationRule:
 apiVersion: rbac.authorization.k8s.io/v1
 kind: ClusterRole
 metadata:
+  name: lockflight-on-call
+  labels:
+    app.kubernetes.io/name: lockflight
+    app.kubernetes.io/instance: lockflight
+    app.kubernetes.io/version: 0.6.0
+aggregationRule:
+  clusterRoleSelectors:
+  - matchLabels:
+      lockflight.dev/aggregate-to-on-call: 'true'
+---
+apiVersion: rbac.authorization.k8s.io/v1
+kind: ClusterRole
+metadata:
   name: lockflight-approver
   labels:
     app.kubernetes.io/name: lockflight
@@ -520,6 +533,7 @@ metadata:
     lockflight.dev/aggregate-to-viewer: 'true'
     lockflight.dev/aggregate-to-release-manager: 'true'
     lockflight.dev/aggregate-to-train-manager: 'true'
+    lockflight.dev/aggregate-to-on-call: 'true'
     lockflight.dev/aggregate-to-approver: 'true'
     lockflight.dev/aggregate-to-cab: 'true'
     lockflight.dev/aggregate-to-emergency-cab: 'true'
@@ -627,6 +641,12 @@ rules:
 - apiGroups:
   - lockflight.dev
   resources:
+  - promotions
+  verbs:
+  - deliver
+- apiGroups:
+  - lockflight.dev
+  resources:
   - releases
   verbs:
   - patch
@@ -660,6 +680,53 @@ rules:
   - release-manager
   verbs:
   - review
+---
+apiVersion: rbac.authorization.k8s.io/v1
+kind: ClusterRole
+metadata:
+  name: lockflight-to-respond
+  labels:
+    app.kubernetes.io/name: lockflight
+    app.kubernetes.io/instance: lockflight
+    app.kubernetes.io/version: 0.6.0
+    lockflight.dev/aggregate-to-on-call: 'true'
+rules:
+- apiGroups:
+  - lockflight.dev
+  resources:
+  - promotions
+  verbs:
+  - create
+  - patch
+  - respond
+- apiGroups:
+  - lockflight.dev
+  resources:
+  - changerequests
+  verbs:
+  - create
+  - patch
+- apiGroups:
+  - lockflight.dev
+  resources:
+  - releases
+  - changerequests/status
+  verbs:
+  - patch
+- apiGroups:
+  - lockflight.dev
+  resources:
+  - freezewindows
+  verbs:
+  - create
+- apiGroups:
+  - lockflight.dev
+  resources:
+  - approvalroles
+  resourceNames:
+  - requester
+  verbs:
+  - submit
 ---
 apiVersion: rbac.authorization.k8s.io/v1
 kind: ClusterRole

@@ -51,6 +51,7 @@ WITHOUT_ATTACK = {
     "guard-changes": "test_guard.py",
     "notifiers": "test_strict_clients.py",
     "null-values": "test_null_values.py",
+    "on-call-job": "test_on_call_job.py",
     "releases": "test_strict_clients.py",
 }
 """Where a policy is tested that warns, guards against a slip, or has nothing to refuse while the API server stamps."""

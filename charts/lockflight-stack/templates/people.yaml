@@ -5,7 +5,7 @@ which evidence, is a Role of the stack that names it.
 */}}
 {{- $people := .Values.people }}
 {{- $all := list }}
-{{- range $job, $subjects := dict "viewer" $people.viewers "release-manager" (include "stack.releasers" . | fromYamlArray) "governor" $people.governors "auditor" $people.auditors }}
+{{- range $job, $subjects := dict "viewer" $people.viewers "release-manager" (include "stack.releasers" . | fromYamlArray) "on-call" $people.onCall "governor" $people.governors "auditor" $people.auditors }}
 {{- with $subjects }}
 {{- $all = concat $all . }}
 {{- include "stack.binding" (dict "root" $ "name" (printf "lockflight-%s" $job) "kind" "ClusterRole" "subjects" .) }}

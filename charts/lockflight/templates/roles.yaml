@@ -7,7 +7,7 @@ Permissions to decide are granted by name: lockflight-approver, -signer, -attest
 the objects, and the stack's own Roles name the role or the type of evidence.
 */}}
 {{- $kinds := include "lockflight.kinds" . | fromYamlArray }}
-{{- $jobs := list "viewer" "release-manager" "train-manager" "approver" "cab" "emergency-cab" "signer" "attester" "waiver" "deputy" "relay" "governor" "platform-admin" "incident-manager" "auditor" }}
+{{- $jobs := list "viewer" "release-manager" "train-manager" "on-call" "approver" "cab" "emergency-cab" "signer" "attester" "waiver" "deputy" "relay" "governor" "platform-admin" "incident-manager" "auditor" }}
 {{- range $jobs }}
 ---
 apiVersion: rbac.authorization.k8s.io/v1
@@ -51,6 +51,9 @@ hold can be patched. Policy rule-objects limits the patches of calendars to move
   resources: [promotions, changerequests, freezewindows]
   verbs: [create, patch]
 - apiGroups: [lockflight.dev]
+  resources: [promotions]
+  verbs: [deliver]
+- apiGroups: [lockflight.dev]
   resources: [releases]
   verbs: [patch]
 - apiGroups: [lockflight.dev]
@@ -67,6 +70,28 @@ hold can be patched. Policy rule-objects limits the patches of calendars to move
   resources: [approvalroles]
   resourceNames: [release-manager]
   verbs: [review]
+{{- /*
+Policy on-call-job limits what those write who may respond, but neither deliver nor create releases. RBAC cannot tell a
+rollback from another promotion, or an emergency from another change.
+*/}}
+{{- include "lockflight.part" (dict "root" . "name" "respond" "to" (list "on-call")) }}
+- apiGroups: [lockflight.dev]
+  resources: [promotions]
+  verbs: [create, patch, respond]
+- apiGroups: [lockflight.dev]
+  resources: [changerequests]
+  verbs: [create, patch]
+- apiGroups: [lockflight.dev]
+  resources: [releases, changerequests/status]
+  verbs: [patch]
+- apiGroups: [lockflight.dev]
+  resources: [freezewindows]
+  verbs: [create]
+{{- /* To answer when the emergency CAB defers with a question. */}}
+- apiGroups: [lockflight.dev]
+  resources: [approvalroles]
+  resourceNames: [requester]
+  verbs: [submit]
 {{- include "lockflight.part" (dict "root" . "name" "decide" "to" (list "approver" "cab" "emergency-cab")) }}
 - apiGroups: [lockflight.dev]
   resources:
@@ -162,7 +187,7 @@ hold can be patched. Policy rule-objects limits the patches of calendars to move
 - apiGroups: [authorization.k8s.io]
   resources: [subjectaccessreviews]
   verbs: [create]
-{{- range $job, $subjects := dict "viewer" .Values.people.viewers "train-manager" .Values.people.releaseManagers "cab" .Values.people.cab "emergency-cab" .Values.people.emergencyCab "platform-admin" .Values.people.platformAdmins "incident-manager" .Values.people.incidentManagers "auditor" .Values.people.auditors }}
+{{- range $job, $subjects := dict "viewer" .Values.people.viewers "train-manager" .Values.people.releaseManagers "on-call" .Values.people.onCall "cab" .Values.people.cab "emergency-cab" .Values.people.emergencyCab "platform-admin" .Values.people.platformAdmins "incident-manager" .Values.people.incidentManagers "auditor" .Values.people.auditors }}
 {{- if $subjects }}
 ---
 apiVersion: rbac.authorization.k8s.io/v1

@@ -28,7 +28,7 @@ spec:
   validations:
   - expression: 'false'
     messageExpression: |-
-      'sha256:bc0f753f74ae1d9008f508598fddf9850d4620e389a74f652b4b9e771da90c7b '
+      'sha256:7ae74c6256b85cf1cc311b5fd81317cffe88a8728c91a0bbb7453963334d4627 '
       + object.metadata.?annotations.orValue({})[?'lockflight.dev/static-policies'].orValue('none')
     message: refused by lockflight-static
     reason: Forbidden

@@ -30,6 +30,7 @@ resources:
 - notifiers.yaml
 - null-values.yaml
 - on-call.yaml
+- on-call-job.yaml
 - people-changerequests-approvals.yaml
 - people-changerequests-review.yaml
 - people-changerequests-submissions.yaml

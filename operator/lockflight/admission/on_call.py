@@ -1,19 +1,34 @@
-"""Routine work: what the role for purpose OnCall may do with its rights, and stamps that say who did it.
+"""Limits what people on call write: in a stack with the job on call, and in a target with the purpose OnCall.
 
-RBAC has no verb for a restart, and none for running a CronJob. So the role has ``patch`` on workloads and ``create`` on
-Jobs, and this policy limits both in every target namespace, guarded or not. A policy cannot read the CronJob of a Job.
-So Jobs are admitted only suspended, and the operator compares and resumes them. The purpose is separate so that no
-existing entry of ``access`` gains these rights.
+The job may write promotions, changes, releases, and freezes, but only to stop something or to go back. A policy cannot
+read the change of a promotion, so it demands ``spec.onCall``, and gate Rules rejects what then serves no emergency.
+
+In a target, stamps say who did routine work. RBAC has no verb for a restart, and none for running a CronJob. So the
+role has ``patch`` on workloads and ``create`` on Jobs, and a policy limits both in every target namespace, guarded or
+not. A policy cannot read the CronJob of a Job. So Jobs are admitted only suspended, and the operator compares and
+resumes them. The purpose is separate so that no existing entry of ``access`` gains these rights.
 """
 
 from collections.abc import Iterator
 from typing import Any
 
 from lockflight.admission.accounts import IS_TOOL, USER
-from lockflight.admission.guard import VARIABLES
-from lockflight.admission.manifest import ADD_ANNOTATIONS, PREFIX, Check, Match, literal, mutating, validating
-from lockflight.api.common import TIER_LABEL
+from lockflight.admission.guard import VARIABLES, equal_except
+from lockflight.admission.manifest import (
+    ADD_ANNOTATIONS,
+    OPERATOR,
+    PREFIX,
+    Check,
+    Match,
+    has_permission,
+    literal,
+    mutating,
+    validating,
+)
+from lockflight.api.changerequest import UNAUTHORIZED_FIELDS
+from lockflight.api.common import EDITORS_ANNOTATION, LAST_EDIT_ANNOTATION, TIER_LABEL
 from lockflight.api.routine import ON_CALL_POLICY, RESTARTED_BY_ANNOTATION, STARTED_BY_ANNOTATION
+from lockflight.policy.approvals.rights import BEYOND_ON_CALL, RESPOND
 
 STAMP = "stamp-routine"
 STAMP_NEEDED = "variables.restarts || variables.runsCronJob"
@@ -73,8 +88,90 @@ _PATCH = (
 )
 
 
+def may_in_stack(verb: str, resource: str) -> str:
+    """CEL: whether the requester has a permission in the namespace of the request."""
+    return has_permission(verb, resource, "''", "request.?namespace.orValue('')")
+
+
+GOES_BACK_OR_IS_URGENT = "(object.spec.?action.orValue('') == 'Rollback' || object.spec.?onCall.orValue(false))"
+"""CEL: whether people on call may create a promotion."""
+
+_JOB = Match(
+    ["changerequests", "changerequests/status", "freezewindows", "promotions", "releases"],
+    ["CREATE", "UPDATE"],
+    condition=f"{USER} != {literal(OPERATOR)} && {may_in_stack(*RESPOND)}",
+)
+_STAMPS = (EDITORS_ANNOTATION, LAST_EDIT_ANNOTATION, "kubectl.kubernetes.io/last-applied-configuration")
+_JOB_VARIABLES = {
+    "free": " || ".join(may_in_stack(*each) for each in BEYOND_ON_CALL),
+    "resource": "request.resource.resource",
+    "creating": "request.operation == 'CREATE'",
+    "ofStatus": "request.?subResource.orValue('') == 'status'",
+    "becomes": "dyn(object)",
+    "was": "variables.creating ? dyn(object) : dyn(oldObject)",
+    "annotations": "variables.becomes.metadata.?annotations.orValue({})",
+    "known": "variables.was.metadata.?annotations.orValue({})",
+    "keepsMetadata": (
+        "variables.becomes.metadata.?labels == variables.was.metadata.?labels && "
+        "variables.becomes.metadata.?finalizers == variables.was.metadata.?finalizers && "
+        + equal_except("variables.known", "variables.annotations", *_STAMPS)
+    ),
+    "emergency": (
+        "[variables.was, variables.becomes].all(o, o.spec.?type.orValue('') == 'Emergency' && "
+        + " && ".join(f"!has(o.spec.{name})" for name in UNAUTHORIZED_FIELDS)
+        + ")"
+    ),
+}
+_OTHERS = "ask a developer (people.releasers) or a release manager"
+
+
+def _job_check(resource: str, allowed: str, message: str) -> Check:
+    return Check(f"variables.resource != '{resource}' || {allowed} || variables.free", message, "Forbidden")
+
+
+def _edits_only(*fields: str) -> str:
+    return f"variables.keepsMetadata && {equal_except('variables.was.spec', 'variables.becomes.spec', *fields)}"
+
+
+_JOB_CHECKS = (
+    _job_check(
+        "promotions",
+        f"!variables.creating || {GOES_BACK_OR_IS_URGENT.replace('object', 'variables.becomes')}",
+        "'on call, you can only roll back, or promote an emergency, which lockflight emergency raises (with kubectl, "
+        f"set spec.onCall): for other promotions, {_OTHERS}'",
+    ),
+    _job_check(
+        "promotions",
+        _edits_only("abort", "abortReason"),
+        f"'on call, you can abort a promotion, but not edit it: {_OTHERS}'",
+    ),
+    _job_check(
+        "releases",
+        f"has(variables.becomes.spec.hold) && {_edits_only('hold')}",
+        f"'on call, you can hold a release, but neither end its hold nor edit it: {_OTHERS}'",
+    ),
+    _job_check(
+        "changerequests",
+        # Whoever also approves writes other lists of the status, which have their own policies.
+        "variables.emergency && variables.keepsMetadata || variables.ofStatus && "
+        "variables.becomes.?status.?submissions == variables.was.?status.?submissions",
+        "'on call, you can only raise and edit emergencies, as with lockflight emergency rollback: for other changes, "
+        f"{_OTHERS}'",
+    ),
+    _job_check(
+        "freezewindows",
+        "!variables.creating || 'Emergency' in variables.becomes.spec.?exempt.?changeTypes.orValue([]) || "
+        f"{may_in_stack('lift', 'freezewindows')} || {may_in_stack('govern', 'freezewindows')}",
+        "'on call, you can only declare a freeze that lets emergencies pass: add --exempt Emergency "
+        f"(spec.exempt.changeTypes), or {_OTHERS}'",
+    ),
+)
+
+
 def policies() -> Iterator[tuple[str, list[dict[str, Any]]]]:
     """File name and objects."""
+    description = "The job on call can only abort, roll back, hold, freeze, and raise and promote emergencies."
+    yield "on-call-job", validating("on-call-job", description, _JOB, _JOB_VARIABLES, _JOB_CHECKS)
     name = ON_CALL_POLICY.removeprefix(PREFIX)
     description = "The role for purpose OnCall can only restart workloads, and create Jobs that wait to be checked."
     yield name, validating(name, description, _WORKLOADS, _VARIABLES, _CHECKS)

@@ -12,6 +12,7 @@ from lockflight.admission.accounts import CLEANS_UP
 from lockflight.admission.connector import DELETES_IMPORTED_FREEZE
 from lockflight.admission.guard import annotation_lines, malformed
 from lockflight.admission.manifest import OPERATOR, Check, Match, has_permission, literal, mutating, validating
+from lockflight.admission.on_call import GOES_BACK_OR_IS_URGENT, may_in_stack
 from lockflight.admission.writers import ROOT_TOKEN
 from lockflight.api.changerequest import UNAUTHORIZED_FIELDS
 from lockflight.api.common import (
@@ -24,6 +25,7 @@ from lockflight.api.common import (
     PROMOTERS_ANNOTATION,
     STACK_LABEL,
 )
+from lockflight.policy.approvals.rights import RESPOND
 from lockflight.policy.common.placeholders import PLACEHOLDERS, UNREPLACED
 
 _OBSERVED = ("clusters", "delegations", "notifiers")
@@ -254,8 +256,8 @@ def _promoters() -> list[dict[str, Any]]:
     promoters = f"namespaceObject.metadata.?annotations[?{literal(PROMOTERS_ANNOTATION)}].orValue('')"
     return validating(
         "promoters",
-        "A stack can restrict who may promote to an environment. Only the operator creates promotions that follow a "
-        "change.",
+        "A stack can restrict who may promote to an environment, except for the work of people on call. Only the "
+        "operator creates promotions that follow a change.",
         Match(["promotions"], ["CREATE", "UPDATE"]),
         {
             "user": _USER,
@@ -272,7 +274,8 @@ def _promoters() -> list[dict[str, Any]]:
         [
             Check(
                 "variables.operator || !variables.restricted || !(variables.creating || variables.confirming) || "
-                + has_permission("promote", "environments", "variables.environment", "variables.stack"),
+                + has_permission("promote", "environments", "variables.environment", "variables.stack")
+                + f" || variables.creating && {GOES_BACK_OR_IS_URGENT} && {may_in_stack(*RESPOND)}",
                 "'you cannot promote to ' + variables.environment + ': ask for the permission promote on '"
                 " + 'environments/' + variables.environment + ' in namespace ' + variables.stack",
                 "Forbidden",

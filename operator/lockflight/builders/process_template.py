@@ -36,7 +36,10 @@ TEAM_ROLES: Final = ("developers", "qa", "business")
 ADMINISTRATORS: Final = "admins"
 """The groups that already have rights in the whole cluster. By default, those of the platform team."""
 ON_CALL: Final = "on-call"
-"""The groups that may do routine work in production. By default, nobody may."""
+"""The groups that handle incidents, and do routine work in production. By default, nobody."""
+_OPTIONAL_ROLES: Final = {
+    ON_CALL: ("lockflight-on-call", "People on call abort, roll back, hold, freeze, and raise emergencies.")
+}
 BREAK_GLASS: Final = "break-glass"
 """The one group that may write while the guard is open. By default, the one that the chart lockflight admits."""
 TEAM_PLACEHOLDER: Final = "{team}"
@@ -146,7 +149,9 @@ def write_setup(company: Company, now: datetime) -> Setup:
         "rules.yaml": "# The rules for all teams. The CAB approves each edit that affects UAT or production.\n"
         + "---\n".join(rules),
         "people.yaml": "# Who does what for all teams. Groups and users are named as in kubectl auth whoami.\n"
-        + "---\n".join(_binding(company, role) for role in COMPANY_ROLES),
+        + "---\n".join(
+            _binding(company, role) for role in (*COMPANY_ROLES, *(_OPTIONAL_ROLES.keys() & company.people))
+        ),
         **{f"teams/{team}.yaml": _team(company, team) for team in company.teams},
     }
     return Setup(files, warnings)
@@ -389,7 +394,7 @@ spec:
 
 
 def _binding(company: Company, role: str) -> str:
-    cluster_role, job = COMPANY_ROLES[role]
+    cluster_role, job = (COMPANY_ROLES | _OPTIONAL_ROLES)[role]
     # With the API server's default left out, kubectl and GitOps tools would report a difference every time.
     subjects = [{"apiGroup": "rbac.authorization.k8s.io", **subject} for subject in _subjects(company, role)]
     return f"""\

@@ -1,6 +1,7 @@
 """Access to the API server with the permissions of the user."""
 
 import json
+import re
 from collections.abc import Iterator, Mapping, Sequence
 from contextlib import suppress
 from dataclasses import dataclass, field
@@ -16,6 +17,7 @@ from lockflight.operations.common.errors import (
     ForbiddenError,
     NotFoundError,
     UnreachableError,
+    with_who_can,
 )
 from lockflight.policy.targets.clusters.api_answers import Failure, Meaning, read_failure
 from lockflight.policy.targets.clusters.paging import Paging
@@ -289,13 +291,15 @@ class Server:
         encoded = None if body is None else json.dumps(body, default=lambda time: time.isoformat()).encode()
         status, text = self._connection.send(method, path, headers, encoded)
         if status >= 300:
-            raise refusal(status, text)
+            written = _OBJECT_PATH.match(path) if method != "GET" else None
+            raise refusal(status, text, written[1] if written else "")
         return text
 
 
 _LISTS_WITHOUT_DEFAULT = ("scanReports",)
 """With a default in the CRD, an operator of format 3 or earlier could read no Release while it is being upgraded."""
 _NAME = "lockflight-cli"
+_OBJECT_PATH = re.compile(rf"/apis/{GROUP}/{VERSION}/namespaces/[^/]+/(\w+)(/[^/?]+)?(\?|$)")
 _MANAGER = f"?fieldManager={_NAME}"
 
 
@@ -305,8 +309,11 @@ def _path(kind: Kind, namespace: str | None, name: str | None = None) -> str:
     return f"{base}{scope}/{kind.plural}" + (f"/{quote(name, safe='')}" if name else "")
 
 
-def refusal(status: int, text: bytes) -> CliError:
-    """The error for an unsuccessful HTTP status: the server's message, and what to do next."""
+def refusal(status: int, text: bytes, written: str = "") -> CliError:
+    """The error for an unsuccessful HTTP status: the server's message, and what to do next.
+
+    ``written`` is the resource, if the request would have created or edited one of Lockflight's objects.
+    """
     failure = read_failure(status, {}, text) or Failure(meaning=Meaning.UNKNOWN)
     # Messages of validation rules may contain line breaks, but an error is printed on one line.
     message = " ".join((failure.message or text[:200].decode(errors="replace") or f"HTTP {status}").split())
@@ -320,7 +327,7 @@ def refusal(status: int, text: bytes) -> CliError:
                 return ForbiddenError(f"{message}; name the stack with -n STACK")
             # The API server also answers this for a namespace that does not exist.
             checks = "--namespace and kubectl auth whoami" if " in the namespace " in message else "kubectl auth whoami"
-            return ForbiddenError(f"{message}; ask for this permission, or check {checks}")
+            return ForbiddenError(with_who_can(f"{message}; ask for this permission, or check {checks}", written))
         case Meaning.NOT_FOUND | Meaning.NOT_SERVED if not failure.names_object:
             return NotFoundError(
                 f"{GROUP}/{VERSION} is not installed in this cluster: install charts/lockflight, or check --context"

@@ -30,7 +30,7 @@ from lockflight.operations.changes.states import (
     why_not_cancelable,
     why_not_editable,
 )
-from lockflight.policy.approvals.rights import APPROVAL_ROLES, ATTEST, EVIDENCE_TYPES
+from lockflight.policy.approvals.rights import APPROVAL_ROLES, ATTEST, EVIDENCE_TYPES, RESPOND
 from lockflight.policy.history.migrations import may_follow
 from lockflight.policy.promotions.canaries.progress import paused_canaries
 from lockflight.policy.promotions.gate_input import EffectiveEnvironment
@@ -48,6 +48,8 @@ _PROMOTE: Final = ("create", PROMOTION.plural)
 _ABORT: Final = ("patch", PROMOTION.plural)
 _HOLD: Final = ("patch", RELEASE.plural)
 _RAISE: Final = ("create", CHANGE_REQUEST.plural)
+_RESUME: Final = ("resume", RELEASE.plural)
+"""No permission of RBAC: whoever may hold a release may end that, except with the job on call alone."""
 _FOR_CHANGE: Final = (StepAction.RAISE_CHANGE, StepAction.EDIT_CHANGE, StepAction.SUBMIT)
 
 
@@ -74,9 +76,11 @@ class StackOffers:
     @classmethod
     async def of(cls, visit: Visit, objects: ReadableObjects, stack: str) -> StackOffers:
         """Ask for the person's rights. Raises PortError."""
-        wanted = (_PROMOTE, _ABORT, _HOLD, _RAISE)
+        wanted = (_PROMOTE, _ABORT, _HOLD, _RAISE, RESPOND)
         answers = await asyncio.gather(*(_namespaces_with(visit, right, [stack]) for right in wanted))
         rights = [right for right, namespaces in zip(wanted, answers, strict=True) if namespaces]
+        if _HOLD in rights and not (RESPOND in rights and await visit.person.is_only_on_call(stack)):
+            rights.append(_RESUME)
         names = [e.metadata.name for e in objects.all(Environment, (stack,))]
         promotes_to = await visit.person.may_promote(stack, names) if _PROMOTE in rights else ()
         roles = {canary.role for each in objects.all(Promotion, (stack,)) for canary in paused_canaries(each)}
@@ -148,7 +152,7 @@ class StackOffers:
 
     def _for_its_change(self, obj: Promotion | Release) -> list[Offer]:
         """The form for the first step that raises or completes its change."""
-        if _RAISE not in self._rights:
+        if _RAISE not in self._rights or (RESPOND in self._rights and not self._promotes_to):
             return []
         now = self._visit.now
         steps = (each for each in current(self._objects.steps_of(obj, now), now) if each.action in _FOR_CHANGE)
@@ -217,12 +221,12 @@ class StackOffers:
     def _hold(self, release: Release) -> list[Offer]:
         name, verb = release.metadata.name, "hold" if release.hold is None else "resume"
         offer = Offer(f"{verb.capitalize()} {release.spec.version}", self._visit.link(verb, self._stack, name))
-        return [offer] if _HOLD in self._rights else []
+        return [offer] if (_HOLD if release.hold is None else _RESUME) in self._rights else []
 
     def _on_call(self, target: Environment, application: str) -> list[Offer]:
         environment, running = target.metadata.name, target.targets_of(application)
         releases = self._releases[application].values()
-        if not running or environment not in self._promotes_to:
+        if not running or not (environment in self._promotes_to or RESPOND in self._rights):
             return []
         place, about = (self._stack, environment, application), f"{application} in {environment}"
         link, runs = self._visit.link, {version_order(t.version) for t in running}
@@ -299,6 +303,8 @@ async def for_change(visit: Visit, change: ChangeRequest) -> list[Offer]:
     stack, name = change.metadata.namespace, change.metadata.name
     wanted = (Right("patch", CHANGE_REQUEST.plural, stack, name), Right("submit", APPROVAL_ROLES, stack, REQUESTER))
     verbs, offers = {right.verb for right in await visit.person.may_each(wanted)}, list[Offer]()
+    if verbs and not change.is_emergency and await visit.person.is_only_on_call(stack):
+        return []
     if "submit" in verbs and why_not_answerable(change) is None:
         offers.append(Offer("Answer the deferral", visit.link("answer", stack, name)))
     if "submit" in verbs and why_no_hold_to_end(change) is None:

@@ -21,7 +21,7 @@ from lockflight.api.models import AnyObject
 from lockflight.api.schema import METADATA_LIST, TOO_DEEP
 from lockflight.api.unreadable import advice, stack_of_record
 from lockflight.operations.common.manifests import edit_patch, trial_promotion
-from lockflight.policy.approvals.rights import APPROVAL_ROLES
+from lockflight.policy.approvals.rights import APPROVAL_ROLES, BEYOND_ON_CALL, RESPOND
 from lockflight.policy.history.deliveries import DELIVERY_ACTIONS, DeliveryRecords
 from lockflight.ports.errors import GoneError, RefusedError
 
@@ -96,6 +96,12 @@ class Rights:
             return []
         held_rights = await self.may_each(Right(verb, APPROVAL_ROLES, namespace, name) for name in role_names)
         return [right.name for right in held_rights]
+
+    async def is_only_on_call(self, stack: str) -> bool:
+        """Whether the API server limits the person to the job on call. Raises PortError."""
+        if not await self.may(Right(*RESPOND, stack)):
+            return False
+        return not await self.may_each(Right(*each, stack) for each in BEYOND_ON_CALL)
 
     async def has_wildcard(self, verb: str, namespace: str) -> bool:
         """Whether the person may do anything, as administrators may, who therefore decide nothing. Raises PortError."""

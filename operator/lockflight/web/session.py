@@ -11,7 +11,14 @@ from lockflight.adapters import api_client
 from lockflight.adapters.api_client import MERGE_PATCH, InvalidError, items_of, path_of
 from lockflight.api.common import API_VERSION, GROUP, VERSION
 from lockflight.api.kinds import Kind
-from lockflight.operations.common.errors import AlreadyExistsError, CliError, ForbiddenError, InputError, NotFoundError
+from lockflight.operations.common.errors import (
+    AlreadyExistsError,
+    CliError,
+    ForbiddenError,
+    InputError,
+    NotFoundError,
+    with_who_can,
+)
 from lockflight.operations.common.manifests import Manifest
 from lockflight.ports.errors import ConflictError, GoneError, NotPermittedError, PortError, RefusedError
 from lockflight.web.objects import WATCHED
@@ -131,7 +138,12 @@ class PersonApi:
         self, kind: Kind, method: str, path: str, body: Mapping[str, Any] | Sequence[Any], content_type: str
     ) -> Manifest:
         query = {"fieldManager": "lockflight-web", **({"dryRun": "All"} if self._is_dry_run else {})}
-        written = self._wait(self._person.client.write(method, path, body, query=query, content_type=content_type))
+        try:
+            written = self._wait(self._person.client.write(method, path, body, query=query, content_type=content_type))
+        except ForbiddenError as error:
+            if not isinstance(cause := error.__cause__, NotPermittedError) or path.endswith("/status"):
+                raise
+            raise ForbiddenError(with_who_can(error.problem, kind.plural)) from cause
         self.writes.append(Write(kind, written))
         return written
 

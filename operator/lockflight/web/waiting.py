@@ -243,6 +243,13 @@ def _rights_for(task: Task, root: str) -> list[Right]:
 async def _is_accepted(visit: Visit, objects: ReadableObjects, task: Task) -> bool:
     """What the admission policies ask on top of the rights. Raises PortError."""
     person, step = visit.person, task.step
+    if (
+        step is not None
+        and task.asked.role in (REQUESTER, DELIVERY_TEAM)
+        and await person.is_only_on_call(task.namespace)
+    ):
+        change = objects.get(ChangeRequest, task.namespace, step.object.name)
+        return step.object.kind == CHANGE_REQUEST.name and change is not None and change.is_emergency
     if step is not None and step.action is StepAction.PROMOTE and step.environment is not None:
         return bool(await person.may_promote(task.namespace, [step.environment]))
     if step is None or step.action is not StepAction.UNHOLD or step.object.kind != FREEZE_WINDOW.name:

@@ -15,7 +15,7 @@ WRITE = {"create", "update", "patch"}
 JOBS = (
     "viewer", "release-manager", "approver", "cab", "emergency-cab", "signer",
     "attester", "waiver", "deputy", "relay", "governor", "platform-admin", "auditor",
-    "incident-manager", "train-manager",
+    "incident-manager", "train-manager", "on-call",
 )  # fmt: skip
 
 
@@ -109,10 +109,17 @@ RULES = {
                 for kind in ("promotions", "changerequests", "freezewindows")
                 for verb in ("create", "patch")
             }
-            | {(GROUP, "releases", "", "patch")}
+            | {(GROUP, "releases", "", "patch"), (GROUP, "promotions", "", "deliver")}
             | {(GROUP, "releasecalendars", "", verb) for verb in ("patch", "move")}
             | {(GROUP, "changerequests/status", "", verb) for verb in ("get", "patch")}
             | {(GROUP, "approvalroles", "requester", "submit"), (GROUP, "approvalroles", "release-manager", "review")},
+        ),
+        (
+            "on-call",
+            {(GROUP, kind, "", verb) for kind in ("promotions", "changerequests") for verb in ("create", "patch")}
+            | {(GROUP, kind, "", "patch") for kind in ("releases", "changerequests/status")}
+            | {(GROUP, "promotions", "", "respond"), (GROUP, "freezewindows", "", "create")}
+            | {(GROUP, "approvalroles", "requester", "submit")},
         ),
         ("approver", CHANGE | FREEZE | MAILS),
         ("cab", CHANGE | FREEZE | MAILS | {(GROUP, "approvalroles", "cab", verb) for verb in DECIDE}),
@@ -177,8 +184,9 @@ def test_the_boards_decide_as_the_roles_that_are_named() -> None:
 def test_people_of_all_stacks_are_bound_cluster_wide() -> None:
     them = [{"kind": "Group", "name": "them"}]
     people = dict.fromkeys(("platformAdmins", "incidentManagers", "cab", "emergencyCab", "auditors", "viewers"), them)
-    objects = template("lockflight", {"people": {**people, "releaseManagers": them}})
+    objects = template("lockflight", {"people": {**people, "releaseManagers": them, "onCall": them}})
     jobs = {"viewer", "train-manager", "cab", "emergency-cab", "platform-admin", "incident-manager", "auditor"}
+    jobs.add("on-call")
     assert names(objects, "ClusterRoleBinding") == {"lockflight-operator"} | {f"lockflight-{name}" for name in jobs}
     for name in jobs:
         binding = find(objects, "ClusterRoleBinding", f"lockflight-{name}")

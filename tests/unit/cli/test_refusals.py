@@ -53,3 +53,9 @@ def test_each_refusal_has_an_exit_code_and_a_solution(code: int, text: bytes, ex
 def test_the_message_of_a_policy_is_shown_unchanged() -> None:
     message = "ValidatingAdmissionPolicy 'x' with binding 'x' denied request: four eyes: jo created this"
     assert refusal(403, _status(message, "Forbidden")).message == message
+
+
+def test_a_refusal_to_write_names_who_can() -> None:
+    text = _status('ines cannot create resource "promotions" in the namespace "shop"', "Forbidden")
+    assert "people on call (people.onCall) can do this" in refusal(403, text, "promotions").message
+    assert "people on call" not in refusal(403, text).message

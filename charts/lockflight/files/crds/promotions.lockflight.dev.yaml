@@ -208,6 +208,10 @@ spec:
                 - change
                 - raisedBy
                 type: object
+              onCall:
+                description: 'true: it is rejected unless it goes back or serves an
+                  emergency. People on call have to set it, except with action Rollback.'
+                type: boolean
               reason:
                 description: Why its creator asks for it, such as for a rollback.
                   Sealed in the audit trail.
@@ -308,6 +312,10 @@ spec:
               message: 'follows of a promotion cannot be changed: create another promotion'
               rule: has(self.follows) == has(oldSelf.follows) && (!has(self.follows)
                 || self.follows == oldSelf.follows)
+            - fieldPath: .onCall
+              message: 'onCall of a promotion cannot be changed: create another promotion'
+              rule: has(self.onCall) == has(oldSelf.onCall) && (!has(self.onCall)
+                || self.onCall == oldSelf.onCall)
             - fieldPath: .removal
               message: removal is only allowed with action Remove
               rule: '!has(self.removal) || (has(self.action) && self.action == ''Remove'')'

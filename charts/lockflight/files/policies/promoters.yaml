@@ -6,7 +6,7 @@ metadata:
   labels:
     app.kubernetes.io/part-of: lockflight
   annotations:
-    lockflight.dev/about: A stack can restrict who may promote to an environment. Only the operator creates promotions that follow a change.
+    lockflight.dev/about: A stack can restrict who may promote to an environment, except for the work of people on call. Only the operator creates promotions that follow a change.
 spec:
   failurePolicy: Fail
   matchConstraints:
@@ -59,6 +59,9 @@ spec:
       || !variables.restricted
       || !(variables.creating || variables.confirming)
       || authorizer.group('lockflight.dev').resource('environments').namespace(variables.stack).name(variables.environment).check('promote').allowed()
+      || variables.creating
+        && (object.spec.?action.orValue('') == 'Rollback' || object.spec.?onCall.orValue(false))
+        && authorizer.group('lockflight.dev').resource('promotions').namespace(request.?namespace.orValue('')).name('').check('respond').allowed()
     messageExpression: |-
       'you cannot promote to ' + variables.environment + ': ask for the permission promote on '
       + 'environments/' + variables.environment + ' in namespace ' + variables.stack
@@ -77,7 +80,7 @@ metadata:
   labels:
     app.kubernetes.io/part-of: lockflight
   annotations:
-    lockflight.dev/about: A stack can restrict who may promote to an environment. Only the operator creates promotions that follow a change.
+    lockflight.dev/about: A stack can restrict who may promote to an environment, except for the work of people on call. Only the operator creates promotions that follow a change.
 spec:
   policyName: lockflight-promoters
   validationActions:

@@ -15,6 +15,7 @@ from lockflight.cli.commands import Command
 from lockflight.cli.options import root_option
 from lockflight.insight.approvals.roles import required_roles
 from lockflight.operations.common.errors import CliError, UnreachableError
+from lockflight.policy.approvals.rights import ON_CALL_DUTIES, RESPOND, is_only_on_call
 from lockflight.writers.notes import note
 
 DECIDING = ("approve", "sign-off", "review", "submit", "waive", "relay", "deputize")
@@ -35,6 +36,8 @@ class Right:
 
     def __str__(self) -> str:
         """The permission as text, such as ``approve as cab`` or ``create releases``."""
+        if (self.verb, self.resource) == RESPOND:
+            return ON_CALL_DUTIES
         if self.resource == "auditrecords":
             return f"{self.verb} the audit records of {self.name}"
         if self.resource == "approvalroles":
@@ -98,7 +101,7 @@ def rights(
         Right(verb, "approvalroles", name) for verb in DECIDING for name in sorted(names_by_resource["approvalroles"])
     ]
     all_rights += [Right("attest", "evidencetypes", name) for name in sorted(names_by_resource["evidencetypes"])]
-    all_rights += [Right("create", plural) for plural in CREATING]
+    all_rights += [Right("create", plural) for plural in CREATING] + [Right(*RESPOND)]
     all_rights += [Right("govern", "environments"), Right("govern", "freezewindows"), Right("lift", "freezewindows")]
     all_rights += [
         Right(verb, "targetnamespaces", name, namespaced=False)
@@ -329,9 +332,11 @@ def _ask(
         namespace = root if right.in_root else app.namespace if right.namespaced else ""
         return app.api.may(subject.user, groups, right.verb, right.resource, namespace, right.name)
 
-    return SubjectRights(
-        subject, tuple(right for right in all_rights if may(right)), any(may(canary) for canary in WILDCARDS)
-    )
+    held = tuple(right for right in all_rights if may(right))
+    if Right(*RESPOND) in held and is_only_on_call(lambda *right: may(Right(*right))):
+        # The API server lets them create nothing but what that job names.
+        held = tuple(right for right in held if right.verb not in ("create", "submit"))
+    return SubjectRights(subject, held, any(may(canary) for canary in WILDCARDS))
 
 
 def _cell(row: SubjectRights) -> str:

@@ -315,6 +315,7 @@ def _raise(app: App, request: Emergency, timeout: timedelta, *, current_values: 
         reason,
         current_values=current_values,
         earlier_secrets=request.earlier_secrets,
+        for_emergency=True,
     )
     _show(app, promotion, PROMOTION.plural, result)
     tests = promote_for_tests(app, release.metadata.name, way)

@@ -107,7 +107,8 @@ class _Report:
     multiple=True,
     metavar="ROLE=GROUP",
     help=f"The group that has a role: {', '.join(ROLES)}; repeat. For the last three, {{team}} stands for the team's "
-    "name. admins are those who already have cluster-admin. incident opens the guard, and break-glass may then write. "
+    "name. admins are those who already have cluster-admin. on-call rolls back, raises emergencies, and restarts pods. "
+    "incident opens the guard, and break-glass may then write. "
     "[default: the role's name, with --group-prefix for the last three; for admins, the platform team; for on-call, "
     "nobody; for break-glass, lockflight-break-glass]",
 )

@@ -2,6 +2,7 @@
 
 from collections.abc import Collection, Mapping
 from dataclasses import dataclass
+from itertools import starmap
 from typing import Any, Final, NamedTuple
 
 from lockflight.api.common import CANARY, GROUP
@@ -10,11 +11,15 @@ from lockflight.policy.approvals.rights import (
     APPROVAL_ROLES,
     APPROVE,
     ATTEST,
+    BEYOND_ON_CALL,
     DEPUTIZE,
     EVIDENCE_TYPES,
+    ON_CALL_DUTIES,
     RELAY,
+    RESPOND,
     SIGN_OFF,
     WAIVE,
+    is_only_on_call,
 )
 
 
@@ -27,6 +32,8 @@ class Permission(NamedTuple):
 
     def __str__(self) -> str:
         """Such as ``approve as cab`` or ``attest unit-tests``."""
+        if self == _ON_CALL:
+            return ON_CALL_DUTIES
         return f"{self.verb} as {self.name}" if self.resource == APPROVAL_ROLES else f"{self.verb} {self.name}"
 
 
@@ -35,6 +42,7 @@ _VERBS: Final = {APPROVAL_ROLES: (*_OF_PERSONS, RELAY), EVIDENCE_TYPES: (ATTEST,
 _USABLE_BY: Final = {Kind.PERSON: (*_OF_PERSONS, ATTEST), Kind.PROGRAM: (RELAY, ATTEST), Kind.UNATTRIBUTED: (ATTEST,)}
 _ANY: Final = Permission(APPROVE, APPROVAL_ROLES, CANARY)
 """Reveals the wildcards of somebody who has no role by name."""
+_ON_CALL: Final = Permission(*RESPOND)
 _RELEASING: Final = (Permission("create", "releases"), Permission("create", "promotions"))
 
 
@@ -74,8 +82,8 @@ def permissions_to_check(review: Mapping[str, Any], roles: Collection[str]) -> t
     }
     if status.get("incomplete"):
         named |= {Permission(verb, APPROVAL_ROLES, role) for role in roles for verb in _VERBS[APPROVAL_ROLES]}
-    wildcards = {wildcard for each in (*named, _ANY) for wildcard in _wildcards(each)}
-    return tuple(sorted({*named, *wildcards, *_RELEASING}))
+    wildcards = {wildcard for each in (*named, _ANY, _ON_CALL) for wildcard in _wildcards(each)}
+    return tuple(sorted({*named, *wildcards, *_RELEASING, _ON_CALL, *starmap(Permission, BEYOND_ON_CALL)}))
 
 
 def duties_in(stack: str, identity: Identity, granted: Collection[Permission]) -> StackDuties:
@@ -86,6 +94,9 @@ def duties_in(stack: str, identity: Identity, granted: Collection[Permission]) -
         if each.verb in _VERBS.get(each.resource, ()) and not any(other in granted for other in _wildcards(each))
     )
     may = tuple(each for each in by_name if each.verb in _USABLE_BY[identity.kind])
+    if _ON_CALL in granted and not any(each in granted for each in _wildcards(_ON_CALL)):
+        may += (_ON_CALL,)
+    only_on_call = is_only_on_call(lambda *right: Permission(*right) in granted)
     notes = []
     if unusable := [str(each) for each in by_name if each not in may]:
         needed = "a program" if identity.is_person else "a person"
@@ -94,7 +105,8 @@ def duties_in(stack: str, identity: Identity, granted: Collection[Permission]) -
         notes.append(
             "what you have through a wildcard, as administrators do, does not count: roles are granted by name"
         )
-    if any(each in granted for each in _RELEASING) and any(each.verb in (APPROVE, DEPUTIZE) for each in may):
+    releases = any(each in granted for each in _RELEASING) and not only_on_call
+    if releases and any(each.verb in (APPROVE, DEPUTIZE) for each in may):
         notes.append(
             "you may create releases or promotions, so you cannot approve rules, or changes that require "
             "independence: Function"

@@ -88,7 +88,7 @@ def promote_for_tests(app: Session, release: str, environments: Sequence[str]) -
     promotions = []
     for environment in environments:
         try:
-            promotions.append(ensure_promotion(app, release, environment, None, Action.DEPLOY))
+            promotions.append(ensure_promotion(app, release, environment, None, Action.DEPLOY, for_emergency=True))
         except CliError as error:
             app.note(f"! it still has to pass {environment}: {error.message}")
     return promotions

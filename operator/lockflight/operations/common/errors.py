@@ -60,3 +60,21 @@ class UnreachableError(CliError):
 
 class AlreadyExistsError(CliError):
     """An object with this name already exists."""
+
+
+_RELEASERS = "developers (people.releasers), release managers, and"
+_GOVERNORS = "the platform team (people.governors or people.platformAdmins) can"
+_WRITERS = {
+    "releases": "developers (people.releasers) can create releases; release managers and people on call can hold them",
+    "promotions": f"{_RELEASERS} in an incident, people on call (people.onCall) can do this",
+    "changerequests": f"{_RELEASERS} for an emergency, people on call (people.onCall) can do this",
+    "freezewindows": f"{_RELEASERS} people on call can declare a freeze; the CAB (people.approvers) can lift it",
+    "environments": f"{_GOVERNORS} do this; to stop deployments at once, declare a freeze",
+    "releasecalendars": f"{_GOVERNORS} edit a calendar, and release managers can move its trains",
+    "standardchanges": f"{_GOVERNORS} do this",
+}
+
+
+def with_who_can(refusal: str, resource: str) -> str:
+    """A refusal of RBAC to write an object, followed by the jobs that may."""
+    return f"{refusal}; {_WRITERS[resource]}" if resource in _WRITERS else refusal

@@ -1,10 +1,11 @@
 """Asks what a person may do, so that nothing is offered that the API server then forbids."""
 
+from lockflight.api.common import CANARY
 from lockflight.api.kinds import PROMOTION, RELEASE, Kind
 from lockflight.operations.common.errors import CliError, ForbiddenError, InputError, UnreachableError
 from lockflight.operations.common.manifests import Manifest, trial_promotion
 from lockflight.operations.common.session import DryRunApi, Session
-from lockflight.policy.approvals.rights import APPROVAL_ROLES, ATTEST, EVIDENCE_TYPES, WAIVE
+from lockflight.policy.approvals.rights import APPROVAL_ROLES, ATTEST, EVIDENCE_TYPES, RESPOND, WAIVE
 
 
 def may(app: Session, verb: str, resource: str, name: str = "") -> bool | None:
@@ -15,6 +16,11 @@ def may(app: Session, verb: str, resource: str, name: str = "") -> bool | None:
         raise
     except CliError:
         return None
+
+
+def is_on_call(app: Session) -> bool:
+    """Whether the person has the job on call in the stack, and not just a wildcard."""
+    return bool(may(app, *RESPOND)) and not may(app, CANARY, PROMOTION.plural)
 
 
 def may_promote(app: Session, environment: str) -> bool:

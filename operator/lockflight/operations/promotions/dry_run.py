@@ -33,6 +33,7 @@ from lockflight.policy.gates.in_advance.refusals import change_refusal, only_wai
 from lockflight.policy.gates.rejections import standing_rejection, with_ways_on
 from lockflight.policy.promotions.gate_input import PartialInput, is_complete
 from lockflight.policy.promotions.giving_way import incidents_ahead, place_kept, tests_for_changes
+from lockflight.policy.promotions.urgency import is_on_call_work
 from lockflight.policy.releases.routes.expected import SOMEBODY
 from lockflight.policy.releases.way_ahead import environments_ahead
 
@@ -97,6 +98,11 @@ class DryRun:
             tuple(name for name, verdict in verdicts.items() if verdict is None),
             {name: verdict for name, verdict in verdicts.items() if verdict is not None},
         )
+
+    def is_on_call_work(self, change: str | None) -> bool:
+        """Whether people on call may order the promotion under ``change``, or under the one that the operator finds."""
+        s = self._gate_input(change)
+        return s is not None and is_on_call_work(s)
 
     def note_displaced_tests(self) -> None:
         """Tell the person whose test a deployment ends."""

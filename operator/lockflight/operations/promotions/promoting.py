@@ -1,6 +1,7 @@
 """Creates and aborts promotions."""
 
 from collections.abc import Sequence
+from functools import partial
 from itertools import chain
 
 from lockflight.api import reasons
@@ -14,10 +15,12 @@ from lockflight.api.removals import RemovalOptions
 from lockflight.operations.common.errors import AlreadyExistsError, CliError, ForbiddenError
 from lockflight.operations.common.manifests import Manifest
 from lockflight.operations.common.objects import create, edit_by_name, get, list_all, parse
+from lockflight.operations.common.permissions import is_on_call, may
 from lockflight.operations.common.session import Session
 from lockflight.operations.promotions.deployed import still_runs, why_deploy_again, why_test_again
 from lockflight.operations.promotions.dry_run import DryRun
 from lockflight.operations.releases.builds import list_for_application
+from lockflight.policy.approvals.rights import is_only_on_call
 from lockflight.policy.common.object_names import numbered, promotion_name
 from lockflight.policy.history.way_back import changed_only_values
 from lockflight.policy.promotions.progress import DEPLOYED_AND_WAITING
@@ -37,10 +40,12 @@ def ensure_promotion(  # noqa: PLR0913
     *,
     current_values: bool = False,
     earlier_secrets: bool = False,
+    for_emergency: bool = False,
 ) -> tuple[Manifest, str]:
     """Create the promotion if needed. Returns it with ``created``, ``confirmed``, or ``unchanged``.
 
-    Raises CliError, also if the operator would certainly reject it.
+    ``for_emergency``: the caller has raised its emergency, which a preview does not store. Raises CliError, also if the
+    operator would certainly reject it.
     """
     # Check that both exist, because otherwise the promotion would wait forever.
     release, environment = get(app, Release, release_name), get(app, Environment, environment_name)
@@ -70,6 +75,8 @@ def ensure_promotion(  # noqa: PLR0913
         named = dry_run.check(change)
         dry_run.note_displaced_tests()
         dry_run.note_rejections()
+        if action is not Action.ROLLBACK and (for_emergency or dry_run.is_on_call_work(named)) and is_on_call(app):
+            spec["onCall"] = True
         name = free_name(release_name, environment_name, action, {p.metadata.name for p in peers})
         try:
             created = create(app, Promotion, name, spec | _change_reference(named))
@@ -106,7 +113,9 @@ def _confirm(app: Session, existing: Promotion) -> tuple[Manifest, str]:
         DryRun(app, existing.spec.release_ref.name, existing.spec.environment_ref.name).note_displaced_tests()
         try:
             return edit_by_name(app, PROMOTION, manifest, {"confirmed": True}), "confirmed"
-        except ForbiddenError:
+        except CliError as error:
+            if not isinstance(error, ForbiddenError) and not is_only_on_call(partial(may, app)):
+                raise
             app.note(f"you may not edit {existing.metadata.name}, so it will not displace what others test")
     return manifest, "unchanged"
 

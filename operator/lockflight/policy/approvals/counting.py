@@ -48,7 +48,18 @@ from lockflight.policy.approvals.required import (
     same_person,
     why_barred,
 )
-from lockflight.policy.approvals.rights import APPROVAL_ROLES, APPROVE, DEPUTIZE, RELAY, NamedRight, Question, Rights
+from lockflight.policy.approvals.rights import (
+    APPROVAL_ROLES,
+    APPROVE,
+    BEYOND_ON_CALL,
+    DEPUTIZE,
+    RELAY,
+    RESPOND,
+    NamedRight,
+    Question,
+    Rights,
+    is_only_on_call,
+)
 from lockflight.policy.calendar.windows import FOREVER
 
 Entry = Decision | Review | Attestation
@@ -81,7 +92,7 @@ class Authority:
     verb: str = APPROVE
     resource: str = APPROVAL_ROLES
     not_releasing_in: tuple[str, ...] = ()
-    """Namespaces in which the person must not be able to create releases or promotions."""
+    """Namespaces in which the person must not be able to create releases or promotions, except by being on call."""
     delegations: Sequence[Delegation] = ()
     relays: Collection[str] = ()
     """Accounts through which an external system, such as a ticket system, records decisions made there."""
@@ -99,7 +110,12 @@ class Authority:
         if lacking is not None:
             return lacking
         for namespace in self.not_releasing_in:
-            answers = [rights.may(question) for question in _release_questions(namespace, user, groups)]
+            known = {
+                (each.verb, each.resource): rights.may(each) for each in _release_questions(namespace, user, groups)
+            }
+            if is_only_on_call(lambda *right, known=known: known[right]):
+                continue
+            answers = [known["create", "releases"], known["create", "promotions"]]
             if any(answers):
                 return f"may create releases or promotions in {namespace}"
             if None in answers:
@@ -412,8 +428,8 @@ def appoints(delegation: Delegation, person: str, deputy: str, role: str, person
 
 
 def _release_questions(namespace: str, user: str, groups: tuple[str, ...]) -> Iterator[Question]:
-    for resource in ("releases", "promotions"):
-        yield Question(namespace, user, groups, "create", resource)
+    for verb, resource in (*BEYOND_ON_CALL, ("create", "promotions"), RESPOND):
+        yield Question(namespace, user, groups, verb, resource)
 
 
 def _principal(delegation: Delegation) -> tuple[str, tuple[str, ...]]:

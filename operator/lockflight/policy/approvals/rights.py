@@ -5,7 +5,7 @@ permission, such as ``approve`` on ``approvalroles/cab``. The last classes are t
 evidence.
 """
 
-from collections.abc import Mapping
+from collections.abc import Callable, Mapping
 from dataclasses import dataclass, field
 from datetime import datetime
 from typing import Final
@@ -25,6 +25,16 @@ RELEASE_MANAGER: Final = "release-manager"
 """The role in which release managers review. It takes ``approve`` to review an emergency or a change by hand in it."""
 EVIDENCE_TYPES: Final = "evidencetypes"
 ATTEST: Final = "attest"
+RESPOND: Final = ("respond", "promotions")
+"""The verb and the resource by which the job on call is known."""
+ON_CALL_DUTIES: Final = "be on call (abort, roll back, hold, freeze, and raise emergencies)"
+BEYOND_ON_CALL: Final = (("create", "releases"), ("deliver", "promotions"))
+"""Whoever also has one of these, as developers and release managers do, is not bound by the limits of that job."""
+
+
+def is_only_on_call(may: Callable[[str, str], bool | None]) -> bool:
+    """Whether the API server limits somebody to the job on call. ``may`` answers for a verb and a resource."""
+    return bool(may(*RESPOND)) and all(may(*each) is False for each in BEYOND_ON_CALL)
 
 
 @dataclass(frozen=True, slots=True)

@@ -23,6 +23,7 @@ from lockflight.api.in_force import as_approved, as_written, has_edit
 from lockflight.api.kinds import BY_NAME
 from lockflight.api.models import Rule
 from lockflight.api.next_steps import DELIVERY_TEAM, PLATFORM_TEAM, NextStep, StepAction
+from lockflight.api.reasons import Reason
 from lockflight.api.standardchange import StandardChange
 from lockflight.formats import spellings
 from lockflight.policy.approvals.decisions import rule_approvals
@@ -42,13 +43,32 @@ from lockflight.policy.promotions.gate_input import (
     GateInput,
     once_per_input,
 )
+from lockflight.policy.promotions.urgency import is_on_call_work
 from lockflight.policy.rules.chart_values import approved_chart_values, approved_persons
 from lockflight.policy.rules.in_force import count_as_sealed
 from lockflight.policy.rules.repairs import Repair, repair_of, unapproved_servers, with_problems_for
 
+NOT_AN_EMERGENCY = Reason("NotAnEmergency", "Not an emergency")
+
+
+def _beyond_on_call(inputs: GateInput) -> Verdict | None:
+    """The API server cannot read the change of a promotion, so it only makes people on call set ``spec.onCall``."""
+    request = inputs.request
+    if request.promotion is None or not request.promotion.spec.on_call or request.has_begun or is_on_call_work(inputs):
+        return None
+    if inputs.change is None and inputs.effective.spec.change_control is not None:
+        # Gate ChangeControl is closed until there is exactly one change, which may be an emergency.
+        return None
+    what = f"have a developer or a release manager order it, if {request.release} is still wanted"
+    command = f"lockflight -n {request.stack} why {request.release}"
+    ending = step(StepAction.END, DELIVERY_TEAM, what, request.subject, command=command)
+    return denied(NOT_AN_EMERGENCY, "somebody on call has ordered it, but it serves no open emergency", ending)
+
 
 def evaluate(inputs: GateInput, now: datetime) -> Verdict:
     """See docs/gates/rules.md."""
+    if (refusal := _beyond_on_call(inputs)) is not None:
+        return refusal
     closed = _invalid(inputs, None) or _unapproved_rule(inputs, None)
     repair = repair_of(inputs, now) if closed is not None else None
     if repair is not None:

@@ -33,6 +33,21 @@ def serves_emergency(s: PartialInput) -> bool:
     return has_emergency_ahead(s)
 
 
+def is_on_call_work(s: PartialInput) -> bool:
+    """Return whether people on call may ask for the promotion: it goes back, or it serves an emergency.
+
+    Where a change is required, gate ChangeControl checks that it fits. A removal under the change of a deployment can
+    only be the rollback of a first installation.
+    """
+    if s.rollback or s.effective is None:
+        return s.rollback
+    change = s.change if s.effective.spec.change_control is not None else None
+    if change is not None and (change.is_emergency or (s.removal and not change.spec.removes)):
+        return True
+    is_test = s.effective.spec.tier is not Tier.PRODUCTION and not s.removal
+    return is_test and any(each.is_emergency and not each.spec.removes for each in s.objects.route_changes)
+
+
 def goes_ahead_of_verification(promotion: Promotion, changes: Iterable[ChangeRequest]) -> bool:
     """Return whether a waiting promotion ends the canary, the tests, or the measurements of what it replaces.
 

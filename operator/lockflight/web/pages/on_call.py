@@ -190,6 +190,7 @@ async def _emergency_form(visit: Visit, values: Values) -> Form:
                 reason,
                 current_values=current_values,
                 earlier_secrets=order.earlier_secrets,
+                for_emergency=True,
             )
             emergencies.promote_for_tests(app, release.metadata.name, way)
             return str(promotion["metadata"]["name"])

@@ -35,7 +35,9 @@ VERB = Question(*WHO, CANARY, "approvalroles", "cab")
 RESOURCE = Question(*WHO, "approve", CANARY, "cab")
 RELEASES = Question(*WHO, "create", "releases")
 PROMOTIONS = Question(*WHO, "create", "promotions")
-GOOD = {RIGHT: True, VERB: False, RESOURCE: False, RELEASES: False, PROMOTIONS: False}
+RESPONDS, DELIVERS = (Question(*WHO, verb, "promotions") for verb in ("respond", "deliver"))
+GOOD = {RIGHT: True, **dict.fromkeys((VERB, RESOURCE, RELEASES, PROMOTIONS, RESPONDS, DELIVERS), False)}
+ON_CALL = {PROMOTIONS: True, RESPONDS: True}
 FUNCTION = {"normal": {"approvals": [{"role": "cab", "count": 2}]}, "independence": "Function"}
 
 
@@ -63,6 +65,10 @@ def cast(*entries: Approval, function: bool = False, delegations: tuple[Delegati
         ({RESOURCE: None}, "could not be checked for approve on approvalroles/cab"),
         ({RELEASES: True}, "may create releases or promotions in payments"),
         ({PROMOTIONS: True}, "may create releases or promotions in payments"),
+        (ON_CALL, None),
+        ({**ON_CALL, RELEASES: True}, "may create releases or promotions in payments"),
+        ({**ON_CALL, DELIVERS: True}, "may create releases or promotions in payments"),
+        ({**ON_CALL, DELIVERS: None}, "may create releases or promotions in payments"),
         ({RELEASES: None}, "could not be checked for create on releases and promotions in payments"),
     ],
 )
@@ -94,7 +100,7 @@ def test_irrelevant_permissions_are_not_checked() -> None:
     assert list(cast(*entries, function=True).questions(BUILT_IN)) == []
 
 
-def test_separation_by_function_needs_two_more_questions() -> None:
+def test_separation_by_function_needs_four_more_questions() -> None:
     assert list(cast(ALICE).questions(BUILT_IN)) == [RIGHT, VERB, RESOURCE]
     assert set(cast(ALICE, function=True).questions(BUILT_IN)) == set(GOOD)
 
@@ -135,7 +141,12 @@ def test_the_permissions_of_the_principal_are_checked() -> None:
 
     roles = {"approve approvalroles", f"{CANARY} approvalroles", f"approve {CANARY}"}
     assert of_alice(function=False) == roles
-    assert of_alice(function=True) == roles | {"create releases", "create promotions"}
+    assert of_alice(function=True) == roles | {
+        "create releases",
+        "create promotions",
+        "respond promotions",
+        "deliver promotions",
+    }
 
 
 @pytest.mark.parametrize(("held", "counts"), [(True, True), (False, False), (None, False)])

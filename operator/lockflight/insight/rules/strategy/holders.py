@@ -11,7 +11,7 @@ from lockflight.insight.rules.process.rules import Stage
 from lockflight.insight.rules.strategy import always
 from lockflight.insight.rules.strategy.stages import variants
 from lockflight.insight.rules.strategy.words import series
-from lockflight.policy.approvals.rights import APPROVAL_ROLES, ATTEST, EVIDENCE_TYPES
+from lockflight.policy.approvals.rights import APPROVAL_ROLES, ATTEST, EVIDENCE_TYPES, ON_CALL_DUTIES, RESPOND
 from lockflight.policy.targets.access.grants import rbac_subject
 from lockflight.policy.targets.access.ladder import is_cluster_component
 from lockflight.policy.targets.access.rbac import RbacObjects, RbacSubject, binding_subjects, role_rules
@@ -20,6 +20,7 @@ _Duty = tuple[str, str]
 """What somebody may do, and in which role or for which test, if that matters."""
 _BUILD: Final = "create releases"
 _RAISE: Final = "raise changes"
+_PROMOTE: Final = "promote"
 _GOVERN: Final = "edit rules"
 _REPORT: Final = "report the tests"
 _APPROVE: Final = "approve as"
@@ -30,7 +31,8 @@ _BIND: Final = "change the guard"
 _GENERAL: Final = {
     _BUILD: ("create", "releases"),
     _RAISE: ("create", "changerequests"),
-    "promote": ("create", "promotions"),
+    _PROMOTE: ("create", "promotions"),
+    ON_CALL_DUTIES: RESPOND,
     "move trains": ("move", "releasecalendars"),
     _GOVERN: ("govern", "environments"),
     "lift freezes": ("lift", "freezewindows"),
@@ -77,6 +79,10 @@ class Holders:
             rules_of = role_rules(own, cluster)
             for binding in (each for each in own if "roleRef" in each):
                 duties = {duty for rule in rules_of(binding) for duty in _duties(rule, namespace, root)}
+                if (ON_CALL_DUTIES, "") in duties:
+                    # A wildcard is no job, and the job alone promotes and raises only what it names.
+                    is_wider = (_BUILD, "") in duties
+                    duties -= {(ON_CALL_DUTIES, "")} if is_wider else {(_PROMOTE, ""), (_RAISE, "")}
                 for subject in binding_subjects(binding) if duties else ():
                     self._duties.setdefault(namespace, {}).setdefault(subject, set()).update(duties)
 

@@ -6,7 +6,7 @@ A step keeps no state. Its list says what is done already, so it can be taken ag
 from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
 from dataclasses import dataclass, field, replace
 from enum import StrEnum
-from functools import cache, cached_property
+from functools import cache, cached_property, partial
 from typing import Final
 
 from lockflight.api.changerequest import ChangeRequest
@@ -24,7 +24,7 @@ from lockflight.operations.common.permissions import may, may_promote
 from lockflight.operations.common.session import Session
 from lockflight.operations.common.stacks import read_stack
 from lockflight.operations.releases.builds import train_scope
-from lockflight.policy.approvals.rights import APPROVAL_ROLES
+from lockflight.policy.approvals.rights import APPROVAL_ROLES, is_only_on_call
 from lockflight.policy.common.digests import canonical_digest
 
 Answers = Mapping[str, str]
@@ -237,7 +237,8 @@ def _permitted(step: Step, items: Iterable[Item], in_namespace: Callable[[str], 
 
     @cache
     def is_forbidden(stack: str, verb: str, resource: str) -> bool:
-        return resource != APPROVAL_ROLES and may(in_namespace(stack), verb, resource) is False
+        has = partial(may, in_namespace(stack))
+        return resource != APPROVAL_ROLES and (has(verb, resource) is False or is_only_on_call(has))
 
     @cache
     def is_reserved(stack: str, environment: str) -> bool:

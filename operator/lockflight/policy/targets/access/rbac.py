@@ -102,11 +102,20 @@ class RbacSubject:
 
 _READERS_OF_CHART: Final = frozenset(
     f"ClusterRoleBinding lockflight-{job}"
-    for job in ("viewer", "train-manager", "cab", "emergency-cab", "platform-admin", "incident-manager", "auditor")
+    for job in (
+        "viewer",
+        "train-manager",
+        "on-call",
+        "cab",
+        "emergency-cab",
+        "platform-admin",
+        "incident-manager",
+        "auditor",
+    )
 )
 _READERS_OF_PROCESS: Final = frozenset(
     f"ClusterRoleBinding lockflight-process-{role}"
-    for role in ("cab", "ecab", "incident", "release-managers", "platform", "auditors")
+    for role in ("cab", "ecab", "incident", "release-managers", "on-call", "platform", "auditors")
 )
 
 
