@@ -42,7 +42,7 @@ class ArchiveNeededError(Exception):
 
 
 async def adverse_events(deps: Deps, release: Release, change: ChangeRequest | None) -> tuple[AdverseEvent, ...]:
-    """What stands against the release, for a decision on ``change``: also the pauses that other releases pass on."""
+    """Return the events that stand against the release; for ``change``, also pauses from earlier releases."""
     events = {each.id: each for each in await _standing_events(deps, release, change)}
     for forerunner in _forerunners(deps, release, change) if change is not None else ():
         passed_on = passed_on_by(forerunner, await _standing_events(deps, forerunner, change))

@@ -155,7 +155,7 @@ class _Chain:
         self.compared_up_to = spec.sequence if covered == spec.sequence - 1 else covered
 
     def stand_in(self, kind: str, stack: str, name: str) -> AuditRecord | None:
-        """For a last record that cannot be read: every "no" still counts, and a rule can still be deleted."""
+        """Return a substitute for an unreadable last record, so that rejections still count."""
         rule = self.rules.get((kind, stack, name))
         if kind == RELEASE_DIGEST_KIND and (failed := self.releases.failed_content(name)):
             action, sequence = AuditAction.EVIDENCE_FAILED, failed.sequence

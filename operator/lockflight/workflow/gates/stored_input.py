@@ -1,4 +1,8 @@
-"""Build a PartialInput from Lockflight's own objects, for the operator and ``lockflight plan``. Does no I/O."""
+"""Builds the part of the gates' input that comes from Lockflight's own objects in the store. Does no I/O.
+
+For one request, it finds the release, the effective environment, the freezes, and the changes that could authorize it.
+The operator and ``lockflight plan`` both use it. ``gatherer.py`` then adds what has to be read from clusters.
+"""
 
 from collections.abc import Iterable, Iterator, Mapping, Sequence
 from dataclasses import replace
@@ -133,7 +137,7 @@ def build_gate_input(
 
 
 def _with_past(context: ReadContext, s: GateInput) -> GateInput:
-    """With what the application has been through: failed migrations, tested rollbacks, and former names."""
+    """Add the application's history to the input: failed migrations, tested rollbacks, and former names."""
     related, request, release, effective = s.objects, s.request, s.release, s.effective
     failed_migrations, promotions, releases = {}, related.other_promotions, related.releases_by_name
     for production in related.productions:
@@ -207,7 +211,7 @@ def _with_rules(
     *,
     has_emergency: bool,
 ) -> RelatedObjects:
-    """With what the rules of the environment refer to."""
+    """Add the objects that the environment's rules refer to, such as its calendar and upstream environments."""
     stack = request.stack
     return replace(
         related,
@@ -296,7 +300,7 @@ def candidate_changes(context: ReadContext, request: Request) -> tuple[ChangeReq
 def _chosen_for_deployment(
     context: ReadContext, request: Request, changes: tuple[ChangeRequest, ...]
 ) -> tuple[ChangeRequest, ...]:
-    """Those that can carry a deployment or a removal. Without any, those that it has waited for, which say why not."""
+    """Return the changes that can authorize the request, or else those it waited for, which explain why not."""
     name, created = request.environment, request.created_at
     names = name, bulk.qualified_name(request.stack, name)
 
@@ -410,9 +414,9 @@ def release_in_stack(
     environments: Mapping[str, EffectiveEnvironment],
     promotions: Sequence[Promotion],
 ) -> ReleaseInStack:
-    """A release with all that takes it along its route.
+    """Return the release with the environments, promotions, and changes that decide where it goes next.
 
-    Unless one of its changes is open, it does not read what only a promotion under them would need.
+    What only a promotion under a change would need is read only if one of the changes is open.
     """
     store, stack, root = context.store, release.metadata.namespace, context.options.root_namespace
     own = store.by_index(ChangeRequest, Index.CHANGES_OF_RELEASE, stack, release.metadata.name)
@@ -512,7 +516,7 @@ def _changes_of_requests(context: ReadContext, requests: Iterable[Request]) -> t
 
 
 def possible_rehearsals(context: ReadContext, release: Release) -> tuple[Promotion, ...]:
-    """The promotions that may have rolled back the release: its own, and the rollbacks of its application."""
+    """Return the promotions that may have tested the release's rollback: its own, and all rollbacks."""
     store, stack = context.store, release.metadata.namespace
     return (
         *store.by_index(Promotion, Index.PROMOTIONS_OF_RELEASE, stack, release.metadata.name),
@@ -570,7 +574,6 @@ class _ExpectedRights(Rights):
     """The last answers. Whoever was not asked about yet, such as a new approver, is expected to hold the role."""
 
     def may(self, question: Question) -> bool | None:
-        """The last answer, or what is expected."""
         answer = self.answers.get(question)
         return ASSUMED_RIGHTS.may(question) if answer is None else answer
 
@@ -584,7 +587,7 @@ class _ContextWithLastSeen(ReadContext, Protocol):
 
 
 def remember_input(deps: _ContextWithLastSeen, gate_input: PartialInput) -> None:
-    """Keep what was read for a promotion that goes on waiting."""
+    """Keep what was observed for a promotion that goes on waiting, for ``expected_input``."""
     # The objects are taken from the store again. Kept here, their outdated versions would stay in memory.
     clusters = gate_input.in_each_cluster
     observed = tuple((each.environment.cluster if each.environment else None, each.observed) for each in clusters)
@@ -592,9 +595,9 @@ def remember_input(deps: _ContextWithLastSeen, gate_input: PartialInput) -> None
 
 
 def expected_input(deps: _ContextWithLastSeen, promotion: Promotion) -> PartialInput | None:
-    """The store's objects with the rest as it was last read; None if nothing was read yet.
+    """Return an input from current objects and the last pass's observations; None if there was no pass.
 
-    Never start or end anything because of it.
+    It only predicts whether a promotion is about to start. Never start or end anything because of it.
     """
     observed = deps.last_seen.take_observed(promotion.metadata.uid)
     if observed is None:

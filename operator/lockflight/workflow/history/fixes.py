@@ -1,4 +1,8 @@
-"""Gather the record of fixes for the status of an environment, and what a release would undo."""
+"""Computes which fixes run in a production environment, and warns a release early that it would undo one.
+
+For example, after the hotfix 1.2.1, a 1.3.0 that was built without it will be held back by gate Version. The
+environment's ``status.fixes`` remembers the fixes, and the release's ``status.obstacles`` has the warning.
+"""
 
 from collections.abc import Iterator, Mapping, Sequence
 
@@ -89,7 +93,7 @@ def fix_obstacles(
     environments: Mapping[str, Environment],
     effective_environments: Mapping[str, EffectiveEnvironment],
 ) -> Iterator[Obstacle]:
-    """The fixes and rollbacks for which production will hold the release back. Its change knows of acceptances."""
+    """Yield an obstacle for each production environment where the release would undo a fix or a rollback."""
     for name, environment in environments.items():
         effective = effective_environments[name]
         if not any(each.can_be_undone for each in environment.status.fixes or ()):

@@ -27,7 +27,7 @@ def current_deployment_records(
     environments: Mapping[str, Environment],
     effective_environments: Mapping[str, EffectiveEnvironment],
 ) -> tuple[DeploymentRecord, ...]:
-    """The proofs in the release's status, updated with everything that its application's promotions have done since."""
+    """Return ``status.environments`` of the release, updated with what promotions have done since."""
     needs = {name: tuple(e.spec.exit.sign_offs) if e.spec.exit else () for name, e in effective_environments.items()}
     promotions = _relevant_promotions(deps, release)
     return updated_deployment_records(
@@ -43,7 +43,7 @@ def current_targets(deps: Deps, environment: Environment) -> tuple[TargetStatus,
 def current_targets_and_copies(
     deps: Deps, environment: Environment
 ) -> tuple[tuple[TargetStatus, ...], tuple[TargetStatus, ...]]:
-    """The same, and the copies that were left behind."""
+    """Return ``current_targets``, and the installations that a move has left running in old namespaces."""
     stack = environment.metadata.namespace
     promotions = deps.store.by_index(Promotion, Index.PROMOTIONS_INTO, stack, environment.metadata.name)
     # Only immutable fields are used: application and version.
@@ -65,7 +65,7 @@ def application_history(deps: Deps, release: Release) -> ApplicationHistory:
 
 
 def _relevant_promotions(deps: Deps, release: Release) -> tuple[Promotion, ...]:
-    """Its own promotions, and those of other releases that can replace this one, or restore it when they fail."""
+    """Return the release's promotions, and those that can replace it, or restore it when they fail."""
     history = application_history(deps, release)
     if history.is_deploying or any(row.running_since is not None for row in release.status.environments):
         # This read only subscribes to changes. Old releases do not, because there may be thousands.

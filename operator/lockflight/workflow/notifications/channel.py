@@ -1,4 +1,4 @@
-"""The channel of a Notifier, whose address and credentials are in a Secret: its state, and sending through it.
+"""Sends a message through a Notifier's channel (mail, chat, or webhook), and reconciles the Notifier's status.
 
 Address and credentials are in the same Secret, so nobody can have credentials that they cannot read sent to a server of
 their own. The operator's workload identity is never used, because every stack could then use it.

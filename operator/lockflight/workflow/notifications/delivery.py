@@ -1,9 +1,9 @@
-"""Send what is due to all notifiers, apart from the work queue: promotions never wait for it.
+"""Sends the notifications that are due, in a loop of its own, so that promotions never wait for a receiver.
 
-The audit trail is the outbox for what happened, and objects show what decisions are needed. The status of a Notifier
-says how far both were reported, so a restart loses nothing, and repeats one message at most.
-
-A queue of messages in the status would need a write for each event, and could grow without limit.
+There are two kinds of items. "News" is what happened, and is read from the audit trail. "Requests" are the decisions
+that people have to make, and are read from the objects. A Notifier's status says how far both were reported, so a
+restart loses nothing, and repeats one message at most. A queue in the status would need a write for each event, and
+could grow without limit.
 """
 
 import asyncio
@@ -89,7 +89,7 @@ class _Outcome:
     """What became of an attempt to send a message."""
 
     problem: str = ""
-    """Why nobody has got it."""
+    """Why the message reached nobody; empty if it was sent."""
     pause: timedelta | None = None
     refused: Mapping[str, int] = field(default_factory=dict)
     """The mail server's reply code for each recipient that it has not accepted."""
@@ -131,9 +131,9 @@ class Delivery:
     _first_seen: dict[str, datetime] = field(default_factory=dict)
     """By item: since when a request is known."""
     _items: OrderedDict[tuple[str, int], Item | None] = field(default_factory=OrderedDict)
-    """What audit records mean, because several notifiers read them."""
+    """The news of each audit record, by stack and number. It is cached because several notifiers read it."""
     _serving: dict[str, asyncio.Task[None]] = field(default_factory=dict)
-    """By UID: what goes on, perhaps since an earlier round."""
+    """By UID of the notifier: the task that is sending, perhaps since an earlier round."""
     _readers: Readers = field(init=False)
     _reading: Places = field(default_factory=lambda: Places(_AT_ONCE - 1))
     _slots: Places = field(default_factory=lambda: Places(_AT_ONCE - 1))
@@ -329,7 +329,7 @@ class Delivery:
         return replace(message, items=tuple(map(completed, message.items)), appointments=entries)
 
     def _follows(self, notifier: Notifier, stack: str) -> bool:
-        """Whether the notifier reports from that audit chain: its own, and the operator's; there, from all."""
+        """Whether the notifier reports this stack's records: its own, the operator's, or all if it is global."""
         root, own = self.deps.options.root_namespace, notifier.metadata.namespace
         return own == root or stack in (own, root)
 
@@ -499,7 +499,6 @@ def _read(state: NotifierStatus, read_up_to: Mapping[str, int]) -> NotifierStatu
 
 
 async def keep_delivering(delivery: Delivery) -> None:
-    """Send what is due at regular intervals, forever."""
     while True:
         try:
             await delivery.round()

@@ -1,4 +1,8 @@
-"""Ask the API server what the person of a notifier may read."""
+"""Asks the API server which stacks the person of a personal Notifier may read.
+
+A Notifier with ``spec.person`` must not tell that person about a stack whose changes they cannot get with kubectl. The
+set of readable stacks is called their reach.
+"""
 
 from collections.abc import Collection, Iterable, Mapping
 from dataclasses import dataclass, field
@@ -21,7 +25,7 @@ _AUTHENTICATED: Final = "system:authenticated"
 _AGAIN_AFTER: Final = timedelta(minutes=1)
 """How soon somebody who lacks rights is checked again."""
 _ALL_STACKS_AGAIN_AFTER: Final = timedelta(minutes=10)
-"""The same in the operator's namespace, where that takes requests for each stack."""
+"""The same interval for a Notifier in the operator's namespace, which needs requests for each stack."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -46,9 +50,9 @@ class Readers:
     async def expect(
         self, notifier: Notifier, state: NotifierStatus, spans: Mapping[str, Span]
     ) -> tuple[ReceiverRights, NotifierStatus]:
-        """What its receiver was last allowed to be told, and the status that says so.
+        """Return the receiver's reach, perhaps from an earlier check, and the status that shows it.
 
-        That is good for choosing what to send. Call ``confirm`` before sending it.
+        That is good enough for choosing what to send. Call ``confirm`` before sending it.
         """
         last = self._answers.get(notifier.metadata.uid)
         if last is not None and last.generation == notifier.metadata.generation:
@@ -63,7 +67,7 @@ class Readers:
     async def confirm(
         self, notifier: Notifier, state: NotifierStatus, spans: Mapping[str, Span], expected: ReceiverRights
     ) -> tuple[bool, NotifierStatus]:
-        """Whether the API server allows just that now. Raises PortError if it cannot tell."""
+        """Return whether the reach is still ``expected``, and the new status. Raises PortError."""
         reach, state = await self._check(notifier, state, spans)
         return reach == expected, state
 

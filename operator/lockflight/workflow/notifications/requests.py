@@ -1,4 +1,8 @@
-"""Collect what people are asked for, what begins soon, and what a freeze holds back."""
+"""Collects from the store what notifications report about a stack's present state.
+
+That is the decisions and reviews that people owe, warnings, alarms, and the freezes and meetings that begin soon. Past
+events come from the audit trail instead: see ``delivery.py``.
+"""
 
 from collections.abc import Iterable, Iterator, Mapping
 from contextlib import suppress
@@ -91,7 +95,7 @@ def _meetings(deps: Deps, stack: str, name: str) -> list[Meeting]:
 
 
 def notices(deps: Deps, stack: str) -> Iterator[Item]:
-    """That a decision does not count, a change is incomplete, a fix would be undone, or a cluster is down."""
+    """Yield the warnings: an uncounted decision, an incomplete change, an undone fix, or a cluster outage."""
     for change in deps.store.by_index(ChangeRequest, Index.CHANGES_TO_DECIDE, stack, ""):
         yield from change_notices(change, deps.clock.now())
     for promotion in deps.store.by_index(Promotion, Index.PROMOTIONS_UNDER_WAY, stack, ""):
@@ -108,7 +112,7 @@ def notices(deps: Deps, stack: str) -> Iterator[Item]:
 
 
 def alarms(deps: Deps, stack: str) -> Iterator[Item]:
-    """That a release of the stack is due and cannot start, or has stopped serving in production."""
+    """Yield an alarm for each release that is due and cannot start, or has stopped serving in production."""
     for environment in deps.store.list(Environment, stack):
         yield from not_serving_alarms(environment)
     store, now = deps.store, deps.clock.now()

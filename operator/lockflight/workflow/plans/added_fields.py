@@ -1,4 +1,7 @@
-"""Find what others have added to the live objects and a promotion takes away, so that approvers see it."""
+"""Finds the fields that others have added to live objects and that a promotion would remove, for its approvers.
+
+An example is an environment variable that somebody has set with ``kubectl edit``.
+"""
 
 from datetime import timedelta
 from typing import Final
@@ -29,7 +32,7 @@ async def find_removed_fields(
     planned: Planned,
     revisions: tuple[Revision, ...],
 ) -> tuple[Removal, ...]:
-    """One entry for each object. Nothing is read where drift is checked and there is none."""
+    """Return one entry for each such object. Nothing is read if the last drift check found nothing."""
     drift = environment.drift_of(application)
     digest = (drift.digest if drift is not None else None) or ""
     if not digest and drift_mode(spec) is not DriftMode.OFF:

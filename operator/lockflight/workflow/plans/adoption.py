@@ -1,4 +1,7 @@
-"""Read what already runs in a target, and check that an adopted release describes exactly that."""
+"""Reads what already runs in a target, and checks that a release which adopts it describes exactly that.
+
+An adoption brings an application that Helm, Argo CD, or kubectl has installed under Lockflight without redeploying it.
+"""
 
 import asyncio
 from collections.abc import Mapping, Sequence
@@ -49,7 +52,7 @@ class AdoptedComponent:
 
     @property
     def lasting(self) -> Mapping[Ref, Manifest]:
-        """The objects that have to exist."""
+        """The objects that have to exist, without temporary ones such as hooks."""
         return {ref_of(obj, self.namespace): obj for obj in self.objects if not is_temporary(obj)}
 
     def metadata_for(self, live: Manifest) -> Manifest | None:
@@ -132,7 +135,7 @@ def _why_unsettled(revisions: tuple[Revision, ...], name: str, namespace: str) -
 
 
 async def _from_live_objects(deps: Deps, planned: Planned, component: PlannedComponent) -> AdoptedComponent:
-    """Hooks are left out: nothing shows that they have ever run here, and a rollback would run them."""
+    """Read a component that Helm did not install. Hooks are left out, or a rollback would run them."""
     namespace, rendering = planned.plan.namespace, planned.approved[component.name].of(1)
     chart = await deps.tools.read_chart(planned.charts[component.name], rendering.planned)
     lasting = (obj for obj in rendering.planned if not is_temporary(obj) and obj not in chart.definitions)
@@ -155,7 +158,7 @@ def _is_from_argo_cd(live: Manifest) -> bool:
 
 
 async def _compare_with_live(deps: Deps, effective: EffectiveEnvironment, component: AdoptedComponent) -> None:
-    """Make both comparisons that follow the adoption, so that it never begins with drift."""
+    """Raise _MismatchError if the drift check or the check of pods would find a difference after adoption."""
     namespace, lasting = component.namespace, component.lasting
     live = await read_workloads(deps, namespace, tuple(lasting.values()))
     writers = writers_in(deps, namespace, effective.spec, lasting.values())

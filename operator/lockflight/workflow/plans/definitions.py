@@ -1,4 +1,7 @@
-"""Read the live CRDs of a chart's folder ``crds``, which Helm's record of what runs does not have."""
+"""Reads from the cluster the CRDs that a chart has in its folder ``crds``.
+
+Helm does not record those with a release. Without this, a plan would show them as new at each upgrade.
+"""
 
 from collections.abc import Sequence
 from dataclasses import replace
@@ -20,7 +23,7 @@ from lockflight.workflow.runtime.deps import Deps
 async def running_with_definitions(
     deps: Deps, running: tuple[Footprint, ...] | PlanProblem, plan: Plan, *, rollback: bool
 ) -> tuple[Footprint, ...] | PlanProblem:
-    """What runs, with the planned CRDs that exist. Only a chart with such CRDs causes a request."""
+    """Add the planned CRDs that already exist to ``running``. Other charts cause no request."""
     if isinstance(running, PlanProblem) or not (refs := unrecorded_definitions(running, plan)):
         return running
     try:

@@ -1,4 +1,8 @@
-"""While a component is planned: what keeps Argo CD or Flux from deploying it."""
+"""Checks during planning whether Argo CD or Flux (the "tool") can deploy a component.
+
+The tool gets the rendered objects, so secret values must not leak into them. Charts are rendered with stand-ins,
+made-up replacements for secret values. Two renderings with different stand-ins show where those values end up.
+"""
 
 import asyncio
 from contextlib import suppress

@@ -1,6 +1,8 @@
-"""Read what decides the fate of generated values, and rehearse the deployment. See policy/plans/values/rehearsal.py.
+"""Finds out whether a deployment keeps or replaces the values that a chart generates, such as a random password.
 
-All raise PortError.
+Many charts keep such a value by reading the live Secret with Helm's ``lookup``. So the deployment is "rehearsed": the
+chart is rendered with made-up copies of the live Secrets. The result for each value is called its fate; see
+``policy/plans/values/rehearsal.py``. All functions that read raise PortError.
 """
 
 import asyncio
@@ -38,12 +40,12 @@ _Renderings = tuple[Objects, Objects]
 
 
 def keys_of_revision(deps: Deps, revision: Revision) -> Keys | None:
-    """What the chart of a revision generates; None if that is not known."""
+    """Return the keys of Secrets that the revision's chart generates; None if that is not known."""
     return generated_by(deps.store.promotion(revision.promotion_uid), revision.helm_release)
 
 
 async def read_generated(deps: Deps, target: str, revisions: Iterable[Revision]) -> Generated:
-    """What these revisions have generated. Most have nothing, which needs no request."""
+    """Return the values that these revisions have generated. Most have none, which needs no request."""
     keys = {revision: keys_of_revision(deps, revision) for revision in revisions}
     if all(each == {} for each in keys.values()):
         return Generated()
@@ -87,7 +89,7 @@ async def find_fates(deps: Deps, planned: Planned, revisions: Sequence[Revision]
 async def render_in_place(
     deps: Deps, planned: Planned, component: PlannedComponent, revision: int, installed: Objects
 ) -> Rendered:
-    """The component as that very revision, with a ``lookup`` that finds ``installed``. Raises RenderError."""
+    """Render the component as this revision, with a ``lookup`` that finds ``installed``. Raises RenderError."""
     components = planned.plan.components
     earlier = [planned.approved[each.name] for each in components[: components.index(component)]]
     apis = await asyncio.to_thread(defined_apis, (obj for each in earlier for obj in each.of(revision).planned))
@@ -129,7 +131,7 @@ async def _rehearse(
 async def _render_twice(
     deps: Deps, planned: Planned, numbers: Mapping[PlannedComponent, int], rehearsal: Rehearsal
 ) -> tuple[_Renderings | None, Sequence[Mapping[str, str]]]:
-    """The Secrets that would be applied, if the charts render, and the metadata of those that they have missed."""
+    """Return the Secrets of two renderings (None if they fail), and those that ``lookup`` did not find."""
     stand_ins = rehearsal.stand_ins()
     key = canonical_digest([list(numbers.values()), json.dumps(stand_ins, sort_keys=True)])
     if key in planned.rehearsals:
@@ -166,7 +168,7 @@ async def _recorded(deps: Deps, target: str, revision: Revision) -> _Secrets:
 
 
 async def _read_live(deps: Deps, target: str, refs: Sequence[Ref]) -> _Secrets:
-    """What the deployer may not read, it can neither look up nor replace."""
+    """Read the live Secrets, except forbidden ones: the deployer can neither look those up nor replace them."""
     found = list[Manifest]()
     for namespace in sorted({ref.namespace for ref in refs}):
         with suppress(RefusedError):

@@ -1,4 +1,7 @@
-"""Check a way back against the kinds that its cluster has today. See policy/plans/gone_kinds.py."""
+"""Checks that the cluster still has all kinds of objects that a rollback would restore.
+
+If an add-on and its CRDs were removed since, the rollback would fail halfway. See ``policy/plans/gone_kinds.py``.
+"""
 
 import asyncio
 from collections.abc import Iterable, Sequence
@@ -30,7 +33,7 @@ async def find_gone_objects(deps: Deps, namespace: str, objects: Sequence[Manife
 async def check_revisions(
     deps: Deps, namespace: str, revisions: Iterable[Revision | None], planned: Iterable[Manifest] = ()
 ) -> str | None:
-    """Why the cluster cannot return to the revisions and ``planned``. An outage is no reason: others report that."""
+    """Return why the cluster cannot restore the revisions and ``planned``; None also during an outage."""
     objects = list(planned)
     try:
         for revision in filter(None, revisions):
@@ -44,7 +47,7 @@ async def check_revisions(
 
 
 async def check_way_back(deps: Deps, s: PartialInput, planned: Planned) -> str | None:
-    """``Observed.cannot_return`` of a rollback, or of a deployment whose change promises one."""
+    """Return why a rollback is impossible, for a rollback or a deployment whose change promises one."""
     namespace, objects = planned.plan.namespace, list[Manifest]()
     if s.request.action is not Action.ROLLBACK:
         promised = s.change.spec.rollback_plan if s.change is not None else None

@@ -44,7 +44,7 @@ async def resolve_images(
 
 
 async def _ask(deps: Deps, release: Release, images: Collection[str]) -> tuple[Mapping[str, str], Mapping[str, str]]:
-    """The references of images, and why others have none."""
+    """Return the images that could be resolved, with their digests, and the error message for each other one."""
     spec, digests = release.spec, dict[str, str]()
     if spec.based_on is not None and not spec.current_images and images:
         # A fix has the images of its base, even if their tags were moved since.
@@ -72,7 +72,7 @@ def _without_base(fix: Release, base: str) -> str:
 
 
 async def _freeze(deps: Deps, release: Release, digests: Mapping[str, str]) -> Mapping[str, str]:
-    """Add images to the release's status; returns all that are there. Whoever was first decides."""
+    """Add the digests to the release's status, and return all that are there. An earlier entry wins."""
     for _ in range(_ATTEMPTS):
         frozen = {row.name: row.reference for row in release.status.images}
         added = [ResolvedImage(name=name, reference=digests[name]) for name in sorted(digests.keys() - frozen.keys())]

@@ -1,4 +1,7 @@
-"""Find the objects of a plan that cannot be updated, by dry runs as the deployer."""
+"""Finds the objects of a plan that cannot be updated, such as a Deployment with a new selector.
+
+It applies them as a dry run with the deployer's rights, so that people learn of this before the deployment fails.
+"""
 
 import asyncio
 import re
@@ -139,9 +142,9 @@ def _candidates(
 async def _without_renamed(
     deps: Deps, planned: Planned, component: PlannedComponent, revision: int, changes: Sequence[ImmutableChange]
 ) -> tuple[ImmutableChange, ...]:
-    """Without the objects that have the number of the revision in their name: Helm creates others instead.
+    """Leave out the objects whose name contains the revision number, because Helm creates new ones instead.
 
-    Plans have the number 1 even for an upgrade, so that their digests do not depend on what runs.
+    Plans use the number 1 even for an upgrade, so that their digests do not depend on what runs.
     """
     if not any(_NUMBER.search(change.object) for change in changes):
         return tuple(changes)

@@ -1,4 +1,8 @@
-"""Keep the digest of a plan that an earlier version of Lockflight made, if it is still the same plan."""
+"""Keeps the digest that an earlier Lockflight has computed for a plan, if the plan is still the same.
+
+Approvals refer to that digest, and the way of computing it has changed since version 1 of the digest. Without this, an
+upgrade of Lockflight would void the approvals of all open changes.
+"""
 
 from dataclasses import replace
 
@@ -48,7 +52,7 @@ async def with_kept_digest(
 async def _digest_of_version_1(
     deps: Deps, planned: Planned, release: Release, effective: EffectiveEnvironment
 ) -> str | None:
-    """None if version 1 could not have made this plan."""
+    """Return the plan's digest as version 1 computed it; None if that version could not have made this plan."""
     plan, rules = planned.plan, digests.rules(rules_of(effective, cluster_of(planned.plan.namespace)))
     if rules is None or plan.hands_over or release.spec.replace or release.spec.delete_data:
         return None

@@ -1,4 +1,7 @@
-"""Find the values that a chart would not get, with the content of the ConfigMaps and Secrets that matter for that."""
+"""Finds the Helm values that a deployment would lose, for example because they are set under a misspelled name.
+
+This file reads the ConfigMaps and Secrets that are needed, and ``value_layers.py`` collects the rest.
+"""
 
 from collections.abc import Awaitable, Callable, Iterable
 from dataclasses import replace
@@ -27,7 +30,7 @@ async def find_lost_values(
     running: Iterable[Release] = (),
     may_read_secrets: Callable[[Deps, Release, Environment, EffectiveEnvironment], Awaitable[bool]] | None = None,
 ) -> tuple[LostValues, ...] | PlanProblem:
-    """What a deployment would lose. Whoever has no plan yet has to give ``may_read_secrets``."""
+    """Return the lost values, from UAT on. A caller without a plan has to pass ``may_read_secrets``."""
     if effective.spec.tier.rank < Tier.UAT.rank:
         return ()
     layers = layers_of(deps, release, environment, effective, running)

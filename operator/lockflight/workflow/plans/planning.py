@@ -1,5 +1,8 @@
-"""Make the plan of a release in an environment: read the values, pull the charts, render them, and compute the
-digest."""
+"""Makes the plan of a release in an environment: reads the values, pulls and renders the charts, and computes a digest.
+
+Start with ``plan_for``. Helm never gets values from Secrets here, only stand-ins, which are made-up replacements. So a
+plan can be shown to approvers. Plans are cached under a digest of all their inputs.
+"""
 
 import asyncio
 import json
@@ -143,7 +146,7 @@ class _PlanInputs:
     target: str
     chart_digests: Mapping[str, str]
     given: Mapping[str, GivenValues]
-    """By component. Others are not planned."""
+    """The sources of values for each component to plan. Components without an entry are not planned."""
     cluster: ClusterScope
     kept_images: frozenset[str]
 
@@ -154,13 +157,13 @@ class _PlanInputs:
 
     @property
     def sources(self) -> Sequence[Source]:
-        """Those of all components. Most often, they have the same."""
+        """The sources of values of all components, each once."""
         first, *others = (each.sources for each in self.given.values()) if self.given else ((),)
         return [*first, *(source for each in others for source in each if source not in first)]
 
     @property
     def tool(self) -> Tool | None:
-        """None for the deployer Helm."""
+        """Argo CD or Flux, if one of them deploys; None for Helm."""
         return tool_in(self.effective.spec.deployer, cluster_of(self.target))
 
     def values(self, of_source: Callable[[Source], Mapping[str, Any]]) -> Mapping[str, MergedValues]:

@@ -1,4 +1,7 @@
-"""Read what Helm's history has of a component, and plan to restore such a revision. All raise PortError."""
+"""Reads a revision from Helm's storage, and plans a rollback that restores it.
+
+Such a plan needs neither the chart nor today's values. All functions that read raise PortError.
+"""
 
 import asyncio
 from collections.abc import Collection, Mapping
@@ -42,7 +45,7 @@ class StoredRevision:
 
     @property
     def identity(self) -> Mapping[str, Any]:
-        """What stands for its values in a digest. Helm copies these labels, and the values may be secret."""
+        """The labels that replace the revision's values in a digest, because the values may be secret."""
         return {"recorded": [self.revision.helm_release, self.revision.release_digest, self.revision.plan]}
 
 
@@ -113,7 +116,7 @@ async def plan_to_restore(
 
 
 def bound_by_labels(component: PlannedComponent, stored: StoredRevision) -> PlannedComponent:
-    """With digests that need no promotion. The objects may contain secrets, and the labels bind them."""
+    """Return the component with digests made from the revision's labels, because its objects may be secret."""
     return replace(
         component,
         values_digest=canonical_digest(stored.identity),

@@ -1,6 +1,6 @@
-"""Plan a removal, also of an application that is already gone, as with its namespace.
+"""Plans the removal of an application from an environment, even if it is already gone, for example with its namespace.
 
-The operator never drops such an application by itself: a lost namespace is more often an accident than a retirement.
+The operator never forgets such an application by itself: a lost namespace is more often an accident than a retirement.
 """
 
 from collections.abc import Collection
@@ -35,9 +35,9 @@ def plan_removal(  # noqa: PLR0913
     options: RemovalOptions | None,
     used_by: Collection[str] = (),
 ) -> Planned | PlanProblem:
-    """From Helm's storage or, if that has nothing, from what the environment shows.
+    """Plan the removal from Helm's storage or, if that has nothing, from the environment's status.
 
-    ``used_by``: the UIDs of the promotions that have used its change. The plan that they have carried out stays.
+    ``used_by`` has the UIDs of the promotions that have started under the change. A plan that they carried out is kept.
     """
     planned, application = (
         planned_removal(deps, release, environment, effective, revisions, options),
@@ -67,7 +67,7 @@ def plan_removal(  # noqa: PLR0913
 
 
 def _shown(deps: Deps, environment: Environment, application: str) -> TargetStatus | None:
-    """What is listed in the target, unless a removal has just ended there."""
+    """Return the application's row in the environment's status, unless a removal has just ended there."""
     stored = deps.store.get(Environment, environment.metadata.namespace, environment.metadata.name)
     targets, copies = current_targets_and_copies(deps, stored or environment)
     place = application, environment.target_namespace(application)

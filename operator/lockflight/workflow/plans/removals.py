@@ -1,4 +1,7 @@
-"""Read what decides which objects and data a promotion removes: Helm's records, and a few live objects."""
+"""Finds the objects and data that a promotion would delete, such as a PersistentVolumeClaim that the new chart lacks.
+
+It compares the plan with Helm's records, and reads a live object only if that may hold data.
+"""
 
 import asyncio
 from collections import defaultdict
@@ -104,7 +107,7 @@ async def objects_by_helm_release(deps: Deps, target: str, without: Collection[s
 def _revisions_to_compare(
     deps: Deps, release: Release, planned: Planned, revisions: Sequence[Revision]
 ) -> tuple[Revision, ...]:
-    """Those that may be live, of the Helm releases that the promotion changes or uninstalls."""
+    """Return the revisions that may be live, of the Helm releases that the promotion changes or uninstalls."""
     releases = deps.store.siblings(release.metadata.namespace, release.spec.application)
     names = [each.helm_release for each in planned.plan.removes] or [
         *(each.helm_release for each in planned.plan.components),
@@ -115,7 +118,7 @@ def _revisions_to_compare(
 
 
 async def _read_records(deps: Deps, release: Release, target: str, in_place: Sequence[Revision]) -> list[InPlace]:
-    """Without records that cannot be read: Helm cannot delete anything because of them."""
+    """Read the objects of these revisions. Unreadable ones are left out, because Helm deletes nothing of them."""
     running = running_revisions(in_place)
     upgraded = {each.helm_release for each in running} & release.spec.helm_releases()
     return [

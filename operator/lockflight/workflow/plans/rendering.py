@@ -1,7 +1,7 @@
-"""Render a component, read values from ConfigMaps and Secrets, and keep secret values out of messages.
+"""Renders a component, reads values from ConfigMaps and Secrets, and keeps secret values out of messages.
 
 Each chart is rendered as for an installation and as for an upgrade, and the plan covers both, so it does not change
-with what runs.
+with what runs. Secret values are replaced with made-up "stand-ins" before Helm gets them.
 """
 
 import asyncio
@@ -42,9 +42,9 @@ class PlannedPart:
 
     component: PlannedComponent | PlanProblem
     part: Footprint | None = None
-    """To compare it with what runs; None if it cannot be planned."""
+    """The component in the form that is compared with what runs; None if it cannot be planned."""
     approved: PackedApproval | None = None
-    """What may be applied. With secret values, these objects are only known then."""
+    """The renderings against which the real objects, with their secret values, are checked before an apply."""
     data: tuple[DataUse, ...] = ()
 
 
@@ -245,7 +245,7 @@ async def read_examples(deps: Deps, stack: str, effective: EffectiveEnvironment,
 
 
 def shown_error(error: RenderError, job: HelmJob, stand_ins: StandIns) -> str:
-    """Helm only got stand-ins for the values of Secrets, so the rest of its message can be shown."""
+    """Return Helm's error with stand-ins and secrets masked. The rest is safe: Helm got no value of a Secret."""
     return hide_secrets(mask_stand_ins(str(error), stand_ins), secrets_among([job.values]))
 
 

@@ -1,6 +1,7 @@
-"""Find the values that a rollback would bring back, which only Helm's storage has.
+"""Finds the Helm values that a rollback would bring back, by comparing Helm's storage with today's values.
 
-They are compared with today's, so that commands can name them, and know whether a change covers today's values.
+For example, somebody has raised ``replicas`` since the earlier release ran. Commands can then name that value, and tell
+whether a change covers today's values.
 """
 
 from collections.abc import Mapping, Sequence
@@ -66,7 +67,7 @@ async def read_values_over_time(
 async def find_returning_values(
     deps: Deps, s: PartialInput, release: Release, effective: EffectiveEnvironment, namespace: str
 ) -> ReturningValues | PlanProblem | None:
-    """``Observed.returning_values`` of a promotion that has a plan, and so may read the environment's Secrets."""
+    """Return the values that the promotion would bring back. It has a plan, and so may read the Secrets."""
     targets = by_component(release, effective.name, earlier_revisions(s))
     if not targets:
         return None
@@ -83,6 +84,6 @@ async def find_returning_values(
 
 
 def by_component(release: Release, environment: str, targets: Mapping[str, Revision | None]) -> Mapping[str, Revision]:
-    """The revisions of a way back. A component that has none is applied from its chart, so no value returns."""
+    """Return the revisions to restore by component. One without a revision is rendered from its chart instead."""
     names = {part.name: part.helm_release(release.spec.application) for part in release.spec.parts(environment)}
     return {component: revision for component, name in names.items() if (revision := targets.get(name))}

@@ -1,7 +1,8 @@
-"""The plan of a rollback: exactly what it applies. ``policy/promotions/rollback.py`` says how that is decided.
+"""Makes the plan of a rollback, for its change and for its promotion.
 
-A change and its promotion both get their plan here. The execution restores the revision of each component that
-``Plan.rollback`` does not list as rendered.
+A rollback normally restores each component's earlier Helm revision. But that would also bring back a password that was
+rotated since. Such a component is instead rendered from the earlier chart with the secret values that run now, and
+``Plan.rollback`` lists it. ``policy/promotions/rollback.py`` has the rules.
 """
 
 import asyncio
@@ -66,7 +67,7 @@ _UPGRADE: Final = 2
 
 @dataclass(frozen=True, slots=True)
 class _Component:
-    """What is known about the return of one component."""
+    """What is known about the rollback of one component."""
 
     part: ChartComponent
     way: Return
@@ -76,9 +77,9 @@ class _Component:
     secrets: Leaves
     """The secret values that run."""
     changed: Sequence[str]
-    """The names of those that ``stored`` does not have, with what the chart has generated."""
+    """The names of the secret and generated values that run, and that ``stored`` does not have."""
     is_unknown: bool
-    """Whether ``changed`` only names the values that may be such."""
+    """Whether ``changed`` is a guess, because it is not known which values are secret."""
 
 
 async def plan_rollback(
@@ -154,7 +155,7 @@ class _Planner:
     async def _continue(
         self, components: Sequence[_Component], differing: Sequence[_Component], began_as: RollbackWay
     ) -> Planned | PlanProblem:
-        """A rollback ends the way that it began, whatever has become of the registry."""
+        """Plan a rollback that has begun in the same way as before, even if the registry has changed since."""
         cause = began_as.secrets if began_as.drops_secrets else SecretsFate.RENDER_FAILED
         restoring = await self._assemble(components, (), cause)
         if isinstance(restoring, Planned) and restoring.plan.digest == self._order.begun_with:
@@ -181,7 +182,7 @@ class _Planner:
         return components
 
     async def _with_failed_upgrade(self, each: _Component) -> _Component:
-        """The revision is restored over the secret values that an upgrade may have applied, so they are named."""
+        """Add the secret values that a failed upgrade may have applied, which the rollback will overwrite."""
         if each.changed or each.stored is None or each.way.failed is None:
             return each
         if isinstance(failed := await self._read(each.way.failed), PlanProblem):
@@ -228,7 +229,7 @@ class _Planner:
     async def _values_of(
         self, stored: StoredRevision, part: ChartComponent, other: StoredRevision | None
     ) -> DeployedValues:
-        """If no promotion says which of its values are secret, the ``other`` revision and today's Secrets do."""
+        """Return a revision's values. If it is not known which are secret, use ``other`` and today's Secrets."""
         if stored.secret_paths is not None:
             return DeployedValues(stored.recorded.values, stored.secret_paths)
         paths = {*((other.secret_paths if other is not None else None) or ()), *await self._read_todays_paths()}
@@ -236,7 +237,7 @@ class _Planner:
         return DeployedValues(stored.recorded.values, paths, public)
 
     async def _read_todays_paths(self) -> frozenset[str]:
-        """Only the keys are used. A rollback does without them rather than wait."""
+        """Return digests of the keys in today's Secrets; none if they are unreadable, so as not to wait."""
         if self._todays_paths is None:
             self._todays_paths = frozenset()
             with suppress(ValuesSourceError, RefusedError):
@@ -343,7 +344,7 @@ class _Planner:
         kept: Collection[str],
         cause: SecretsFate | None,
     ) -> RollbackWay:
-        """A secret value that does not run at all comes back in any case, because the earlier chart may need it."""
+        """Describe how the rollback is done. Secret values that no longer run come back, for the earlier chart."""
         changed = [name for each in components for name in each.changed] if cause is not None else []
         gone = sorted(
             pointer_of(path)
@@ -386,7 +387,7 @@ class _Planner:
         return PlannedPart(component, footprint, rendered.approved[name], data)
 
     def _secrets_digest(self, components: Sequence[_Component], cause: SecretsFate | None) -> str:
-        """That of the deployment whose secret values run afterward."""
+        """Return the digest of the secret values that will run after the rollback."""
         restored = [each.stored for each in components if each.stored is not None]
         origins = restored if cause is not None or not self._running else list(self._running.values())
         return next((each.secrets_digest for each in origins if each.secrets_digest), "")
@@ -408,7 +409,7 @@ class _Planner:
         return planned
 
     async def _can_apply(self, planned: Planned, each: _Component) -> bool:
-        """Plans are made with stand-ins. A deployment may fail over the real values, but a rollback has another way."""
+        """Whether the chart also renders with the real secret values. If not, the revision is restored."""
         name = each.part.name
         row = next(row for row in planned.plan.components if row.name == name)
         objects = each.stored.recorded.objects if each.stored is not None else ()

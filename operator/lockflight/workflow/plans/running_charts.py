@@ -1,4 +1,4 @@
-"""Render the charts that run with the values of a plan, to tell what its new charts change from what its values do.
+"""Renders the charts that run with the values of a new plan, to separate what new charts change from what values do.
 
 Only a standard change needs that, and only for the components whose chart changes.
 """

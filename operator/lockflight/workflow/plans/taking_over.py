@@ -1,6 +1,7 @@
-"""Which objects of other applications a release with ``takeOver`` gets: those that they have let go.
+"""Decides which objects of other applications a release with ``spec.takeOver`` may take over.
 
-Helm's annotation only says who applied an object last. So Helm's storage decides whether that one still has it.
+An example is a ConfigMap that moves from one chart to another. The old application has to let it go first, with a
+release that no longer has it. Helm's annotation only says who applied an object last, so Helm's storage decides.
 """
 
 from collections.abc import Iterable, Sequence
@@ -50,7 +51,7 @@ async def find_claims(  # noqa: PLR0913
     objects: Iterable[Manifest],
     revisions: Sequence[Revision],
 ) -> list[Claim]:
-    """For ``objects`` in the target namespace, in the first deployment of a component. Raises PortError."""
+    """Return the ``objects`` that others own, in a component's first deployment only. Raises PortError."""
     if not release.spec.take_over or any(is_complete(each) for each in revisions if each.helm_release == helm_release):
         return []
     stack, namespace = release.metadata.namespace, namespace_in(target)

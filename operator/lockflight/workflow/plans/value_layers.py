@@ -1,4 +1,8 @@
-"""Collects the input of ``lost_values`` from the store, for the operator and for commands. Does no I/O."""
+"""Collects the layers of Helm values from the store, to find values that a deployment would lose. Does no I/O.
+
+The layers are the release's values, the environment's, and those of the release that runs. The operator and the
+commands both use this file; ``lost_values.py`` adds the content of ConfigMaps and Secrets.
+"""
 
 from collections.abc import Collection, Iterable, Iterator
 from dataclasses import replace
@@ -28,7 +32,7 @@ def layers_of(
     effective: EffectiveEnvironment,
     running: Iterable[Release] = (),
 ) -> Layers:
-    """Without the content of ``valuesFrom``. ``running``: what Helm's storage shows, which the status may lack yet."""
+    """Return the layers without the content of ``valuesFrom``. ``running`` has what Helm's storage shows."""
     store, stack = context.store, environment.metadata.namespace
     rows = [row for name in effective.names_of(release) for row in environment.targets_of(name)]
     # Specs and the plans of past deployments never change, and the environment tells when something else runs.
@@ -92,7 +96,7 @@ def _is_application(context: ReadContext, stack: str, name: str, anywhere: bool)
 
 
 def _services(context: ReadContext, environment: Environment) -> Collection[str]:
-    """Those with a release, an entry, or a namespace there, unless they have left."""
+    """Return the applications that have a release, an entry, or a namespace there, unless they have left."""
     store, meta = context.store, environment.metadata
     namespaces = (n.name for n in store.namespaces_of(meta.namespace) if n.labels.get(ENVIRONMENT_LABEL) == meta.name)
     names = {
@@ -104,7 +108,7 @@ def _services(context: ReadContext, environment: Environment) -> Collection[str]
 
 
 def open_changes_of(context: ReadContext, release: Release) -> Iterator[ChangeRequest]:
-    """Those that deploy it, including bulk changes."""
+    """Yield the open changes that deploy the release, including bulk changes."""
     store, stack, name = context.store, release.metadata.namespace, release.metadata.name
     own = store.by_index(ChangeRequest, Index.CHANGES_OF_RELEASE, stack, name)
     for listed in (*own, *(each for each, part in bulk_changes(context, stack) if part.spec.release == name)):

@@ -1,4 +1,7 @@
-"""Who can write in a target namespace besides the deployer, and what a deployment removes of their writes."""
+"""Finds who else may write to objects in a target namespace, and which of their fields a deployment removes.
+
+A field that an autoscaler has written is expected, but one that a person has set by hand is drift.
+"""
 
 from collections.abc import Iterable, Sequence
 
@@ -17,7 +20,7 @@ from lockflight.workflow.runtime.deps import Deps
 
 
 def writers_in(deps: Deps, namespace: str, spec: EnvironmentSpec | None, manifests: Iterable[Manifest]) -> Writers:
-    """The writers where ``manifests`` run. Without ``spec``, the Environment was deleted. It makes no request."""
+    """Return the expected writers of the namespace, without a request. ``spec`` is None if the rules are gone."""
     found, options = deps.store.namespace(namespace), deps.options
     labels, settings = (found.labels, found.settings) if found is not None else ({}, frozenset[str]())
     is_enforced = labels.get(TIER_LABEL) in options.guarded and labels.get(GUARD_LABEL) != "Audit"
@@ -40,7 +43,10 @@ def ignored_in(spec: EnvironmentSpec | None) -> IgnoredFields:
 async def read_roles(
     deps: Deps, namespace: str, revisions: Sequence[Revision], live: Iterable[Manifest]
 ) -> list[Manifest]:
-    """The roles of all components, if others have written keys into ``live``. Raises PortError."""
+    """Return the RBAC objects of all components, but only if others have written keys into ``live``.
+
+    They tell whether the application's own pods may have written those keys. Raises PortError.
+    """
     names = {each.helm_release for each in revisions} if any(map(keys_of_others, live)) else ()
     roles: list[Manifest] = []
     for revision in (each for name in names for each in revisions_in_effect(revisions, name) if each.promotion_uid):

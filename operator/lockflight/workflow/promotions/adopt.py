@@ -1,4 +1,7 @@
-"""Make what already runs the starting point of a target. Nothing is applied, so nothing is ever backed out."""
+"""Executes an adoption: records an application that already runs as the first release of its target.
+
+Each component gets a Helm revision that describes what runs. Nothing is applied, so nothing is ever backed out.
+"""
 
 from datetime import datetime
 from typing import Literal

@@ -1,10 +1,9 @@
-"""Wait for the canaries of a promotion, whichever deployer applied them, and stop them when it is backed out.
+"""Follows a promotion's canaries (objects of Argo Rollouts or Flagger), and stops them when it is backed out.
 
-Everything is judged from the live objects and the promotion's status, so another process can continue at any time.
-
-No deployer waits for a canary: Helm cannot read a Rollout's status, Argo CD calls a paused one suspended, and people
-have to decide in the middle of it. To resume or skip is an attestation, because that list is already stamped, checked,
-audited, and backed up.
+Everything is judged from the live objects and the promotion's status, so another process can continue at any time. No
+deployer waits for a canary: Helm cannot read a Rollout's status, Argo CD calls a paused one suspended, and people have
+to decide in the middle of it. They resume or skip one by adding an attestation to the promotion, because that list is
+already stamped with its author, checked, audited, and backed up.
 """
 
 import asyncio
@@ -49,7 +48,7 @@ RECHECK_INTERVAL: Final = timedelta(minutes=1)
 """How often the gates and the pods are checked while a canary runs."""
 
 _TOO_LATE_TO_START: Final = (reasons.FREEZE_STARTS_TOO_SOON, reasons.WINDOW_TOO_SHORT)
-"""These are about a whole deployment, of which a paused canary has done a part."""
+"""Reasons that do not hold back a paused canary, because they assume that a whole deployment lies ahead."""
 
 Objects = Mapping[Ref, Manifest]
 
@@ -166,7 +165,7 @@ def _failure(canary: CanaryStatus, what: str, detail: str) -> Failure:
 
 
 async def _decision(run: PlannedRun, canary: CanaryStatus) -> Attestation | None:
-    """The decision to carry out. It is in the audit trail when this returns."""
+    """Return people's decision to resume or skip the canary, if one counts. It is sealed before this returns."""
     promotion = _latest(run)
     ballot = following.open_decisions(promotion, canary)
     if not ballot.entries:
@@ -276,7 +275,7 @@ async def _reach(run: Run, canaries: Sequence[CanaryStatus], goal: Goal) -> list
 
 
 def _note_completed(run: Run, judged: Sequence[tuple[CanaryStatus, Progress]]) -> None:
-    """It was too late to stop these: the new version has all traffic."""
+    """Mark the canaries that completed before they could be stopped: the new version has all traffic."""
     deployed = {component.name for component in run.status.components if component.state == "Deployed"}
     for canary, progress in judged:
         if progress.state is CanaryState.COMPLETED and canary.component in deployed and not canary.state.ended:
@@ -290,7 +289,7 @@ def _is_settled(progress: Progress, goal: Goal, *, exists: bool) -> bool:
 
 
 async def _read(run: Run, canaries: Sequence[CanaryStatus]) -> Objects:
-    """The canaries first: what they refer to is then at least as new as their status."""
+    """Read the canaries, and then the objects that they refer to, so that those are at least as new."""
     own = await _read_own(run, canaries)
     related = tuple(dict.fromkeys(ref for obj in own.values() for ref in following.related(obj)))
     return {**own, **(await run.deps.target.live(run.namespace, related, pods=False)).objects} if related else own

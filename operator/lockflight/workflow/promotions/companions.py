@@ -1,4 +1,7 @@
-"""Before a release of a group starts, the gates of the others are evaluated again: their status may be out of date."""
+"""Evaluates the gates of the other releases in a group again, right before one of them starts.
+
+The releases of a group, called companions, may only start when all are ready, and their statuses may be out of date.
+"""
 
 from collections.abc import Mapping
 from contextlib import suppress
@@ -21,9 +24,9 @@ CheckedGates = Mapping[str, tuple[GateStatus, ...]]
 
 
 async def check_companions(deps: Deps, gate_input: PartialInput) -> CheckedGates:
-    """The gates of those that still wait. Raises PortError.
+    """Return the current gates of the companions that still wait. Raises PortError.
 
-    For the first release of the group, all is read from the API server. Later, that would take quadratic time.
+    Only the group's first start uses fresh reads. Doing so for each start would take quadratic time.
     """
     others = gate_input.objects.companions.others if gate_input.objects.companions else ()
     has_begun = any(each.progress is ProgressInGroup.DONE for each in others)
@@ -45,7 +48,7 @@ async def check_companions(deps: Deps, gate_input: PartialInput) -> CheckedGates
 
 
 def with_checked_gates(read: Gathered, checked: CheckedGates) -> Gathered:
-    """What was read for a start. Whoever was not checked has no gates, and so keeps the group waiting."""
+    """Add the checked gates to the input. A companion that was not checked keeps the group waiting."""
     group = read.gate_input.objects.companions
     if group is None:
         return read

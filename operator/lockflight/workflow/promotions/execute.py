@@ -1,8 +1,8 @@
-"""Execute a promotion, in the stage that its status shows.
+"""Executes a promotion whose gates are open: applies the components in order, verifies them, and finishes.
 
-A stage ends in one of three ways: with a Failure, which is backed out; with a Pause, after which the promotion is
-reconciled again; or with nothing, when the promotion has ended. After a crash, another process calls `execute` again.
-It continues from the status and from what is in Helm's storage.
+The status says in which ``Stage`` it is. A stage ends with a Failure, which is backed out; with a Pause, after which
+the promotion is reconciled again; or with None, when the promotion has ended. After a crash, another process calls
+``execute`` again, which continues from the status and from Helm's storage. ``run`` holds the state of one pass.
 """
 
 import asyncio
@@ -206,7 +206,7 @@ def _pause(until: datetime | None) -> Pause | None:
 
 
 def _refused(run: Run, error: RefusedError) -> Failure:
-    """Trying again would not help."""
+    """Turn a refusal by the API server into a Failure, because trying again would not help."""
     return Failure(run.shown(f"the API server refused a request: {error}"), summary="A request was refused")
 
 
@@ -254,7 +254,7 @@ async def _finish(
 
 
 async def _check_that_it_ran(run: Run, s: PartialInput, clusters: Sequence[str]) -> Failure | None:
-    """Checks only verify the release if it was what ran meanwhile. Raises PortError."""
+    """Return a Failure if something else replaced the release while it was verified. Raises PortError."""
     if s.environment is None or s.effective is None or not (run.status.verification or run.status.canaries):
         return None
     promotion = run.promotion.with_fields(status=run.status)
@@ -320,7 +320,7 @@ def _why_it_cannot_continue(s: PartialInput) -> str:
 
 
 async def _note_artifacts(run: PlannedRun, targets: Mapping[str, Revision | None]) -> None:
-    """Write what is going to be pinned in Argo CD or Flux, so that the audit record has it before that happens."""
+    """Write what Argo CD or Flux will be told to deploy, so that the audit trail has it before that happens."""
     if tool_in(run.effective.spec.deployer, cluster_of(run.namespace)) is None:
         return
     for component in run.planned.plan.components:
@@ -379,7 +379,7 @@ async def _apply_components(
 async def _apply_in_turn(
     run: PlannedRun, component: PlannedComponent, targets: Mapping[str, Revision | None], *, asks_gates: bool
 ) -> HelmResult | Failure:
-    """The gates are asked once it has a slot. They were evaluated immediately before the first component."""
+    """Wait for a deployment slot, evaluate the gates again if ``asks_gates``, and apply the component."""
     async with run.slot(unless_aborted=True):
         if run.running.aborted.is_set():
             return Failure(run.running.abort_message, aborted=True)
@@ -408,7 +408,7 @@ def _other_way_back(run: PlannedRun, component: PlannedComponent) -> str:
 
 
 async def _last_stop(run: PlannedRun) -> Failure | None:
-    """What stops a bundle between two components also stops it after the last one, and so stops a single chart."""
+    """After the last component, return a Failure if the promotion was aborted or a gate has closed meanwhile."""
     asks_gates = run.status.phase is not Phase.VERIFYING and not run.running.aborted.is_set()
     revoked = await permission_revoked(run.deps, run.promotion) if asks_gates else None
     if run.running.aborted.is_set():

@@ -1,6 +1,7 @@
-"""Keep the logs of checks, and the log that explains a failure, before the rollback deletes its pod.
+"""Saves the logs of verifications, and the log of the pod that failed, before the rollback deletes that pod.
 
-Whatever a container has printed gets into a status only through ``keep_log``.
+Logs may contain personal data, so in a guarded namespace they go into a Secret there instead of the status. Whatever a
+container has printed gets into a status only through ``keep_log``.
 """
 
 import base64
@@ -24,7 +25,7 @@ LOG_LIMIT: Final = 4096
 
 
 async def keep_log(run: Run, log: str, *, key: str, title: str) -> tuple[str, StoredLog | None]:
-    """The masked end of a log for the status or, in a guarded namespace, where it is now. It is lost if that fails."""
+    """Return the log's masked end for the status or, in a guarded namespace, store it there and return where."""
     text = log_tail(run.shown(log))
     if not text or not stays_in_target(run.effective.spec.tier if run.effective else None, run.deps.options.guarded):
         return text, None
@@ -70,7 +71,7 @@ async def _read(run: Run) -> ContainerLog | None:
 
 
 async def _store_in_target(run: Run, key: str, text: str) -> None:
-    """Each application and each of its checks has its own key, so that their logs do not replace each other."""
+    """Write the log into the target's Secret for logs, under a key of its own, which leaves other logs alone."""
     metadata = {"name": FAILURE_LOGS, "namespace": namespace_in(run.namespace)}
     data = {key: base64.b64encode(text.encode()).decode()}
     await run.fence()

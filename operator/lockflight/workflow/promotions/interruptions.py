@@ -1,4 +1,7 @@
-"""An execution that an error interrupts: show the reason and the way out, and end it if waiting is pointless."""
+"""Shows why an error has interrupted a running promotion, and ends the promotion if waiting is pointless.
+
+For example, the target's cluster stops answering in the middle of a deployment.
+"""
 
 from contextlib import suppress
 from datetime import datetime

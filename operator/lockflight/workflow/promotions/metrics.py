@@ -1,7 +1,7 @@
-"""Verifications by metrics. They follow the Helm tests and Jobs in each cluster, and run at the same time.
+"""Runs a promotion's verifications by metrics, all at once, after the Helm tests and Jobs in each cluster.
 
-The promotion stays in phase Verifying, but no process waits for it: each pass takes the measurements that are due from
-what is in status. The execution is only resumed for the result.
+The promotion stays in phase Verifying, but no process waits for it. Each pass takes the measurements that are due, and
+writes them to the status. The execution is only resumed when there is a result.
 """
 
 from datetime import datetime, timedelta

@@ -1,7 +1,8 @@
-"""Measure a release after it is verified: for its watch period, and for the soak that later environments require.
+"""Keeps measuring a release's metrics after it is verified, for its watch period and for its soak time.
 
-The promotion has ended by then, or waits for sign-offs or for its next cluster. It does not hold its target, and a
-rollback is a promotion of its own, which passes the gates like one that a person asked for.
+In the watch period (``spec.watch``), bad metrics cause a hold or an automatic rollback. The soak measurements are those
+that later environments require. The promotion has ended by then, or waits for sign-offs or its next cluster. It does
+not block its target, and a rollback is a new promotion, which passes the gates like any other.
 """
 
 from collections.abc import Iterator, Sequence
@@ -141,7 +142,7 @@ async def _watch(deps: Deps, promotion: Promotion) -> Promotion:
 
 
 def _is_recorded(deps: Deps, promotion: Promotion) -> bool:
-    """Reading the release and the change here also makes their next status lead to another pass."""
+    """Whether the release, environment, and change show the result. Their next update causes another pass."""
     store, stack, spec = deps.store, promotion.metadata.namespace, promotion.spec
     namespace, _, name = (promotion.status.change or "").rpartition("/")
     return is_recorded(
@@ -263,7 +264,7 @@ async def _create_rollback(deps: Deps, promotion: Promotion, watch: WatchStatus)
 
 
 async def _hold_instead(deps: Deps, promotion: Promotion, watch: WatchStatus, cause: str) -> WatchStatus:
-    """Correct the record, and with it the notification, which say that a rollback follows."""
+    """Record that the release is held instead, because the earlier record and notification promised a rollback."""
     held = watch.with_fields(remediation="Hold", message=truncate(f"{watch.message}, but {cause}"))
     await deps.fence()
     await deps.audit.seal(promotion.metadata.namespace, watch_entry(promotion, held.with_fields(unrecorded=None)))

@@ -236,7 +236,7 @@ def _decide(gate_input: PartialInput, verdicts: tuple[NamedVerdict, ...], now: d
 
 
 def _verdicts_if_it_starts(deps: Deps, gate_input: PartialInput) -> tuple[NamedVerdict, ...]:
-    """Empty if it would wait or end. Deciding to wait includes a forecast, which would be thrown away."""
+    """Return the verdicts if the promotion would start, or else none, without computing a forecast."""
     now = deps.clock.now()
     if _still_waits_for_gate(gate_input, now):
         return ()
@@ -315,7 +315,7 @@ async def _keep_waiting(
 
 
 def _hurry_those_in_the_way(deps: Deps, gate_input: PartialInput) -> None:
-    """What an incident waits for in its own target must not wait for other stacks either."""
+    """If this promotion is urgent, give the same priority to those that it waits for in its target."""
     if current_work().is_urgent:
         with deps.store.without_tracking():
             peers = deps.store.others_into_target(gate_input.request.actual_promotion).open
@@ -323,9 +323,9 @@ def _hurry_those_in_the_way(deps: Deps, gate_input: PartialInput) -> None:
 
 
 def _ask_to_give_way(deps: Deps, promotion: Promotion) -> datetime | None:
-    """A rollback or an approved emergency ends the tests or the canary of what it replaces. Returns when to ask again.
+    """Let a rollback or approved emergency interrupt the tests or canary of the promotion that it replaces.
 
-    A promotion that is measured notices it by itself.
+    Returns when to ask again. A promotion that is measuring metrics notices this by itself.
     """
     if not goes_ahead_of_verification(promotion, candidate_changes(deps, Request.of(promotion))):
         return None
@@ -339,7 +339,7 @@ def _ask_to_give_way(deps: Deps, promotion: Promotion) -> datetime | None:
 
 
 async def _request_reading(deps: Deps, gate_input: PartialInput, verdicts: tuple[NamedVerdict, ...]) -> None:
-    """Have the ticket read again if nothing else is missing. The connector's answer leads to the next pass."""
+    """Ask the connector to read the change's ticket again if only gate Ticket is closed."""
     change, now = gate_input.objects.bulk_change or gate_input.change, deps.clock.now()
     closed_gates = [each.gate for each in verdicts if not each.verdict.open]
     if change is not None and closed_gates == [reasons.TICKET] and needs_reading(gate_input, now):

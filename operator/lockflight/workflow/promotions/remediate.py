@@ -1,4 +1,8 @@
-"""Back out a failed or aborted promotion."""
+"""Backs out a failed or aborted promotion, and reports what runs afterward.
+
+It chooses a remediation: roll back to the last verified revisions, uninstall a first deployment, or hold everything for
+a person. That choice is written to the status first, so that another process can continue after a crash.
+"""
 
 from collections.abc import Sequence
 from contextlib import nullcontext
@@ -62,7 +66,7 @@ _OUTCOMES: Final[dict[Remediation, str]] = {
     "Hold": "left as it is: a person has to decide",
 }
 _HELM_REMEDIATIONS: Final[tuple[Remediation, ...]] = ("Rollback", "Uninstall")
-"""Those that run Helm."""
+"""The remediations that run Helm."""
 _HANDED_OVER: Final = "HandedOver"
 """The state of a component that was not applied, but has to get its objects back from another one."""
 
@@ -160,7 +164,7 @@ async def _note_what_is_left(run: Run, remediation: Remediation, *, has_problems
 
 
 async def _with_donors(run: Run, way: WayBack) -> tuple[ComponentStatus, ...]:
-    """The components, with those from which another one has taken objects, even if the release no longer has them."""
+    """Return the components, plus the Helm releases from which one of them has taken over objects."""
     rows = {row.helm_release: row for row in run.status.components}
     for donor in await find_donors(run, way.revisions):
         name = donor.helm_release

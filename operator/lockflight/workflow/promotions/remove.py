@@ -1,4 +1,7 @@
-"""Remove an application from its target, as a promotion with action Remove asks for."""
+"""Executes a promotion with the action Remove: uninstalls an application from its target.
+
+A removal can also "hand over" the application: it keeps running, and Lockflight stops managing it.
+"""
 
 from contextlib import suppress
 from dataclasses import replace
@@ -70,7 +73,7 @@ async def remove(run: Run, gathered: Gathered, *, is_bound: bool, resumed: bool)
 
 
 def _is_intact(run: Run, helm_release: str) -> bool:
-    """Whether nothing of it was deleted, according to the revisions that were read last."""
+    """Whether nothing of the Helm release was deleted, according to the revisions that were read last."""
     top = newest_revision(run.revisions, helm_release)
     return top is not None and is_complete(top) and not top.status.pending
 
@@ -108,7 +111,7 @@ async def _stopped_before(run: Run, row: ComponentStatus, *, first: bool) -> Fai
 
 
 async def _record_gone(run: Run, row: ComponentStatus, *, has_namespace: bool) -> Failure | None:
-    """Nothing is deleted. Argo CD and Flux are unpinned, or they would install it again as soon as they can."""
+    """Record a component that is already gone, and stop Argo CD or Flux from installing it again."""
     name = row.helm_release
     run.revisions = await run.history() if has_namespace else ()
     if revisions_in_effect(run.revisions, name):
@@ -172,7 +175,7 @@ async def _remove_component(run: Run, row: ComponentStatus, planned: RemovedStat
 
 
 async def _note_remains(run: Run, row: ComponentStatus) -> Remains:
-    """Write them to the status first, because Helm's records go with the release."""
+    """Write to the status which objects will stay, before Helm's records are deleted with the release."""
     try:
         remains = await find_remains(run, row.helm_release)
     except RefusedError:
@@ -189,7 +192,7 @@ async def _note_remains(run: Run, row: ComponentStatus) -> Remains:
 
 
 async def _hand_over(run: Run, row: ComponentStatus) -> Failure | None:
-    """Nothing in the target is touched. Argo CD and Flux are unpinned, or they would undo the next deployer's work."""
+    """Leave the component running, and stop Argo CD or Flux, which would undo the next deployer's work."""
     if (failure := await stop_tools(run.deps, run.component(row.helm_release), run.timeout)) is not None:
         return Failure(f"could not hand over {row.helm_release}: {failure.message}")
     run.note(row.name, _KEPT_RUNNING, revision=0, message="")

@@ -60,7 +60,7 @@ async def verify(run: PlannedRun) -> Failure | None:
 
 
 async def _wait_until_ranges_begin(run: PlannedRun) -> None:
-    """Otherwise, the metrics would either miss the Job's first requests, or include the previous release."""
+    """Delay a Job until the metrics queries cover its first requests, and no longer the previous release."""
     if run.promotion.spec.action is not Action.DEPLOY:
         return
     now = run.deps.clock.now()

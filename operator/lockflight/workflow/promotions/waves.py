@@ -1,4 +1,4 @@
-"""Continue with the next cluster of an environment that has several."""
+"""Ends a promotion's work in one cluster (a "wave"), and lets it wait for the environment's next cluster."""
 
 from datetime import datetime
 

@@ -1,4 +1,7 @@
-"""Find the releases that a promotion has to wait for, in the store. Does no I/O."""
+"""Finds the other releases of a promotion's group, its "companions", and how far each of them is. Does no I/O.
+
+The releases of a group only start when all of them are ready, for example a service and its client.
+"""
 
 from collections.abc import Mapping
 from dataclasses import replace
@@ -26,7 +29,7 @@ from lockflight.workflow.runtime.store import Store
 
 
 def companions_of(store: Store, s: PartialInput) -> Companions | None:
-    """None if the promotion waits for nobody: it is in no group, has begun, or its release runs there already."""
+    """Return the companions; None if the promotion is in no group, has begun, or its release already runs."""
     change, release, environment = s.change, s.release, s.environment
     if change is None or release is None or environment is None or not can_wait_for_others(change):
         return None
@@ -83,6 +86,6 @@ def _with_progress(
 
 
 def _with_current_release(store: Store, companion: Companion) -> Companion:
-    """Read with tracking, so that a hold on it, or the end of one, is noticed at once."""
+    """Read the companion's release again, so that a hold on it reconciles the waiting promotion at once."""
     meta = companion.release.metadata
     return replace(companion, release=store.get(Release, meta.namespace, meta.name) or companion.release)

@@ -1,4 +1,8 @@
-"""What a Release would take away, whoever has written it: its obstacles, and the condition KeepsWhatRuns."""
+"""Warns a new Release early that it would take something away from what runs, such as values or stored data.
+
+The warnings are the condition KeepsWhatRuns and entries in ``status.obstacles``, which predict what gate Binding will
+say.
+"""
 
 from collections.abc import Iterator, Mapping
 from typing import Final
@@ -54,7 +58,7 @@ async def value_obstacles(
 def with_losses(
     deps: Deps, release: Release, effective_environments: Mapping[str, EffectiveEnvironment], *, is_moving: bool
 ) -> ReleaseStatus:
-    """The status with the condition, which exists only while there is a loss. A release at rest gets no new one."""
+    """Return the status with the condition if there is a loss. A release that is not moving gets no new one."""
     status, previous = release.status, find(release.status.conditions, reasons.KEEPS_WHAT_RUNS)
     if release.spec.adopts or not (is_moving or previous):
         return status
@@ -84,7 +88,7 @@ def warn_of_losses(deps: Deps, before: Release, after: Release) -> None:
 
 
 def _replaced_by(deps: Deps, release: Release) -> Iterator[tuple[str, Release]]:
-    """By environment, what runs where the release may still go. Only a route lets it replace a higher version."""
+    """Yield each environment where the release may still go, with the release that it would replace there."""
     stack, own = release.metadata.namespace, version_order(release.spec.version)
     has_been_in = {each.name for each in release.status.environments}
     # The environment's status says so later, and that does not wake the release.
@@ -108,7 +112,7 @@ _MAX_DATA_MESSAGE: Final = 1024
 
 
 async def data_obstacles(deps: Deps, release: Release, environment: Environment, planned: Planned) -> list[Obstacle]:
-    """What gate Binding will say in one cluster, if a lower version runs there. Nothing if that cannot be read."""
+    """Return an obstacle if the release would delete data of the lower version that runs in one cluster."""
     name, running = environment.metadata.name, environment.target_of(release.spec.application)
     if running is None or version_order(running.version) >= version_order(release.spec.version):
         return []

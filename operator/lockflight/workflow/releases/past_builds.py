@@ -1,4 +1,7 @@
-"""Labels the releases, promotions, and changes that are past, so that commands and starts need not read them."""
+"""Labels old releases, with their promotions and changes, as past, so that commands and starts can skip them.
+
+A stack can have thousands of builds that will never be deployed again. An object that is used again loses the label.
+"""
 
 import asyncio
 from collections import defaultdict
@@ -25,12 +28,11 @@ log = structlog.get_logger()
 
 _Labeled = Release | Promotion | ChangeRequest
 _FIRST_ROUND: Final = timedelta(minutes=1)
-"""After a start, what waits goes first."""
+"""The delay after the operator's start, so that waiting promotions go first."""
 _INTERVAL: Final = timedelta(minutes=10)
 
 
 async def keep_labeling(deps: Deps) -> None:
-    """Label at regular intervals, forever."""
     await deps.clock.sleep(_FIRST_ROUND)
     while True:
         await label_past_builds(deps)
@@ -91,7 +93,7 @@ async def _label_application(
 
 
 async def _label(deps: Deps, key: Key, application: str, past: Past | None) -> bool:
-    """Returns False if the object has come back into use meanwhile. Raises PortError."""
+    """Set or remove the object's labels. Returns False if it is in use again. Raises PortError."""
     obj = deps.store.find(key)
     if not isinstance(obj, _Labeled):
         return True

@@ -201,7 +201,7 @@ async def set_promotable_condition(
 
 
 def _promotable_inputs(release: Release, environments: Mapping[str, Environment]) -> int:
-    """Changes with what the obstacles depend on. One of gate Binding may end when another release runs there."""
+    """Return a hash of everything that the obstacles depend on, to notice when they are out of date."""
     rules = sorted((e.metadata.uid, e.metadata.generation, e.status.in_force) for e in environments.values())
     closed = {name for each in release.status.obstacles if each.gate == reasons.BINDING for name in each.environments}
     targets = (each for name in sorted(closed & environments.keys()) for each in environments[name].status.targets)
@@ -318,7 +318,7 @@ async def reconcile(deps: Deps, release: Release) -> datetime | None:
 
 
 def _name_with_outcome(row: DeploymentRecord, promotions: Iterable[Promotion]) -> str:
-    """The name of a passed environment. Alone, it would suggest that the release has stayed there."""
+    """Return the name of a passed environment, with "(rolled back)" or "(removed)" if that happened."""
     if row.rolled_back_at is not None:
         return f"{row.name} (rolled back)"
     removals = (each for each in promotions if each.spec.action is Action.REMOVE and not each.spec.hands_over)
@@ -357,7 +357,7 @@ def _open_bulk_changes(deps: Deps, release: Release) -> Iterator[BulkChangeUse]:
 
 
 async def _with_record(deps: Deps, release: Release) -> ReleaseStatus:
-    """A new release gets what is on record for its digest, in the same write as that digest."""
+    """Return a new release's status with what the audit trail knows of its digest, such as failed evidence."""
     records = [await _last_record_of_digest(deps, release, name) for name in names_of(deps, release)]
     failures = {each.id: each for record in reversed(records) for each in recorded_failures(record)}
     status = with_earlier_failures(release, failures.values()).status
@@ -538,7 +538,7 @@ def _warn_of_refusals(deps: Deps, before: Release, after: Release) -> None:
 def _in_stack(
     deps: Deps, release: Release, environments: Mapping[str, EffectiveEnvironment], promotions: Sequence[Promotion]
 ) -> ReleaseInStack:
-    """Without a route that is followed, it has no changes, and so reads none."""
+    """Return the release with its surroundings. Changes are only read if an environment follows a route."""
     if not any(map(is_followed_to, environments.values())):
         return ReleaseInStack(release, environments, promotions, ())
     in_stack = release_in_stack(deps, release, environments, promotions)

@@ -1,4 +1,7 @@
-"""Other applications in the target environment that the release requires, or that require it."""
+"""Finds the applications that a release requires, or that require it, and what runs of them in the environment.
+
+They are called neighbors. Gate Requires compares their versions with ``spec.requires``, in both directions.
+"""
 
 import asyncio
 from collections import Counter
@@ -66,7 +69,7 @@ def _rollbacks_ahead(context: ReadContext, own: Request, environment: Environmen
 
 
 def _going_back(context: ReadContext, request: Request, environment: Environment) -> GoingBack | None:
-    """None if it leaves the release running."""
+    """Return what the request would take away and restore; None if it leaves the release running."""
     stack, name = environment.metadata.namespace, request.release
     release = context.store.get(Release, stack, name)
     if release is None or request.removal is not None:
@@ -79,7 +82,7 @@ def _going_back(context: ReadContext, request: Request, environment: Environment
 
 
 def neighbors_from_status(context: ReadContext, s: PartialInput) -> Mapping[str, RelatedApplication]:
-    """The same from the status of the environment, without Helm's storage."""
+    """Like ``read_neighbors``, but from the status of the environment instead of Helm's storage."""
     if s.release is None or s.environment is None:
         return {}
     rows = {row.application: row for row in running_targets(context, s.environment) if s.environment.concerns(row)}
@@ -172,7 +175,7 @@ def _releases_in_environment(
 
 
 def running_targets(deps: ReadContext, environment: Environment) -> tuple[TargetStatus, ...]:
-    """What runs in its targets, from promotions that its status may not include yet."""
+    """Return what runs in the environment, including promotions that its status does not show yet."""
     stack, name = environment.metadata.namespace, environment.metadata.name
 
     def make() -> tuple[TargetStatus, ...]:

@@ -1,4 +1,7 @@
-"""The route in a release's status, for people and for other releases. The release's own gates work it out anew."""
+"""Computes ``status.route`` of a release: whether it takes the train to production, or a faster route.
+
+The status is for people and for other releases. The release's own gates do not trust it, and work it out again.
+"""
 
 from collections.abc import Iterator, Mapping, Sequence
 from contextlib import suppress

@@ -1,4 +1,8 @@
-"""Calendars, standard changes, and approvals of all objects that hold rules, as they apply to a promotion."""
+"""Counts the approvals of rules (Environments, freezes, and calendars), and decides which version is in force.
+
+An edit of a rule waits until it is approved, and meanwhile the last approved version applies. "Sealing" here means
+noting the approvals in ``status.inForce``. This file also asks the API server who may approve, and assigns trains.
+"""
 
 import asyncio
 from collections.abc import Iterable, Mapping, Sequence
@@ -159,7 +163,10 @@ async def decide_version(
 
 
 def has_unreadable_environment(deps: Deps, rule: Rule) -> bool:
-    """Whether governance may be hidden. Otherwise, breaking a baseline and undoing that would need no approval."""
+    """Whether an Environment that may require approvals for the rule cannot be parsed.
+
+    Otherwise, somebody could break a baseline, edit a rule without approval, and repair the baseline.
+    """
     root, own = deps.options.root_namespace, rule.metadata.namespace
     unreadable = (key for key in deps.store.unreadable_objects if key.kind == Environment.__name__)
     return any(own == root or key.namespace in (root, own) for key in unreadable)
@@ -174,7 +181,7 @@ async def _count(deps: Deps, ballot: Ballot[Approval], *, fresh: bool = False) -
 
 
 async def _count_everywhere(deps: Deps, ballot: Ballot[Approval]) -> Count:
-    """Asks for fresh roles, and about other namespaces than the rule's, only if approvals are about to be sealed."""
+    """Count the ballot. Fresh rights, and those in other stacks, are only asked for when it is complete."""
     authority = ballot.authority
     at_home = replace(ballot, authority=replace(authority, not_releasing_in=authority.not_releasing_in[:1]))
     count = await _count(deps, at_home)
@@ -316,7 +323,7 @@ def governed_environments(deps: Deps, rule: RuleObject) -> list[Environment]:
 
 
 def _own_approvals(environments: Iterable[Environment], rule: RuleObject) -> list[tuple[RoleCount, ...]]:
-    """What environments require beyond their baselines. One that nobody has approved cannot hold up an edit."""
+    """Return the approvals that environments require beyond their baselines. Unapproved ones block no edit."""
     entitled = (each for each in environments if each.status.in_force is not None or rule.status.in_force is None)
     return [each.spec.governance.approvals for each in entitled if each.spec.governance]
 

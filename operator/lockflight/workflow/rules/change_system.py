@@ -1,4 +1,7 @@
-"""Reconcile a ChangeSystem: whether the connector may use it, and whether the connector answers."""
+"""Reconciles a ChangeSystem, such as ServiceNow: whether the connector may use it, and whether the connector is alive.
+
+The operator never calls the connector. It writes a request into the status, and the connector answers there.
+"""
 
 from datetime import datetime, timedelta
 from typing import Final
@@ -57,7 +60,7 @@ def _is_answered(system: ChangeSystem) -> bool:
 
 
 def _request_time(system: ChangeSystem, now: datetime) -> datetime:
-    """A request stands until it is answered, so nothing is written while the connector is away."""
+    """Return the time of the current request. It stays until answered, so nothing is written in an outage."""
     requested = system.status.reading_requested_at
     if requested is None or requested > now or (_is_answered(system) and now >= requested + REQUEST_INTERVAL):
         return now.replace(microsecond=0)

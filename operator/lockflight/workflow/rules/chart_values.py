@@ -1,4 +1,7 @@
-"""Records the values of the operator's chart that are rules: ``identities``, the servers, and ``trustRoots``."""
+"""Records in the audit trail those values of the operator's chart that decide what passes a gate.
+
+They are ``identities``, ``metricsServers``, ``gitServers``, and ``trustRoots``. Auditors must see when one was changed.
+"""
 
 from collections.abc import Mapping
 from dataclasses import replace
@@ -66,7 +69,7 @@ async def seal_trust_roots(deps: Deps) -> None:
 async def _seal_values(
     deps: Deps, kind: str, name: str, values: list[str] | dict[str, Any], *, may_be_first: bool
 ) -> bool:
-    """Returns whether the record is up to date."""
+    """Seal the values if they have changed. Returns whether the audit trail is up to date."""
     root = deps.options.root_namespace
     subject = AuditSubject(kind=kind, namespace=root, name=name, uid=name)
     last = next((each for each in await deps.audit.rules(root) if each.kind == kind), None)

@@ -307,7 +307,7 @@ async def _may_run(deps: Deps, environment: Environment, application: str, promo
 
 
 async def _is_still_bound(deps: Deps, environment: Environment, copy: TargetStatus) -> bool:
-    """Whether the namespace of a copy belongs to the stack. That is assumed while its cluster does not answer."""
+    """Whether the namespace of a left-behind installation belongs to the stack; True during an outage."""
     there = environment.for_removal(copy.application, RemovalOptions(left_in=copy.namespace))
     if (problem := problem_with_cluster(deps, there)) is not None:
         return problem.reason != reasons.CLUSTER_MISSING

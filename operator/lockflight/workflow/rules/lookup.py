@@ -114,7 +114,7 @@ def uses_of(deps: ReadContext, standard: StandardChange) -> tuple[StandardUse, .
 
 
 def untracked_uses_of(deps: ReadContext, standard: StandardChange) -> tuple[StandardUse, ...]:
-    """The same without tracking reads: the StandardChange itself changes with each use."""
+    """Like ``uses_of``, but without depending on the changes: each use updates the StandardChange anyway."""
     with deps.store.without_tracking():
         return uses_of(deps, standard)
 

@@ -1,4 +1,7 @@
-"""Removes recorded decisions on replaced versions from the approvals of a rule."""
+"""Shortens a rule's list of approvals when it gets long, because the list in the status has a limit.
+
+Only decisions on versions that were replaced are removed, and only after they are in the audit trail.
+"""
 
 from lockflight.api.models import Rule
 from lockflight.policy.rules.making_room import without_replaced_approvals
@@ -9,7 +12,7 @@ from lockflight.workflow.runtime.status import write_fewer_approvals
 
 
 async def make_room_for_approvals(deps: Deps, key: Key) -> None:
-    """No effect for other kinds, and for short lists. Raises PortError."""
+    """Shorten the list if the object is a rule and the list is long. Raises PortError."""
     rule = deps.store.find(key)
     if isinstance(rule, Rule) and (fields := without_replaced_approvals(rule)):
         await seal_rule(deps, rule)

@@ -152,7 +152,7 @@ async def reconcile_freeze(deps: Deps, freeze: FreezeWindow) -> datetime | None:
 def _freeze_is_ready(
     freeze: FreezeWindow, state: _FreezeState, wrong: UnplacedStop | None, now: datetime, *, selects: bool
 ) -> Condition:
-    """Condition Ready: whether it stops what it says, and no more."""
+    """Return the condition Ready: whether the freeze is valid and stops exactly what it names."""
     reason, message = state.phase.value, state.message
     is_ready = state.phase not in (FreezePhase.INVALID, FreezePhase.NO_STACK)
     if freeze.spec.lift is None and (lift := as_written(freeze).spec.lift) is not None:

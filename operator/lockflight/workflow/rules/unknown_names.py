@@ -1,4 +1,7 @@
-"""The condition NamesKnown, which an object of any kind has while one of its names matches nothing."""
+"""Warns when an object names something that does not exist, such as a misspelled environment or role.
+
+The warning is the condition NamesKnown. An object of any kind has it only while one of its names matches nothing.
+"""
 
 from collections.abc import Mapping
 from contextlib import nullcontext
@@ -59,7 +62,7 @@ async def warn_of_unknown_names(deps: Deps, obj: Living, *, has_ended: bool) -> 
 
 
 async def _confirmed_warning(deps: Deps, obj: Living, previous: str) -> str:
-    """A new warning never rests on remembered roles, because a role is often applied together with its rule."""
+    """Return the warning. A new one is checked against fresh roles, which often arrive with their rule."""
     message = await _describe(deps, obj, _ROLES_KEPT_WHILE_WARNING if previous else _ROLES_KEPT)
     return message if message in ("", previous) else await _describe(deps, obj, timedelta(0))
 
@@ -88,7 +91,7 @@ async def _describe(deps: Deps, obj: Living, max_age: timedelta) -> str:
 
 
 def _environments(deps: Deps, namespace: str) -> list[Environment]:
-    """Those of a stack; for the operator's namespace, those of all stacks."""
+    """Return the environments of a stack; for the operator's namespace, those of all stacks."""
     root = deps.options.root_namespace
     found = deps.store.list(Environment, None if namespace == root else namespace)
     return [each for each in found if each.metadata.namespace != root]
@@ -101,7 +104,7 @@ def environment_names(deps: Deps, namespace: str) -> set[str]:
 
 
 async def _roles(deps: Deps, namespace: str | None, max_age: timedelta) -> Mapping[Named, set[str]]:
-    """Those of a stack, of all stacks for the operator's namespace, or of the ClusterRoles for None."""
+    """Return the roles in a stack, in all stacks for the operator's namespace, or in ClusterRoles for None."""
     now, kept = deps.clock.now(), deps.checked.roles.get(namespace)
     if kept is not None and now - kept[0] < max_age:
         return kept[1]

@@ -1,4 +1,7 @@
-"""Take the measurements that are due. Nothing waits between two of them: the work queue calls again."""
+"""Takes the measurements that are due. An analysis is a series of them: one metrics query, asked at intervals.
+
+Nothing sleeps between two measurements. The results are in the status, and the work queue calls again.
+"""
 
 import asyncio
 from collections.abc import Iterable
@@ -28,7 +31,7 @@ from lockflight.workflow.runtime.deps import Deps
 MAX_PER_PASS: Final = 60
 """How many missed measurements of one analysis are made up for before they are written."""
 MAX_PASS_DURATION: Final = timedelta(seconds=10)
-"""The same for a slow server, so that an abort does not have to wait."""
+"""How long one pass makes up for missed measurements, so that a slow server does not delay an abort."""
 
 
 async def measure_all(

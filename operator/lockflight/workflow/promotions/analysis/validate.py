@@ -1,4 +1,7 @@
-"""Condition MetricsValid of an Environment: its servers exist, and they accept its queries."""
+"""Computes an Environment's condition MetricsValid: whether its metrics servers exist and accept its queries.
+
+So a typing error in a query shows when the rule is written, and not during a deployment.
+"""
 
 import asyncio
 from dataclasses import replace
@@ -20,7 +23,7 @@ from lockflight.workflow.runtime.deps import Deps
 from lockflight.workflow.runtime.state import QueryCheck
 
 RECHECK_AFTER: Final = timedelta(minutes=1)
-"""For a query that its server has not accepted."""
+"""When to ask again about a query that its server has not accepted."""
 _MAX_CHECKS: Final = 4096
 _EXAMPLE: Final = Placeholders("namespace", "application", "0.0.0", "environment", "cluster")
 
@@ -85,7 +88,7 @@ async def _check(deps: Deps, environment: Environment, rule: MetricRule) -> Quer
 
 
 def _assigned_namespace(deps: Deps, environment: Environment) -> str:
-    """One of its target namespaces, or none. Its spec could name another stack's, whose labels errors would quote."""
+    """Return a namespace whose labels assign it to the environment. The spec could name another stack's."""
     assigned = (
         namespace_in(each.name)
         for each in deps.store.namespaces_of(environment.metadata.namespace)
