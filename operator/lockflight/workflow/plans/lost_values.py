@@ -1,6 +1,7 @@
-"""Finds the Helm values that a deployment would lose, for example because they are set under a misspelled name.
+"""Finds the Helm values that people have written, but that would not reach the chart in a deployment.
 
-This file reads the ConfigMaps and Secrets that are needed, and ``value_layers.py`` collects the rest.
+For example, they may be set for an application that does not exist. This file reads the ConfigMaps and Secrets that are
+needed, ``value_layers.py`` collects the rest, and ``policy/plans/values/lost.py`` decides.
 """
 
 from collections.abc import Awaitable, Callable, Iterable

@@ -1,4 +1,7 @@
-"""What this process remembers: plans, and Helm's revisions."""
+"""Caches what is expensive to compute or to read: plans with their rendered charts, and Helm's revisions.
+
+Both caches are limited by size. ``Planned`` also holds the results of slow checks of its plan, such as dry runs.
+"""
 
 import asyncio
 from collections.abc import Mapping, Sequence
@@ -83,7 +86,7 @@ class Planned:
     former_digests: dict[int, str | None] = field(default_factory=dict, compare=False)
     """By version: the digest that an earlier computation gives, once somebody has asked for it."""
     unsupported: str = ""
-    """Why the environment's tool cannot deploy it."""
+    """Why the environment's Argo CD or Flux cannot deploy the plan; empty if it can."""
     removal_checks: dict[Action, RemovalCheck] = field(default_factory=dict, compare=False)
     """By action: the last check, kept for as long as the plan."""
     field_checks: dict[str, RemovalCheck] = field(default_factory=dict, compare=False)
@@ -97,7 +100,7 @@ class Planned:
 
     @property
     def written_secrets(self) -> frozenset[str]:
-        """What looks secret among its values, also if it is not from a Secret."""
+        """The values that look secret, such as a password, even if they are not from a Secret."""
         return secrets_among(self.values.values())
 
 
@@ -232,17 +235,17 @@ class RevisionCache:
 
 
 def _key(namespace: str, revision: Revision) -> _Key:
-    """Includes the labels, because revision numbers start again at 1 after an uninstall."""
+    """Return the cache key of a revision. It has the labels, because numbers start again at 1 after an uninstall."""
     return (namespace, revision.helm_release, revision.revision, revision.promotion_uid, revision.plan, revision.stored)
 
 
 def _key_of_written(namespace: str, helm_release: str, revision: int, stored: str) -> _Key:
-    """Without the labels, which are not known before the revision is listed."""
+    """Return the key of a revision that was just written, whose labels are not known until it is listed."""
     return (namespace, helm_release, revision, "", "", stored)
 
 
 def _planned_component(store: Store, revision: Revision) -> PlannedComponentStatus | None:
-    """What the promotion that deployed it says of it; None if that no longer exists."""
+    """Return the revision's component in the plan of its promotion; None if that was deleted."""
     promotion = store.promotion(revision.promotion_uid)
     plan = promotion.status.plan if promotion else None
     if promotion is None or plan is None:

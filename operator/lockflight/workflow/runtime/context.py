@@ -1,4 +1,7 @@
-"""What can be read without I/O: the store and the settings."""
+"""Defines the operator's settings (``Options``), and ``ReadContext``: the store, those settings, and the time.
+
+Functions that need no I/O take a ``ReadContext``, so that commands can call them too, with what their user may read.
+"""
 
 from collections.abc import Callable, Collection, Iterable, Iterator, Mapping
 from dataclasses import dataclass, field
@@ -58,15 +61,15 @@ class Options:
     helm_program: bool = False
     """Whether the helm program applies releases, instead of the Helm engine."""
     writers: tuple[str, ...] = ()
-    """The guard's lines for all namespaces."""
+    """The chart's entries that allow others to write in all guarded namespaces."""
     profile_writers: tuple[str, ...] = ()
-    """The lines of the platform's profiles."""
+    """The same kind of entries from the platform's profiles."""
     metrics_delay: timedelta = timedelta()
     """The delay of the metrics servers that name none."""
     trust_roots: Mapping[str, str] = field(default_factory=dict)
     """The content of each trusted_root.json in the chart value trustRoots, by name."""
     git_servers: tuple[GitServerEntry, ...] = ()
-    """The servers whose word counts for entry.reviews."""
+    """The Git servers that are trusted to say who has reviewed a commit."""
     image_mirrors: Mapping[str, str] = field(default_factory=dict)
     """By registry: where its images are instead."""
 

@@ -144,7 +144,6 @@ class Deps:
     backlog: Backlog = field(default_factory=Backlog)
 
     def now(self) -> datetime:
-        """The time of the clock."""
         return self.clock.now()
 
     def cancel_action(self, namespace: str, helm_release: str) -> None:
@@ -154,7 +153,10 @@ class Deps:
             action.canceled.set()
 
     async def fence(self) -> int:
-        """The fencing number, by a read of the Lease that begins after this call. Raises NotLeaderError, PortError."""
+        """Check that this operator leads, with a new read of the Lease, and return the number of its term.
+
+        Raises NotLeaderError and PortError.
+        """
         with self.shared_reads.step():
             return await self.shared_reads.of(self.leadership.fence)()
 
@@ -193,7 +195,7 @@ class Deps:
 
     @property
     def helm_steps(self) -> HelmSteps:
-        """A port."""
+        """The port that runs hooks and applies Secrets when Argo CD or Flux deploys the rest."""
         return self.tools if isinstance(self.tools, HelmSteps) else NoTools()
 
     @property

@@ -1,4 +1,8 @@
-"""Keys and index entries of objects, and which reconciliation read which of them."""
+"""Defines the store's keys and indexes, and tracks which reconciliation has read which objects.
+
+When an object changes, those that have read it are reconciled again, but only if a part has changed that ``relevant``
+returns. For example, a new message in a Release's status wakes no promotion.
+"""
 
 from collections import defaultdict
 from collections.abc import Callable, Iterable, Iterator
@@ -37,7 +41,7 @@ lazy from lockflight.policy.gates.in_advance.obstacles import gates_closed_despi
 NAMESPACE = "Namespace"
 """A key kind that is not a Lockflight kind; its namespace is empty."""
 NEXT_STEPS = "NextSteps"
-"""The other one. It stands for the next steps of the release with that name, and of its promotions and changes."""
+"""Another key kind without an object. It stands for updating the next steps of the release with that name."""
 
 
 class Key(NamedTuple):
@@ -52,7 +56,6 @@ class Key(NamedTuple):
 
 
 def key_of(obj: AnyObject) -> Key:
-    """The key of an object."""
     return Key(obj.kind, obj.metadata.namespace, obj.metadata.name)
 
 
@@ -331,7 +334,7 @@ def _index_outlines(obj: AnyObject | None) -> dict[tuple[Index, str, str], objec
 
 
 def _outline(obj: AnyObject) -> object:
-    """Its spec; of a change also whether it ended."""
+    """Return what readers of a lookup index depend on: the object's spec, and whether a change has ended."""
     ended = isinstance(obj, ChangeRequest) and obj.status.has_ended
     return obj.metadata.uid, obj.metadata.generation, ended
 
@@ -381,10 +384,9 @@ def _of_status(obj: AnyObject) -> object:
 
 
 def _promotion(promotion: Promotion) -> object:
-    """Its phase, its place among those that wait, and its sign-offs, which changes show.
+    """Return what others depend on of a promotion: its phase, place in the queue, sign-offs, and analyses.
 
-    Also a request to compare its configuration, and the results of its analyses.
-    All its gates and its plan would change too often.
+    Its gates and its plan are left out, because they change too often.
     """
     status = promotion.status
     waiting = status.phase is not None and not status.phase.final
@@ -402,7 +404,7 @@ def _promotion(promotion: Promotion) -> object:
 
 
 def _release(release: Release) -> object:
-    """Everything except what is only shown to people."""
+    """Return what others depend on of a release: everything except what is only shown to people."""
     status = release.status
     ready = find(status.conditions, reasons.READY)
     return (

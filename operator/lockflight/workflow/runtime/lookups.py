@@ -1,4 +1,7 @@
-"""Which signatures this process is looking up, and when it may ask a registry again."""
+"""Tracks the background searches for signatures in registries, and when each may be repeated.
+
+A signature may be pushed after its image, so a search that finds nothing is repeated with growing pauses.
+"""
 
 import asyncio
 from collections.abc import Collection, Coroutine
@@ -29,7 +32,7 @@ class _Attempt:
 
 
 class Lookups:
-    """Pauses are kept for each ``asker``, so that a new promotion does not wait for those of an earlier one."""
+    """The running and the past searches. Each ``asker``, such as a promotion, starts with the shortest pause."""
 
     def __init__(self) -> None:
         self._running: dict[Lookup, asyncio.Task[None]] = {}

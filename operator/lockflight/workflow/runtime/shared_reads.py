@@ -1,7 +1,8 @@
-"""Fresh reads that several callers share (ADR 0257).
+"""Lets reconciliations that run at the same time share their fresh reads from the API server (ADR 0257).
 
-The rule: a caller only ever gets a read that began after its step did. So whatever was in the API server when a step
-began is in all its answers, exactly as if it had sent every request itself.
+A "step" is a block of code in which one caller reads, such as the last check before a promotion starts. A caller only
+gets the result of a request that began after its step did. So whatever was in the API server when a step began is in
+all its answers, exactly as if it had sent every request itself.
 """
 
 import asyncio
@@ -13,7 +14,7 @@ from functools import partial
 from typing import Any, Final, cast
 
 _PATIENCE_SECONDS: Final = 0.05
-"""How long callers collect behind a read that began too early for them. One that hangs must not hold them up."""
+"""How long callers wait for a request that began too early for them, before they send the next together."""
 
 
 @dataclass(slots=True, eq=False)
@@ -33,7 +34,7 @@ class _Read:
 @dataclass(slots=True, eq=False)
 class _Step:
     reads: dict[Hashable, _Read] = field(default_factory=dict)
-    """The latest of each that began during the step, whoever began it."""
+    """By key: the latest request that began during the step, whoever sent it."""
 
 
 _STEP: Final[ContextVar[_Step | None]] = ContextVar("step of fresh reads", default=None)

@@ -1,4 +1,8 @@
-"""How many promotions are deployed at the same time, and who may write the status of a change meanwhile."""
+"""Limits how many promotions deploy at once in a cluster, and who may write the status of a change meanwhile.
+
+A promotion needs a "slot" while Helm works, and a place "under way" until it has ended, also while it waits for pods. A
+"burst" is a time in which many wait for a slot, as when a train departs. Both limits use ``memory/places.py``.
+"""
 
 import asyncio
 from collections import Counter, defaultdict
@@ -13,7 +17,7 @@ from lockflight.memory.places import Claim, Places, stepping_aside
 from lockflight.workflow.runtime.keys import Key
 
 LONG_SECONDS: Final = 1.0
-"""What takes longer does not occupy a worker of the queue."""
+"""After waiting this long, a reconciliation frees its worker of the queue."""
 QUIET_SECONDS: Final = 30.0
 """How long a promotion may wait among many others before its status has to say so."""
 _SECONDS_BETWEEN_REPORTS: Final = 0.05
@@ -27,7 +31,7 @@ GROUP_SECONDS: Final = 0.5
 MAX_UNDER_WAY: Final = 64
 """Deployments and tests in one cluster, including those that wait for pods. Each keeps its chart in memory."""
 _MAX_WEIGHT: Final = 16
-"""A large chart counts as several of them, at most as so many."""
+"""A large chart counts as several deployments under way, but as no more than this."""
 
 
 class _Cluster:
@@ -146,7 +150,7 @@ class DeploymentSlots:
 
     @property
     def in_burst(self) -> bool:
-        """Whether many promotions wait for a slot, or the rest of them. Bookkeeping must not hold up the last ones."""
+        """Whether many promotions have waited for a slot, and some of them still do."""
         return any(each.in_burst for each in self._clusters.values())
 
     def in_the_way_of(self, uid: str) -> dict[str, str]:

@@ -1,4 +1,8 @@
-"""The state of this process, by owner. All of it can be lost: a new process starts without it."""
+"""Holds what the operator remembers between reconciliations, in one class for each purpose.
+
+Examples are the promotions that it is executing, the last drift checks, and RBAC objects that it has just read. All of
+it can be lost: a new process starts without it.
+"""
 
 import asyncio
 import sys
@@ -60,7 +64,7 @@ class RunningPromotion:
     gives_way_to: str = ""
     """The urgent promotion for which it is aborted. That one replaces the release, so nothing is backed out."""
     continuation: Callable[[Promotion], Awaitable[datetime | None]] | None = None
-    """Set while it pauses: continues it without reading and planning everything again."""
+    """While the promotion pauses: a function that continues it without reading and planning again."""
 
     @property
     def abort_message(self) -> str:
@@ -169,7 +173,6 @@ class DriftResults:
         return self._checks.get(target)
 
     def record_check(self, target: TargetKey, check: DriftCheck) -> None:
-        """Keep the result of a drift check."""
         self._checks[target] = check
 
     def invalidate(self, target: TargetKey) -> None:
@@ -181,7 +184,6 @@ class DriftResults:
         return self._differences.get(target, ())
 
     def record_differences(self, target: TargetKey, differences: tuple[Difference, ...]) -> None:
-        """Keep how the target differs from what was applied."""
         self._differences[target] = differences
 
     def findings(self, target: TargetKey) -> Mapping[UnauthorizedWrite, str] | None:
@@ -189,12 +191,11 @@ class DriftResults:
         return self._findings.get(target)
 
     def record_findings(self, target: TargetKey, findings: dict[UnauthorizedWrite, str]) -> None:
-        """Keep the unauthorized changes that exist now."""
         self._findings[target] = findings
 
 
 class Comparisons:
-    """The regular comparison: what it compares live objects with, and which namespaces it takes out of turn."""
+    """The state of the drift check of every minute: the expected objects, and requests for an early check."""
 
     def __init__(self) -> None:
         self._applied: MutableMapping[tuple[str, str], tuple[ExpectedObject, ...]] = PackedCache(_MAX_APPLIED_BYTES)
@@ -369,7 +370,6 @@ class LastSeen:
         return _recent(self._data_classes.get((namespace, refs)), now)
 
     def record_data_classes(self, namespace: str, refs: tuple[Ref, ...], labels: DataClasses, now: datetime) -> None:
-        """Keep the data class labels of objects in a target namespace."""
         _record(self._data_classes, (namespace, refs), labels, now)
 
     def guard(self, namespace: TargetNamespace) -> frozenset[str]:
@@ -389,7 +389,6 @@ class LastSeen:
         return self._cluster_tests.get(cluster)
 
     def record_cluster_test(self, cluster: str, test: ClusterTest) -> None:
-        """Keep the results of a self-test."""
         self._cluster_tests[cluster] = test
 
     def forget_cluster_test(self, cluster: str) -> None:
@@ -434,7 +433,6 @@ class CheckedInputs:
         return self._configuration.get(environment_uid)
 
     def record_configuration(self, environment_uid: str, check: object) -> None:
-        """Keep a check for configuration changes."""
         self._configuration[environment_uid] = check
 
     def sources_due(self, environment_uid: str, interval: timedelta) -> datetime | None:

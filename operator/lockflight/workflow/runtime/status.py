@@ -36,7 +36,7 @@ def merge_patch(old: Mapping[str, Any], new: Mapping[str, Any]) -> dict[str, Any
 
 
 def _replacing(before: Any, after: Any) -> Any:
-    """A merge patch would keep the members that went away inside an object, at any depth: null names them."""
+    """Return a merge patch that replaces ``before`` with ``after``: removed keys get null, at any depth."""
     if not (isinstance(before, dict) and isinstance(after, dict)):
         return after
     return dict.fromkeys(before) | {name: _replacing(before.get(name), value) for name, value in after.items()}
@@ -72,7 +72,7 @@ async def write_status[T: Living](deps: Deps, obj: T, status: object, *, guarded
 
 
 def _with_current_advice(before: Promotion, status: PromotionStatus) -> PromotionStatus:
-    """The steps of another phase are dropped. While a promotion executes, its steps follow from its own status."""
+    """Return the status with current next steps and commands. Those of an earlier phase are dropped."""
     promotion, steps = before.with_fields(status=status), status.next_steps
     if status.is_executing:
         steps = for_status(steps_while_running(promotion))

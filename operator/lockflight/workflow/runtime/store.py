@@ -1,10 +1,9 @@
-"""An in-memory cache of all watched objects, with indexes.
+"""Keeps all watched objects in memory, with indexes, and knows which reconciliations have read each one.
 
-It can be stale: before anything irreversible, gates/confirm.py compares it with the API server.
-
-It notes what each reconciliation reads, also if nothing was found, and repeats that when one of these objects changes.
-A list of triggers would need an entry for every read, and a missing one would leave a release waiting. So read through
-a narrow index instead of filtering a list.
+A reconciliation runs again when an object changes that it has read, or has looked for in vain. So there is no list of
+triggers, in which a missing entry would leave a release waiting. Read through a narrow index instead of filtering a
+list, or every change wakes you. The store can be stale: before anything irreversible, ``gates/confirm.py`` compares it
+with the API server.
 """
 
 import operator

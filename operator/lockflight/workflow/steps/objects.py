@@ -1,4 +1,7 @@
-"""Hands the objects of a store to the function that works out next steps. Does no I/O."""
+"""Computes next steps (who has to do what) from the objects in a store. Does no I/O.
+
+``policy/steps/`` works them out, and asks for objects through an interface, which ``_StoredObjects`` implements here.
+"""
 
 from collections.abc import Callable, Iterable, Iterator, Mapping
 from dataclasses import replace
@@ -61,7 +64,7 @@ def _unless_it_fails(subject: Subject, find: Callable[[], Iterable[NextStep]]) -
 
 
 def standstills_of(context: ReadContext, release: Release, destination: str | None) -> list[NextStep]:
-    """The steps without which the release does not get to ``destination``; with None, to where it should go."""
+    """Return the steps that people must take for the release to reach ``destination``, or any for None."""
     objects, now = _StoredObjects(context, release), context.now()
     find = partial(standstills, release, destination) if destination else partial(all_standstills, release)
     # That the steps cannot be worked out is no reason to stop waiting.

@@ -1,7 +1,8 @@
 """Keeps the next steps in the statuses of a release, its promotions, and its changes up to date.
 
-Each of these objects gets its steps whenever its own status is written. They also depend on other objects, such as the
-promotion upstream. Evaluating all gates again for that would be wasteful, so ``refresh`` has a key of its own.
+Each of these objects gets its steps whenever its own status is written. But the steps also depend on other objects,
+such as the promotion upstream. Evaluating all gates again for that would be wasteful, so ``refresh`` only updates the
+steps, under a key of its own in the work queue. A release is "at rest" when nothing is moving it.
 """
 
 from collections.abc import Iterable
@@ -32,9 +33,9 @@ _SOON: Final = timedelta(milliseconds=300)
 _MAX_RUN_TIME: Final = timedelta(seconds=10)
 """How long steps wait for a running reconciliation. If a deployment has ended by then, they are written only once."""
 _MAX_RUN_TIME_IN_BURST: Final = timedelta(seconds=30)
-"""The same while many promotions wait for a slot, which is part of their reconciliation."""
+"""The same limit while many promotions wait for a deployment slot, which makes reconciliations longer."""
 _MAX_QUEUE_TIME: Final = timedelta(minutes=1)
-"""How long they wait for one that has not begun."""
+"""How long steps wait for a reconciliation that is queued, and has not begun."""
 
 
 def with_next_steps[Status: (ReleaseStatus, PromotionStatus, ChangeRequestStatus)](
@@ -114,7 +115,7 @@ async def refresh(deps: Deps, stack: str, name: str) -> datetime | None:
 
 
 def _stays_without_steps(deps: Deps, release: Release) -> bool:
-    """For a release at rest. A candidate that has lost its place to a late fix may get it back."""
+    """Whether a release at rest needs no steps. One that may get its place on a train back needs some."""
     with deps.store.without_tracking():
         siblings = deps.store.siblings(release.metadata.namespace, release.spec.application)
     return not release.status.next_steps and not leads_its_train(release, siblings.values(), deps.clock.now())
@@ -155,7 +156,7 @@ def _is_executing(obj: object) -> bool:
 
 
 def _writes_its_own_steps(obj: Subject) -> bool:
-    """Whether it is new, edited, or executing. An object that is being deleted needs none."""
+    """Whether ``refresh`` can skip the object, because it is new, edited, executing, or being deleted."""
     is_outdated = obj.status.observed_generation != obj.metadata.generation
     return is_outdated or obj.metadata.deletion_timestamp is not None or _is_executing(obj)
 

@@ -1,8 +1,8 @@
-"""Archives the signed documents that a deployment relied on while the archive did not take them. See ADR 0398.
+"""Archives the signatures and attestations that a deployment relied on, if the archive was down at the time (ADR 0398).
 
-The record Applied names them, and stays in the cluster until it is archived. Before that, each of its documents that
-the archive lacks gets a note there, which says where to fetch it. So no restart or deletion forgets one, and no record
-waits for a registry.
+The audit record Applied names these documents. Before that record is archived, each missing document gets a note in the
+archive that says from which registry to fetch it. ``DocumentFetcher`` works through the notes. So no restart or
+deletion forgets a document, and no record waits for a registry.
 """
 
 from contextlib import suppress
@@ -67,7 +67,7 @@ class DocumentFetcher:
     """By the path of a note: when it was last tried, and the pause after that."""
 
     async def keep_fetching(self) -> None:
-        """Once per minute, forever."""
+        """Run a round once per minute, forever."""
         while True:
             await self.deps.clock.sleep(_INTERVAL)
             with suppress(PortError):

@@ -51,9 +51,9 @@ from lockflight.workflow.runtime.status import truncate, write_status
 log = structlog.get_logger()
 
 LOOKUP_SECONDS: Final = 90.0
-"""For all charts and images of a plan. The next attempt begins with those that are left."""
+"""The time limit for all charts and images of a plan. The next attempt begins with those that are left."""
 _AT_ONCE: Final = 4
-"""For one plan. SBOMs can have many megabytes."""
+"""How many artifacts of one plan are read at once. SBOMs can have many megabytes."""
 _WRITE_ATTEMPTS: Final = 8
 _REGISTRY_CAN_HELP: Final = frozenset(
     {
@@ -102,7 +102,7 @@ async def with_artifact_facts(
 
 
 def _asker(s: PartialInput) -> str:
-    """Each promotion, and each change in each environment, has pauses of its own."""
+    """Return who is asking, because each promotion, and each change in each environment, has its own pauses."""
     if s.request.promotion is not None:
         return s.request.promotion.metadata.uid
     return f"{s.change.metadata.uid}/{s.request.environment}" if s.change else "ahead"
@@ -278,7 +278,7 @@ class _Reading:
                 await self._keep(document)
 
     async def _keep(self, document: bytes) -> None:
-        """If the archive fails, the document counts anyway, and follows the record of the deployment later."""
+        """Archive a verified document. If that fails, it counts anyway, and is archived later."""
         try:
             if self.deps.documents is not None:
                 await self.deps.documents.keep(self.order.release.metadata.namespace, document, self.deps.clock.now())
@@ -303,7 +303,7 @@ class _Reading:
         ]
 
     def _counts(self, signature: ArtifactSignature, trust: Trust) -> bool:
-        """Anybody can get a certificate from a public root, so only those of trusted identities are kept."""
+        """Whether a trusted key or identity has signed. Anybody can get a certificate from a public root."""
         statement = facts.statement_of(signature)
         has_trusted_key = any(signature.key == fingerprint(key.pem) for key in trust.keys)
         if not has_trusted_key and not matching_identities(signature, trust):

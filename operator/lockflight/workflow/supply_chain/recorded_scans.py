@@ -1,4 +1,8 @@
-"""Adds what the audit trail knows about images whose scans went away with a Release."""
+"""Recovers from the audit trail the vulnerability scans of images whose Release was deleted.
+
+Otherwise, a new Release with the same image would only lack a scan, which an emergency may skip, and its known findings
+would be lost.
+"""
 
 from collections.abc import Iterable, Mapping
 
@@ -11,10 +15,7 @@ from lockflight.workflow.runtime.deps import Deps
 async def with_recorded_scans(
     deps: Deps, release: Release, images: Iterable[str], siblings: Mapping[str, Release]
 ) -> Release:
-    """A copy to judge. Without it, an emergency would skip known findings as a missing scan.
-
-    Raises PortError and UnreadableRecordError.
-    """
+    """Return a copy of the release with those scans. Raises PortError and UnreadableRecordError."""
     scans = list(release.status.scans or ())
     for digest in digests_without_scans(images, release, siblings):
         subject = image_subject(release.metadata.namespace, digest)

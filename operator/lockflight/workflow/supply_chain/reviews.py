@@ -1,4 +1,8 @@
-"""Tell the connector what to read about a release on its Git server, and record what it has read."""
+"""Tells the connector which commits of a release to look up on its Git server, and seals what it has found.
+
+The operator writes ``status.sourceRequest``. The connector answers in ``status.source``, the "reading", which has the
+pull requests of these commits and their reviews.
+"""
 
 from collections.abc import Collection, Iterator, Mapping, Sequence
 from contextlib import nullcontext

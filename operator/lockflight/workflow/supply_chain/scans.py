@@ -1,4 +1,7 @@
-"""Moves the scans that were reported for a release to its status, and seals findings and waivers."""
+"""Takes in the vulnerability scans that pipelines report for a release, and seals their findings and waivers.
+
+A report arrives in ``status.scanReports``, and moves to ``status.scans`` once it is in the audit trail.
+"""
 
 from collections.abc import Iterable, Sequence
 from typing import Final
@@ -29,7 +32,7 @@ _ATTEMPTS: Final = 4
 
 
 async def keep_scans(deps: Deps, release: Release, environments: Iterable[EffectiveEnvironment]) -> None:
-    """Can be repeated: a report leaves status.scanReports only when its findings are on record. Raises PortError."""
+    """Seal the waivers and the reported scans, and update the status. Safe to repeat. Raises PortError."""
     for entry in waiver_entries(release):
         await deps.audit.seal(release.metadata.namespace, entry)
     if not release.status.scan_reports:
@@ -85,7 +88,7 @@ async def _record(deps: Deps, release: Release, scan: Scan, lowest: Severity) ->
 
 
 def _kept_by_releases(deps: Deps, stack: str, scan: Scan) -> tuple[Scan, ...]:
-    """The earlier scans of the same image. Releases get copies of the recorded ones, so they replace a lost record."""
+    """Return the scans of the same image in the stack's releases, which can replace a lost audit record."""
     with deps.store.without_tracking():
         scans = [each for release in deps.store.list(Release, stack) for each in release.status.scans or ()]
     return latest_scans(each for each in scans if each.image == scan.image)

@@ -1,4 +1,7 @@
-"""Which application a Helm release belongs to: the one that deployed it last, until that hands it over."""
+"""Decides which application owns a Helm release, when several applications share a namespace.
+
+The owner is the one that deployed it last, until a removal hands it over. So no application overwrites another's.
+"""
 
 from collections.abc import Iterable, Sequence
 

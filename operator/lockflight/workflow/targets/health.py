@@ -139,14 +139,14 @@ async def _health(
 
 
 async def _warnings(deps: Deps, target: TargetStatus) -> Sequence[Manifest]:
-    """Empty if the deployer may not list events. Raises PortError."""
+    """Return the Warning events of the namespace; none if the deployer may not list them. Raises PortError."""
     with suppress(RefusedError):
         return await deps.target.warnings(target.namespace)
     return ()
 
 
 async def _workloads(deps: Deps, environment: Environment, target: TargetStatus, stamp: str) -> Workloads | None:
-    """None if somebody has uninstalled the release. Raises PortError."""
+    """Return the workloads that should run; None if somebody has uninstalled the release. Raises PortError."""
     known, key = deps.comparisons.workloads, (stamp, target.namespace)
     if key not in known:
         try:

@@ -1,4 +1,8 @@
-"""When the guard of a namespace has closed, list what was written while it was open."""
+"""Lists what was written in a namespace while its guard was open, once the guard has closed again.
+
+People open the guard for a limited time, for planned manual work or in an emergency. Each such "opening" is an entry in
+the status of a change, where reviewers then see the writes.
+"""
 
 from collections.abc import Iterator, Sequence
 
@@ -112,7 +116,7 @@ def _revision(opening: Opening) -> str:
 
 
 def _with_writes(finding: FindingStatus, opening: Opening) -> FindingStatus:
-    """If it is the finding about this emergency access, with what was written."""
+    """Return the finding, with the list of writes added if it is the finding about this opening."""
     if (finding.object, finding.revision) != (f"Namespace/{opening.namespace}", until_text(opening.until)):
         return finding
     objects = ", ".join(dict.fromkeys(write.object for write in opening.writes))

@@ -1,6 +1,7 @@
-"""Record the deletion of a guarded namespace, as a write there.
+"""Records the deletion of a guarded namespace, as an unauthorized change unless an approved activity covers it.
 
-A deleted Namespace takes its annotations along, so everything here starts from what Environments and changes name.
+A deleted Namespace takes its annotations along, so this file starts from what Environments and changes name. An
+"opening" is a time for which the guard was open, as noted in the status of a change.
 """
 
 from collections.abc import Iterator
@@ -30,14 +31,14 @@ _DELETED: Final = "was deleted"
 
 
 def missing_namespaces(deps: Deps) -> set[str]:
-    """Those that the store lacks, although something runs there or their guard counts as open."""
+    """Return the namespaces that are gone, although something should run there or their guard is open."""
     running = (row.namespace for each in deps.store.list(Environment) for row in each.installed)
     openings = (opening for each in deps.store.list(ChangeRequest) for opening in each.status.openings or ())
     return {*running, *(each.namespace for each in openings if each.closed_at is None)} - deps.store.namespaces.keys()
 
 
 async def reconcile_deletion(deps: Deps, name: str) -> None:
-    """Add it to the opening of the guard. Unless an activity covers that, it is unauthorized. Raises PortError."""
+    """Record that the namespace was deleted, in its opening or as unauthorized. Raises PortError."""
     namespace = deps.store.namespace(name)
     if namespace is not None and not namespace.terminating:
         return
@@ -61,7 +62,7 @@ def _deletion(name: str) -> Write:
 
 
 def _environments_in(deps: Deps, name: str) -> Iterator[Environment]:
-    """Those that have something in the namespace, or an opening of it. Each has the namespace's cluster selected."""
+    """Yield the environments that have an application or an opening in the namespace, in its cluster."""
     for each in deps.store.list(Environment):
         if any(row.namespace == name for row in each.installed) or _still_open(deps, each, name):
             environment = each.in_cluster(cluster_of(name))
@@ -78,7 +79,7 @@ def _still_open(deps: Deps, environment: Environment, name: str) -> list[tuple[C
 
 
 async def _add_to_openings(deps: Deps, environment: Environment, name: str, namespace: TargetNamespace | None) -> None:
-    """The access goes on while the namespace is being deleted, so that people can remove finalizers."""
+    """Add the deletion to the openings. They only close once it is gone, so people can remove finalizers."""
     deletion, now = _deletion(name), deps.clock.now()
     for change, opening in _still_open(deps, environment, name):
         is_session = is_opening_of(opening, namespace.break_glass) if namespace is not None else now < opening.until

@@ -1,4 +1,8 @@
-"""Who has which access to a target namespace and to those upstream, read from the RBAC objects of the cluster."""
+"""Reads from RBAC who has which access to a target namespace and to those upstream, for gate AccessLadder.
+
+The ladder is the rule that people's access shrinks from tier to tier, toward production. This file also finds the
+temporary access that approved emergency changes grant, and records it in the audit trail.
+"""
 
 import asyncio
 from collections.abc import Collection, Mapping, Sequence

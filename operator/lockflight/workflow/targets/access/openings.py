@@ -1,4 +1,8 @@
-"""Note each opening of a guard in its change, and keep what an activity changes apart from unauthorized changes."""
+"""Records when the guard of a namespace is opened, and attributes the writes of that time to the right change.
+
+A "session" is the annotation on the namespace that opens its guard for a while; an "opening" is its entry in the status
+of a change. An "activity" is an approved change for manual work, whose writes are not unauthorized.
+"""
 
 from collections.abc import Collection, Sequence
 
@@ -164,7 +168,7 @@ async def without_work_of_activities(
 
 
 async def _made_in_time(deps: Deps, opening: Opening, differences: Sequence[Difference]) -> Sequence[Difference]:
-    """Without those of objects that were written after its end. After an outage, it is closed much later."""
+    """Leave out objects that were written after the opening's end, which an outage may have kept open."""
     if not differences or deps.clock.now() <= opening.until:
         return differences
     objects = await deps.target.metadata(opening.namespace, [*dict.fromkeys(each.ref for each in differences)])

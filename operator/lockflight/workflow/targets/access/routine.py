@@ -1,4 +1,7 @@
-"""Record routine work as permitted, and let the Jobs run that the on-call team creates from CronJobs."""
+"""Records the routine work of the on-call team, such as restarts and scaling, as permitted, and starts their Jobs.
+
+A Job that they create from a CronJob is held (suspended) until the operator has checked it.
+"""
 
 from collections.abc import Mapping, Sequence
 from datetime import datetime, timedelta

@@ -1,11 +1,9 @@
-"""The admission self-test: are all policies installed unmodified, and do they reject forged objects?
+"""Tests whether all admission policies are installed unmodified, and whether they refuse "forgeries".
 
-It runs at startup, when an admission object changes, every minute, and right before each deployment. In a minute, it
-sends a limited number of forged requests: if there are more stacks, they take turns.
-
-A watch shows only that a policy is registered, and a trial says nothing about a namespace that a binding excludes, so
-both are needed. Guarded namespaces are tried as ``lockflight:probe``: RBAC would refuse the operator first, and the
-deployer may write.
+A forgery is a dry-run request that a policy must refuse, such as an approval in somebody else's name. Both tests are
+needed: a registered policy may not work, and one refusal says nothing about a namespace that a binding excludes. The
+test runs at startup, when an admission object changes, every minute (stacks take turns), and right before each
+deployment. Guarded namespaces are tried as ``lockflight:probe``, because RBAC would refuse the operator first.
 
 The API does not show policies that are loaded from files. So their folder has one more, which refuses a certain Lease
 with the digest of them all. Only one API server answers each time, so another one that lacks the files is found only
@@ -116,7 +114,7 @@ INTERVAL_AFTER_FAILURE: Final = timedelta(seconds=5)
 _AS_GOOD_AS_NEW: Final = timedelta(seconds=1)
 _PROBES_PER_INTERVAL: Final = 20
 _PROBES_PER_RETRY: Final = 2
-"""About as many in a minute."""
+"""Forgeries for each retry after a failure, which makes about as many in a minute as usual."""
 _REUSED_FOR: Final = timedelta(seconds=10)
 """How long the result of a forged approval counts for other objects of the same kind and stack, as long as no policy,
 binding, or CRD changes."""

@@ -1,4 +1,8 @@
-"""Record unauthorized changes, changed guards, and emergency access: one open ChangeRequest per target."""
+"""Records unauthorized changes: edits by hand, a weakened guard, and emergency ("break-glass") access.
+
+Each one is a "finding". The findings of a target are collected in one open ChangeRequest, called its "record" here,
+which somebody has to review. Once that is closed or full, the next finding opens another one.
+"""
 
 import itertools
 from collections.abc import Iterator, Sequence
@@ -110,7 +114,7 @@ def newest_record(deps: Deps, environment: Environment, application: str) -> Cha
 
 
 def _records_of(deps: Deps, environment: Environment, application: str) -> Iterator[ChangeRequest]:
-    """Oldest first."""
+    """Yield the target's records, oldest first."""
     stack = environment.metadata.namespace
     for number in itertools.count(1):
         record = deps.store.get(ChangeRequest, stack, stored_record_name(deps, environment, application, number))
@@ -121,7 +125,7 @@ def _records_of(deps: Deps, environment: Environment, application: str) -> Itera
 
 
 def _is_finished(deps: Deps, record: ChangeRequest) -> bool:
-    """Whether it has ended, or is about to. A review from the time of an outage must not cover what is found later."""
+    """Whether the record has ended or has a review, which must not cover what is found later."""
     counted, _ = reviews(record, None).evaluate_entries(AssumedRights(persons=deps.options.persons))
     return bool(counted) or record.status.has_ended
 
@@ -129,7 +133,7 @@ def _is_finished(deps: Deps, record: ChangeRequest) -> bool:
 async def _add_findings(
     deps: Deps, environment: Environment, record: ChangeRequest, findings: Sequence[UnauthorizedWrite], *, warn: bool
 ) -> ChangeRequest:
-    """Returns the record with those that fit. Raises ConflictError if it was changed meanwhile."""
+    """Add the findings that fit, and return the record. Raises ConflictError if it was changed meanwhile."""
     rows = merge_findings(record.status.findings, findings, deps.clock.now())
     if rows == record.status.findings:
         return record

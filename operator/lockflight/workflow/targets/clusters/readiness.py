@@ -1,4 +1,7 @@
-"""Whether a target cluster other than the hub can be used, and whether its admission policies are enforced."""
+"""Checks whether a target cluster other than the hub can be used, and whether its admission policies are enforced.
+
+As on the hub (``access/selftest.py``), the policies are compared with the shipped ones, and tested with forged writes.
+"""
 
 import asyncio
 from collections.abc import Iterable, Iterator, Mapping
@@ -70,10 +73,10 @@ def is_in_reach(deps: Deps, address: str) -> bool:
 
 
 async def observe_tool(deps: Deps, site: Site) -> ToolObjects | PlanProblem:
-    """The tool's objects. Raises PortError.
+    """Read the objects with which Argo CD or Flux deploys a component. Raises PortError.
 
-    A central Argo CD whose cluster is lost can never be unpinned. It counts as gone once the platform team has deleted
-    that Cluster, and has taken the rights of its account in the target.
+    A central Argo CD whose cluster is lost can never be told to stop. It counts as gone once the platform team has
+    deleted that Cluster, and has taken the rights of its account in the target.
     """
     if is_tool_cluster_missing(deps, site):
         namespace = deps.store.namespace(site.namespace)

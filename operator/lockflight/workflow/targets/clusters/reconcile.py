@@ -93,7 +93,7 @@ def _unreachable(cluster: Cluster, problem: PortError, credentials: Credentials 
 
 
 def _next_attempt(cluster: Cluster, now: datetime, longest: timedelta) -> datetime:
-    """Soon at first, because a Secret, a permission, or an agent usually arrives within seconds. Then less often."""
+    """Return when to try again: soon at first, because a Secret or an agent usually arrives within seconds."""
     ready = find(cluster.status.conditions, reasons.READY)
     failing_for = now - ready.last_transition_time if ready is not None and ready.status == "False" else timedelta()
     return now + min(max(_FIRST_RETRY, failing_for / 2), longest)

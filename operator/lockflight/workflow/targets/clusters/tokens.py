@@ -43,7 +43,7 @@ async def of_kubeconfig(deps: Deps, name: str, access: ClusterAccess) -> tuple[C
 
 
 def of_agent(deps: Deps, name: str) -> Credentials | None:
-    """None if the agent is not connected."""
+    """Return the credentials of the cluster's agent; None if it is not connected."""
     token = deps.tokens.of_agent(name)
     if token is None:
         return None

@@ -1,7 +1,8 @@
-"""Choose the deployer of a component, and deploy with Helm.
+"""Chooses the deployer of a component (Helm, Argo CD, or Flux), and implements the one for Helm.
 
-Helm carries out a rollback across a switch of deployers: the new tool may be what failed, and the previous one has lost
-its rights.
+Argo CD and Flux are called tools. Lockflight "pins" a tool to the digest of an artifact with the rendered objects, and
+"unpins" it to make it stop. A rollback across a switch of deployers is always done by Helm: the new tool may be what
+failed, and the previous one has lost its rights.
 """
 
 from collections.abc import Sequence
@@ -33,10 +34,7 @@ _HALT_TIMEOUT: Final = timedelta(seconds=30)
 async def deployer_for(
     deps: Deps, component: Component, effective: EffectiveEnvironment | None, action: HelmJob | Rollback
 ) -> Deployer:
-    """The environment's deployer. Helm rolls back to a revision that another deployer applied.
-
-    After a switch, the new tool may be what failed, and the previous one has lost its rights.
-    """
+    """Return the environment's deployer, or Helm for a rollback to a revision that another deployer applied."""
     tool = tool_in(effective.spec.deployer if effective is not None else None, cluster_of(component.namespace))
     if isinstance(action, Rollback) and tool is not None:
         repository = _repository_of(deps, component, action.revision) or tool.repository
@@ -140,7 +138,7 @@ class HelmDeployer:
         self._component = component
 
     async def intent(self, action: HelmJob | Rollback) -> ToolStatus | None:
-        """Helm pins nothing."""
+        """Return None, because Helm has no artifact to record before it starts."""
         del action
         return None
 

@@ -23,7 +23,7 @@ from lockflight.workflow.targets.deployers.start_problems import Awaited
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class ContainerLog:
-    """``text`` is without the values of the Secrets of the pod and of its revision."""
+    """A container and its log, from which the values of the Secrets of its pod and its revision are removed."""
 
     container: FailingContainer
     text: str
@@ -37,7 +37,7 @@ async def read_failure_log(
     only_failed_jobs: bool = False,
     only_jobs: bool = False,
 ) -> ContainerLog | None:
-    """None if no container explains the problems, or if its log cannot be read or masked."""
+    """Return the masked log of the container that explains the problems; None if there is no readable one."""
     target, namespace = deps.target, awaited.namespace
     if not isinstance(target, ReadsLogs):
         return None
@@ -56,7 +56,7 @@ async def read_failure_log(
 
 
 async def _secrets(deps: Deps, awaited: Awaited, pod: Manifest) -> list[Manifest]:
-    """Those of hooks may be deleted by now, so the revision is read, too."""
+    """Return the Secrets whose values must be masked: the pod's, and the revision's, which may be deleted by now."""
     namespace, names = awaited.namespace, dict.fromkeys(secrets_named_by(pod.get("spec")))
     secrets: list[Manifest] = []
     for name in names:

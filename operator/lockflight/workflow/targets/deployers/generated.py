@@ -1,4 +1,7 @@
-"""Keep generated values through a rollback or a removal. All raise PortError."""
+"""Keeps the values that a chart has generated, such as a database password, through a rollback or a removal.
+
+Losing such a key of a Secret could lock an application out of its data. All functions raise PortError.
+"""
 
 from collections.abc import Collection, Iterable, Sequence
 
@@ -24,7 +27,7 @@ from lockflight.workflow.targets.deployers.run import PlannedRun, Run
 async def leave_keys(
     run: Run, generated: Generated, before: Iterable[Manifest], after: Objects, may_delete: Collection[str] = ()
 ) -> None:
-    """Let the generated keys of ``before`` that ``after`` lacks outlast the next action, whoever carries it out."""
+    """Mark the generated keys that ``before`` has and ``after`` lacks, so that no deployer deletes them."""
     wanted, keys = secrets_in(after, run.namespace), dict[Ref, frozenset[str]]()
     for name, secret in secrets_in(before, run.namespace).items():
         left = generated.keys(name).difference(values_of(wanted.get(name, {})))

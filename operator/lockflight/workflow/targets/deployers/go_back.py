@@ -1,10 +1,8 @@
-"""Before a rollback: leave the fields as they are that Kubernetes does not let return, and leave out gone kinds.
+"""Adapts a rollback to what Kubernetes accepts: it keeps fields that cannot go back, and leaves out removed kinds.
 
-Helm's new revision records them with the values that they keep. So they are no drift afterwards, and the next release
-is compared with what really runs.
-
-If the engine retried without a refused field, Argo CD and Flux would need a second mechanism, and the audit record
-would come too late.
+For example, a PersistentVolumeClaim cannot shrink. Helm's new revision records such fields with the values that they
+keep, so they are no drift afterward. This is decided before the rollback: if the Helm engine retried without a refused
+field, Argo CD and Flux would need a second mechanism, and the audit record would come too late.
 """
 
 from dataclasses import replace
@@ -37,7 +35,7 @@ from lockflight.workflow.targets.drift.live_objects import promotions_revising
 
 
 async def with_kept_fields[Action: HelmJob | Rollback](run: Run, helm_release: str, action: Action) -> Action:
-    """The action of a rollback without what cannot return, which is written to status. Raises PortError."""
+    """Return the rollback's action with those exceptions, and write them to the status. Raises PortError."""
     action = await _keeping_hooks(run, helm_release, action)
     if run.deps.options.helm_program:
         return action
@@ -79,7 +77,7 @@ async def with_kept_fields[Action: HelmJob | Rollback](run: Run, helm_release: s
 
 
 async def _keeping_hooks[Action: HelmJob | Rollback](run: Run, helm_release: str, action: Action) -> Action:
-    """The engine updates a hook with data instead of recreating it. The helm program can only leave out all hooks."""
+    """Protect hooks that hold data: the Helm engine updates them, and the helm program skips all hooks."""
     names = await rollback_hooks_with_data(run, helm_release, action)
     changed: dict[str, Any] = {"options": replace(action.options, hooks_with_data=names)}
     if names and run.deps.options.helm_program and isinstance(action, Rollback):
@@ -100,7 +98,7 @@ def _leaving_out[Action: HelmJob | Rollback](action: Action, kinds: frozenset[Gr
 
 
 async def _retain_data(run: Run, objects: Objects) -> list[KeptValue]:
-    """For StatefulSets that would delete the volumes of pods, and for CRDs that would erase fields of objects."""
+    """Return the fields to keep, so that no StatefulSet deletes volumes, and no CRD erases stored fields."""
     deleting = {ref_of(obj, run.namespace): obj for obj in objects if deletes_claims(obj, "whenScaled")}
     definitions = {ref_of(obj, run.namespace): obj for obj in objects if obj.get("kind") == "CustomResourceDefinition"}
     refs = (*deleting, *definitions)

@@ -1,7 +1,7 @@
-"""Hooks around an action that did not reach its end: resume its revision, record what runs again, stop what is left.
+"""Resumes a Helm action that a crash or an outage has interrupted, and deals with the hooks that it had started.
 
-A new revision would restart a running migration, and generate other names and passwords. A hook whose result is unknown
-runs again, because failing would back out a healthy release.
+The unfinished revision is continued, because a new one would restart a running migration, and generate other names and
+passwords. A hook whose result is unknown runs again, because failing would back out a healthy release.
 """
 
 from collections.abc import Sequence
@@ -48,7 +48,10 @@ class Interrupted:
 
 
 async def find_interrupted(run: Run, helm_release: str, returns_to: Revision | None) -> Interrupted | None:
-    """``returns_to``: the revision to roll back to; None to apply the plan. Raises PortError."""
+    """Return the unfinished revision of this action, if any. ``returns_to`` is set in a rollback.
+
+    Raises PortError.
+    """
     last = newest_revision(run.revisions, helm_release)
     if last is None or last.status not in _UNFINISHED:
         return None

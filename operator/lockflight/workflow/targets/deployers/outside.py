@@ -1,4 +1,8 @@
-"""The part of a revision that is not in its artifact: the Helm engine runs hooks, and applies Secrets and the like."""
+"""Applies the hooks and Secrets of a chart with the Helm engine, when Argo CD or Flux deploys everything else.
+
+The tool gets an artifact from a registry, which must contain no secrets. Telling the tool to apply that artifact is the
+"pin". What is outside of the artifact is applied before and after the pin, in Helm's order.
+"""
 
 from collections.abc import Awaitable, Callable, Collection, Sequence
 from dataclasses import replace
@@ -27,7 +31,7 @@ class HelmError(ActionError):
         self._summary = (failure.summary or "Helm failed") + note
 
     def result(self, revision: int = 0) -> HelmResult:
-        """With a summary that quotes nothing."""
+        """Return the action's result, with a summary that quotes no values."""
         return replace(super().result(revision), summary=self._summary)
 
 
@@ -45,7 +49,7 @@ class OutsideSteps:
         self.repeated_hooks: tuple[str, ...] = ()
 
     async def run_pre_hooks(self, *, stops_earlier: bool) -> None:
-        """``stops_earlier``: a failed revision may have left hooks running."""
+        """Run the hooks before the pin. With ``stops_earlier``, first stop those of a failed revision."""
         event = self._event("pre")
         if event or self._event("post"):
             # While nobody watches a hook, it may end and be deleted. It would then have to run again.
@@ -54,7 +58,7 @@ class OutsideSteps:
             await self._run_hooks(event, "; nothing was pinned, and only hooks were applied")
 
     async def run_post_hooks(self) -> None:
-        """Call it when all objects are ready."""
+        """Run the hooks after the pin. Call it when all objects are ready."""
         if event := self._event("post"):
             await self._run_hooks(event, "; all other objects were applied and ready")
 
@@ -86,7 +90,7 @@ class OutsideSteps:
         return ref_of(obj, self._namespace) in self._taken_from_tool and not runs_once(obj)
 
     def _event(self, when: str) -> str:
-        """Such as pre-upgrade; empty if no hook is to run."""
+        """Return the hook event, such as pre-upgrade; empty if no hook is to run."""
         new = self._step.revision
         event = f"{when}-{new.status.value.removeprefix('pending-')}"
         return event if self._runs_hooks and any(event in hook_events(obj) for obj in new.objects) else ""

@@ -1,4 +1,8 @@
-"""Drive the objects of Argo CD or Flux toward a pinned digest, and hand a component from one deployer to the next."""
+"""Makes Argo CD or Flux (a "tool") apply one artifact, and hands a component from one deployer to the next.
+
+To "pin" is to write the artifact's digest into the tool's object, such as an Application, and to wait until the tool
+has applied it. To "unpin" makes the tool stop applying anything.
+"""
 
 import asyncio
 from collections.abc import Awaitable, Callable, Iterator, Mapping, Sequence
@@ -34,7 +38,7 @@ from lockflight.workflow.targets.deployers.live_metadata import edit_metadata
 
 _FIRST_PAUSE: Final = timedelta(milliseconds=25)
 _PAUSE_GROWTH: Final = 1.1
-"""So the end of a step is noticed late by at most a tenth of its duration."""
+"""Each pause is a tenth longer, so the end of a step is noticed late by at most a tenth of its duration."""
 _MAX_PAUSE: Final = timedelta(seconds=3)
 _CONFIRMS_WITHIN: Final = timedelta(minutes=1)
 _NOTHING_TO_UNPIN: Final = (
@@ -51,11 +55,11 @@ class Transfer:
     """The existing objects that a component gives up or gets with its next revision."""
 
     spared: tuple[Ref, ...] = ()
-    """They hold data, or another component gets them, so the deployer must not delete them."""
+    """Objects that the deployer must not delete, because they hold data, or another component gets them."""
     delayed: tuple[Ref, ...] = ()
-    """Pods may still use them. One that cannot be changed anymore is left to the deployer."""
+    """Objects that are deleted later, because pods may still use them."""
     taken: Mapping[Ref, str] = field(default_factory=dict)
-    """With the Helm release that has each of them; none for what was a hook."""
+    """Objects that the component gets, with the Helm release that has each of them; none for a former hook."""
     donors: tuple[Component, ...] = ()
     """The components whose tools would take them back."""
 
@@ -134,7 +138,7 @@ class Action:
         self._sits_out_outages = True
 
     def check_canceled(self) -> None:
-        """Call it before each change."""
+        """Raise ActionError if the action was canceled. Call it before each change."""
         if self._state.canceled.is_set():
             msg = "canceled"
             raise ActionError(msg, HelmOutcome.CANCELED)

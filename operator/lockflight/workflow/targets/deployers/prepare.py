@@ -1,6 +1,7 @@
-"""Before Helm applies: compare what it would apply with the plan, and take over fields that others wrote.
+"""Prepares Helm's apply: checks the objects with their real secret values against the plan, and takes over fields.
 
-Helm's apply then removes those fields. A patch of our own would restart the pods twice.
+Fields that others have written are given to Helm's field manager, so that its apply removes them. A patch of our own
+would restart the pods twice.
 """
 
 import asyncio

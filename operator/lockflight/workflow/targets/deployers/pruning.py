@@ -1,7 +1,8 @@
-"""Hand objects from one component to another, and delete those that none has. See policy/promotions/pruning.py.
+"""Moves objects from one component of a release to another, and deletes those that no component has anymore.
 
-Each step starts from Helm's storage and from what is live, so another process can continue after a crash. All raise
-PortError.
+Helm sees one component at a time, and would delete a Service that moves to another chart, or a volume with data. A
+component that loses objects is a "donor". Each step starts from Helm's storage and the live objects, so another process
+can continue after a crash. All functions raise PortError. ``policy/promotions/pruning.py`` has the rules.
 """
 
 import asyncio
@@ -145,9 +146,9 @@ async def _find_taken(
 
 
 async def _former_hooks(run: Run, unowned: Mapping[Ref, Manifest]) -> list[Ref]:
-    """Those that a revision of the application has created as hooks, which Helm does not mark as its own.
+    """Return the unowned objects that the application has created as hooks, except Jobs and pods.
 
-    A Job or a pod would be taken for done.
+    Helm does not mark hooks as its own. A Job or a pod that was taken over would count as done.
     """
     hooks = {ref: live for ref, live in unowned.items() if is_hook(live) and ref.kind not in ("Job", "Pod")}
     own = own_helm_releases(run) if hooks else ()
@@ -336,7 +337,7 @@ async def _with_data(run: Run, helm_release: str, hooks: Iterable[Manifest]) -> 
 
 
 async def objects_kept_for_data(run: Run, helm_release: str) -> list[Ref]:
-    """Those that uninstalling it leaves for their data, also of earlier revisions."""
+    """Return the objects that uninstalling the Helm release leaves, because they hold data."""
     account, namespace = await _read_account(run, helm_release), namespace_in(run.namespace)
     own = {key: account.versions[key] for key in account.unsettled if key not in account.holders}
     return [
@@ -365,13 +366,13 @@ class _Account:
     holders: Mapping[Identity, Sequence[str]]
     """The Helm releases that have an object now, first those of the promotion."""
     unsettled: Collection[Identity]
-    """Those that a component has given up."""
+    """The objects that a component has given up, and that have to be handed over or deleted."""
     leaving: str
     """The Helm release that is about to be uninstalled, if any."""
     left_to_helm: Collection[Identity]
-    """The objects of its newest revision, which are all that Helm looks at."""
+    """The objects in the newest revision of ``leaving``, which are all that Helm's uninstall looks at."""
     hooks: Collection[Identity]
-    """Those that a component has as hooks now, and that stay."""
+    """The objects that a component now has as hooks, and that stay."""
     generated: Generated
 
 
@@ -457,7 +458,7 @@ async def _delete_unused(run: Run, account: _Account, objects: Mapping[Identity,
 
 
 def own_helm_releases(run: Run) -> list[str]:
-    """Those of the promotion, then those that earlier releases of its application have left."""
+    """Return the promotion's Helm releases, then those that earlier releases of its application have left."""
     names = [row.helm_release for row in run.status.components]
     if run.release is not None:
         releases = run.deps.store.siblings(run.promotion.metadata.namespace, run.application)
@@ -505,7 +506,7 @@ async def _read_live(run: Run, versions: _Versions) -> dict[Identity, tuple[Ref,
 async def _readable(
     run: Run, refs: Sequence[Ref], read: Callable[[str, Sequence[Ref]], Awaitable[Mapping[Ref, Manifest]]]
 ) -> Mapping[Ref, Manifest]:
-    """A revision may have failed because the deployer must not touch an object. It cannot delete that one either."""
+    """Read the objects, except those that the deployer may not read, and so could not delete either."""
     with suppress(RefusedError):
         return await read(run.namespace, refs) if refs else {}
     found: dict[Ref, Manifest] = {}

@@ -1,7 +1,7 @@
-"""What Helm leaves when it uninstalls: a removal deletes the hooks, and names the rest. All raise PortError.
+"""Cleans up after ``helm uninstall``: deletes the hooks that Helm leaves behind, and names the objects that stay.
 
-In a guarded namespace, hooks that stayed would need a second change. They go last, because ``pre-delete`` hooks may use
-them.
+In a guarded namespace, people would need a second change to delete those hooks. They go last, because ``pre-delete``
+hooks may use them. All functions that read or write raise PortError.
 """
 
 from collections.abc import Iterable, Sequence
@@ -31,12 +31,12 @@ class Remains:
     """What is left of one Helm release once it is uninstalled."""
 
     hooks: tuple[HookObject, ...] = ()
-    """They are deleted next. Until then, the hooks of the uninstallation may need them."""
+    """The hooks to delete after the uninstallation, whose own hooks may need them."""
     staying: tuple[Ref, ...] = ()
 
 
 async def find_remains(run: Run, helm_release: str) -> Remains:
-    """As the plan judges them. Call it before the Helm release is uninstalled."""
+    """Return what will be left of the Helm release. Call it before that is uninstalled."""
     if run.release is None:
         return Remains()
     deps, target, leaving = run.deps, run.namespace, {row.helm_release for row in run.status.components}
@@ -67,12 +67,11 @@ async def find_remains(run: Run, helm_release: str) -> Remains:
 
 
 def ref_of_hook(hook: HookObject) -> Ref:
-    """It is in the target namespace."""
     return Ref(hook.api_version, hook.kind, hook.name)
 
 
 async def delete_hooks(run: Run, hooks: Sequence[HookObject]) -> list[Ref]:
-    """Returns those that must not be deleted after all."""
+    """Delete the hooks, and return those that have to stay after all."""
     namespace, staying = namespace_in(run.namespace), []
     for hook in hooks:
         ref = ref_of_hook(hook)
@@ -108,5 +107,5 @@ async def find_orphans(run: Run, helm_release: str) -> list[Ref]:
 
 
 def describe_remains(run: Run, staying: Iterable[Ref]) -> str:
-    """With the way to delete them here."""
+    """Return a message that names the objects that stay, and says how to delete them in this namespace."""
     return describe_staying(staying, run.namespace, is_guarded=writers_in(run.deps, run.namespace, None, ()).is_guarded)

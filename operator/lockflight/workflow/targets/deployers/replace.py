@@ -1,6 +1,7 @@
-"""Before Helm applies: replace the objects that cannot be updated, as far as the release allows it.
+"""Deletes the objects that cannot be updated, so that Helm creates them again, as far as the release allows it.
 
-Each step starts from what is live, so another process can continue after a crash.
+An example is a Deployment with a new selector, which ``spec.replace`` has to name. Each step starts from the live
+objects, so another process can continue after a crash.
 """
 
 import hashlib

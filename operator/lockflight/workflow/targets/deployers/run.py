@@ -1,4 +1,8 @@
-"""The state of a promotion that this process executes: its status, fencing, and what Helm is waiting for."""
+"""Defines ``Run``, the state of a promotion that this process executes, which all stages of the execution share.
+
+A Run writes the promotion's status, fences, and masks secrets in messages. The functions after it watch the pods during
+a Helm action, so that ``status.waitsFor`` can say why they do not start.
+"""
 
 import asyncio
 from collections.abc import AsyncIterator, Awaitable, Mapping, Sequence
@@ -61,7 +65,7 @@ class Failure:
     message: str
     aborted: bool = False
     summary: str | None = None
-    """For notifications, so without values, which ``message`` may quote."""
+    """A version for notifications, without the values that ``message`` may quote."""
 
 
 def stopped_before(part: str, revoked: str) -> Failure:
@@ -71,7 +75,7 @@ def stopped_before(part: str, revoked: str) -> Failure:
 
 @dataclass(slots=True, kw_only=True)
 class Run:
-    """What is needed to back out. Objects that were deleted meanwhile are None."""
+    """One execution, with all that is needed to back it out. Objects that were deleted meanwhile are None."""
 
     deps: Deps
     promotion: Promotion
@@ -89,7 +93,7 @@ class Run:
     gate_input: PartialInput | None = None
     """What was read when this process began or resumed the execution."""
     log_of_job: ContainerLog | None = None
-    """Of a Job or a hook that failed or hung during the last action. Its pods may be gone when the action ends."""
+    """The log of a Job or hook that failed or hung in the last action, whose pods may be gone afterward."""
 
     @property
     def target_history(self) -> HelmHistory:
@@ -141,7 +145,7 @@ class Run:
         return None if self.status.phase is Phase.VERIFYING else self.deployer
 
     def slot(self, *, unless_aborted: bool = False) -> AbstractAsyncContextManager[None]:
-        """Needed for each Helm action, because the slot is given back whenever the promotion only waits."""
+        """Take a deployment slot. Each Helm action needs that, because a waiting promotion gives its slot back."""
         meta, size = self.promotion.metadata, self.deps.large_work.size_in(self.namespace)
         return self.deps.deployment_slots.slot_again(
             meta.uid,
@@ -320,7 +324,7 @@ class CanaryRounds:
 
 @dataclass(slots=True, kw_only=True)
 class PlannedRun(Run):
-    """What is also needed to apply the plan."""
+    """A Run that also has its plan, so that it can go forward, and not only back out."""
 
     release: Release
     effective: EffectiveEnvironment
@@ -337,7 +341,7 @@ class PlannedRun(Run):
     """How long its work had waited for places when the gates were last asked."""
 
     def shown(self, message: str) -> str:
-        """Also without the secrets in ``valuesFrom``: Helm and the API server often quote values."""
+        """Also remove the secrets of ``valuesFrom`` from the message: Helm and the API server often quote values."""
         written = self.planned.written_secrets if message else ()
         return Run.shown(self, hide_secrets(redact(message, self.planned.secrets), written))
 
@@ -346,7 +350,7 @@ WAITS_FOR_HELM: Final = "Helm"
 CANNOT_CONTINUE: Final = "cannot continue yet"
 """How ``waitsFor`` begins while an execution is interrupted. It stays until Helm is seen to work."""
 FIRST_CHECK_AFTER: Final = timedelta(seconds=4)
-"""Most releases are ready by then and need no request."""
+"""When the pods are first checked for problems. Most releases are ready by then, and need no request."""
 CHECK_INTERVAL: Final = timedelta(seconds=5)
 SLOW_CHECK_INTERVAL: Final = timedelta(seconds=20)
 _FREQUENT_CHECKS: Final = 12
@@ -492,7 +496,7 @@ async def _watch_pods(run: Run, watch: _PodWatch, ended: asyncio.Event) -> None:
 
 
 async def _remember_log_of_job(run: Run, awaited: Awaited, problems: Sequence[PodProblem], *, may_hang: bool) -> None:
-    """Helm may delete a Job that has failed, or whose time is up. A verification keeps its own log."""
+    """Save the log of a Job that has failed or hangs, before Helm deletes it."""
     has_failure = run.log_of_job is not None and run.log_of_job.container.has_failed
     if not has_failure and awaited.action != "test":
         found = await read_failure_log(run.deps, awaited, problems, only_failed_jobs=not may_hang, only_jobs=may_hang)

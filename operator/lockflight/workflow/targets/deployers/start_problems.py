@@ -1,4 +1,7 @@
-"""Read why the new pods of an action do not start."""
+"""Finds out why the new pods of a deployment do not start, such as a missing image or an exceeded quota.
+
+Helm only says that it has timed out. The causes come from the live pods and their events.
+"""
 
 from collections.abc import Collection, Mapping, Sequence
 from contextlib import suppress
@@ -38,7 +41,7 @@ class Awaited:
     action: str = "upgrade"
     """As in the events of hooks: upgrade, which includes install, rollback, delete, or test."""
     refs: Collection[Ref] | None = None
-    """None: those of the newest revision, which is read when it is first needed."""
+    """The objects to look at. None stands for those of the newest revision, which is read when first needed."""
     no_wait_for: Sequence[str] = ()
 
 
@@ -62,7 +65,7 @@ def _pattern(name: str, other: str) -> str:
 
 
 async def read_start_problems(deps: Deps, awaited: Awaited) -> tuple[PodProblem, ...]:
-    """Read as the deployer. Raises PortError."""
+    """Return the problems of the awaited objects, read with the deployer's rights. Raises PortError."""
     namespace = awaited.namespace
     if awaited.refs is None:
         awaited.refs = await _recorded_refs(deps, awaited)

@@ -1,4 +1,7 @@
-"""The first deployment of a component whose objects already run."""
+"""Lets a component's first deployment take over objects that already exist, if the release has ``spec.takeOver``.
+
+If that deployment fails, it is not uninstalled, because that would delete what ran before.
+"""
 
 from collections.abc import Sequence
 

@@ -1,4 +1,8 @@
-"""Whether Argo CD or Flux can deploy a plan, for the gate Binding and the condition Promotable."""
+"""Checks whether Argo CD or Flux (the "tool") can deploy a plan, for gate Binding and the condition Promotable.
+
+The tool must be installed, have an object for each component, and have safe settings. A "site" is one component in one
+target, as the tool deploys it. Environments that use Helm cause no request.
+"""
 
 import asyncio
 from collections.abc import Mapping, Sequence

@@ -1,4 +1,7 @@
-"""The conditions DeployerReady and SelfHealing: settings of Argo CD or Flux can change between two promotions."""
+"""Updates an Environment's conditions DeployerReady and SelfHealing from the settings of Argo CD or Flux.
+
+Somebody can change those between two promotions, for example by suspending a Kustomization.
+"""
 
 from collections.abc import Iterator, Sequence
 from typing import Final
@@ -23,7 +26,7 @@ _TYPES: Final = (reasons.DEPLOYER_READY, reasons.SELF_HEALING)
 
 
 async def refresh_tool_conditions(deps: Deps, environment: Environment, effective: EffectiveEnvironment) -> Environment:
-    """Returns the environment as it was written. No request is made for Helm. Raises PortError."""
+    """Write the conditions, and return the written environment. Raises PortError."""
     targets, before = environment.status.targets, environment.status.conditions
     stamps = [work_stamp(deps, environment, target) for target in targets]
     if None in stamps:

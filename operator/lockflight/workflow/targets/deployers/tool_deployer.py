@@ -1,6 +1,8 @@
-"""Deploy with Argo CD or Flux: push the artifact, record the revision, pin the digest, and wait.
+"""Deploys a component with Argo CD or Flux (the "tool").
 
-Hooks and Secrets are in the revision, but not in the artifact. They are applied around the pin, in Helm's order.
+It pushes the rendered objects to a registry as an artifact, records a Helm revision, writes the artifact's digest into
+the tool's object (the "pin"), and waits. Hooks and Secrets are in the revision, but not in the artifact: ``outside.py``
+applies them before and after the pin.
 """
 
 import asyncio
@@ -90,7 +92,7 @@ class ToolDeployer:
         """For the message of a failure: what no rollback undoes."""
 
     async def intent(self, action: HelmJob | Rollback) -> ToolStatus | None:
-        """None if ``apply`` would fail before it pins anything, or if only ``apply`` can know the objects."""
+        """Return what will be pinned; None if ``apply`` would fail first, or only it can know the objects."""
         try:
             if isinstance(action, HelmJob) and self._needs_preview(action, await self._read_chart(action)):
                 return None
@@ -99,7 +101,7 @@ class ToolDeployer:
             return None
 
     async def apply(self, action: HelmJob | Rollback, record: RecordIntent | None = None) -> HelmResult:
-        """The revision is recorded before the pin, so that the tool never applies anything without a record."""
+        """Deploy the action. The revision is recorded first, so the tool applies nothing without a record."""
         tools, namespace, name = self._deps.tools, self._component.namespace, self._component.helm_release
         with action_on(self._deps, self._component, action.timeout) as steps:
             try:
@@ -162,7 +164,7 @@ class ToolDeployer:
         return not self._plan_suffices(job) or (reads_cluster and self._deps.has_helm_steps)
 
     def _plan_suffices(self, job: HelmJob) -> bool:
-        """The plan's passwords are not those in the cluster, and its values may be stand-ins."""
+        """Whether the planned objects can be applied as they are: they have no stand-ins, hooks, or Secrets."""
         return job.approved.all_fields and not outside_of_artifact(job.approved.planned, self._tool.type)
 
     async def _objects(self, job: HelmJob, chart: ChartFacts) -> Sequence[Manifest]:
@@ -321,7 +323,7 @@ class ToolDeployer:
         await outside.run_post_hooks()
 
     async def _create_for_dry_run(self, steps: Action, artifact: Sequence[Manifest]) -> None:
-        """The tool then takes these objects over, like those that Helm has deployed."""
+        """Create the objects that the tool's dry run needs. The tool then takes them over."""
         namespace, name = self._component.namespace, self._component.helm_release
         if needed := [as_helm_applies(obj, name, namespace) for obj in needed_by_dry_run(artifact, self._tool.type)]:
             steps.check_canceled()
@@ -383,7 +385,7 @@ class ToolDeployer:
 
 
 def _pending_status(job: HelmJob) -> HelmStatus:
-    """It decides which hooks run."""
+    """Return the status of the new revision, which decides which hooks run."""
     if job.revision == 1:
         return HelmStatus.PENDING_INSTALL
     # Only a rollback keeps them. It needs the chart if Helm's history no longer has its revision.

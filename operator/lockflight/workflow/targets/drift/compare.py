@@ -1,4 +1,8 @@
-"""Compare live objects with the rendered manifests: after each apply, and every minute in UAT and Production."""
+"""Compares live objects with what was deployed: after each apply, and every minute in UAT and Production.
+
+The loop (``keep_comparing``) also starts the checks of health and of drift. A "work stamp" (``own_work.py``) changes
+whenever Lockflight changes a target, so a comparison that overlaps a deployment is discarded.
+"""
 
 import asyncio
 from collections.abc import Collection, Iterable, Mapping, Sequence
@@ -177,7 +181,7 @@ async def compare_namespace(deps: Deps, namespace: TargetNamespace) -> None:
 
 
 async def _compare_in_background(deps: Deps, environment: Environment) -> None:
-    """An exception would end the operator, and with it the work for all other environments."""
+    """Compare the environment, and report any exception instead of letting it end the operator."""
     try:
         await _compare_safely(deps, environment)
     except Exception as error:

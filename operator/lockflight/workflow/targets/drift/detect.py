@@ -1,4 +1,8 @@
-"""Detect drift as often as each Environment requires it, write it to status, and record it as unauthorized changes."""
+"""Checks targets for drift as often as their Environment requires, and writes the result to its status.
+
+Each difference is also recorded as a "finding" in the target's ChangeRequest for unauthorized changes, its "record".
+``revert.py`` then corrects the drift if the rules ask for that.
+"""
 
 from collections.abc import Callable, Collection, Iterable, Mapping, Sequence
 from contextlib import AbstractContextManager
@@ -34,7 +38,7 @@ _RECHECK_INTERVAL: Final = timedelta(minutes=1)
 _EARLY: Final = timedelta(seconds=20)
 """A target's turns are not exactly a minute apart. A check that is almost due must not wait for the next one."""
 _DETAILED_ROWS: Final = 64
-"""Further rows are brief, so that the status fits into etcd even if all targets have drifted."""
+"""How many rows have details. The rest are brief, so that the status fits into etcd."""
 _BRIEF_MESSAGE: Final = 128
 
 

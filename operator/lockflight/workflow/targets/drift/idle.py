@@ -1,4 +1,8 @@
-"""Which targets the regular comparison can leave out, because it would find the same as last time: nothing."""
+"""Finds the targets that the drift check of every minute can skip, which saves most of its requests.
+
+A target is "idle" if its last comparison found nothing, its rules are the same, and watches show that none of the
+objects that were read has changed since.
+"""
 
 from contextlib import AbstractContextManager, nullcontext
 from dataclasses import dataclass
@@ -37,15 +41,13 @@ class IdleTargets:
         self._checked_for_drift: set[tuple[str, str]] = set()
 
     def __contains__(self, target: TargetStatus) -> bool:
-        """Whether it does not have to be read."""
         return _place(target) in self._idle
 
     def __len__(self) -> int:
-        """The number of idle targets."""
         return len(self._idle)
 
     async def find(self) -> None:
-        """Ask the watches. Call it before anything is read."""
+        """Find out from the watches which targets are idle. Call it before anything is read."""
         for target in self._environment.status.targets:
             if (stamp := work_stamp(self._deps, self._environment, target)) is None:
                 continue
@@ -57,12 +59,12 @@ class IdleTargets:
                 self._beginnings[_place(target)] = _Beginning(stamp, inputs, self._deps.new_reads())
 
     def recording(self, target: TargetStatus) -> AbstractContextManager[None]:
-        """Every read that the result for this target depends on has to be made inside of this."""
+        """Note the reads in the block, to watch those objects. All reads for the target have to be inside."""
         beginning = self._beginnings.get(_place(target))
         return beginning.reads.recording() if beginning is not None else nullcontext()
 
     def recording_drift(self, target: TargetStatus) -> AbstractContextManager[None]:
-        """The same for the drift check, which reads more, but not at every turn."""
+        """Like ``recording``, for the full drift check, which reads more, but not at every turn."""
         self._checked_for_drift.add(_place(target))
         return self.recording(target)
 

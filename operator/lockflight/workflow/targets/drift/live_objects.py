@@ -1,4 +1,8 @@
-"""Compare the live objects of a target with what Lockflight last deployed there."""
+"""Compares the live objects of a target, and Helm's revisions, with what Lockflight last deployed there.
+
+Anybody who runs Helm can copy Lockflight's labels onto a revision. So a "ledger", made from the statuses of promotions,
+says which revisions are really Lockflight's.
+"""
 
 import asyncio
 from collections.abc import Collection, Iterable, Mapping, Sequence

@@ -1,4 +1,7 @@
-"""What Lockflight itself has done in a target, so that a comparison never reports it as somebody else's."""
+"""Works out what Lockflight itself has done in a target, so that a drift check never reports it as somebody else's.
+
+That includes what a failed promotion has left behind, and a deployment that begins in the middle of a check.
+"""
 
 import asyncio
 from collections.abc import Sequence

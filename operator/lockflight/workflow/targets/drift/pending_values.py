@@ -1,4 +1,8 @@
-"""Find out whether an environment's values changed since the last deployment: the condition ConfigurationPending."""
+"""Finds out whether an environment's Helm values have changed since the last deployment.
+
+An edit of the values, or of a ConfigMap in ``valuesFrom``, only takes effect with the next promotion. Until then, the
+condition ConfigurationPending says so. This file also finds the old values that a rollback would bring back.
+"""
 
 import hashlib
 from collections import defaultdict
@@ -185,7 +189,7 @@ def _request(deps: Deps, target: TargetStatus) -> str:
 async def _read_sources(
     deps: Deps, stack: str, effective: EffectiveEnvironment, targets: Sequence[TargetStatus]
 ) -> _Sources:
-    """Only releases that already run there are rendered with them, so the Secrets may be read."""
+    """Read the ConfigMaps and Secrets. That is allowed, because only releases that already run get them."""
     # A rollback can return to a release with a former name.
     names = sorted({name for target in targets for name in effective.names_of(target.application)})
     return _Sources(
@@ -308,7 +312,7 @@ async def _earlier_values(
     target: TargetStatus,
     sources: _Sources,
 ) -> AsyncIterator[tuple[Release, Sequence[ValuesOverTime] | None]]:
-    """Those of the recent releases, unless their promotions prove that they had today's. Raises PortError.
+    """Yield each recent release with the values that it had, unless those were today's. Raises PortError.
 
     A release whose sources cannot be read has None.
     """

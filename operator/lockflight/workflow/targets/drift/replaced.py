@@ -1,6 +1,6 @@
-"""Find out whether somebody else has replaced a release, so that its checks may have judged something else.
+"""Finds out whether somebody has replaced a release by hand, so that its tests may have judged something else.
 
-Other drift, such as another number of replicas, leaves it the same release.
+An example is ``helm rollback`` during a sign-off. Other drift, such as more replicas, leaves it the same release.
 """
 
 from collections.abc import Iterable, Sequence
@@ -72,7 +72,7 @@ async def _find_in_target(
 async def _compare_pin(
     deps: Deps, stack: str, environment: str, namespace: str, running: Revision
 ) -> Difference | None:
-    """A rollback in Argo CD or Flux leaves no revision."""
+    """Return a difference if Argo CD or Flux applies another artifact, which leaves no Helm revision."""
     if running.tool is not None:
         # An outage of the tool does not hold up the result: the images are still compared.
         with suppress(PortError):

@@ -1,4 +1,7 @@
-"""Tell what runs of each component after an action has stopped halfway."""
+"""Finds out which version of each component runs after a deployment or a rollback has stopped halfway.
+
+Helm's storage cannot tell then, so the live objects are compared with the manifests of each revision.
+"""
 
 from collections.abc import Mapping, Sequence
 
