@@ -3,7 +3,7 @@
 import hashlib
 
 from lockflight.policy.plans.images import BY_DIGEST
-from lockflight.ports.charts import ImageError
+from lockflight.ports.charts import ImageError, MissingImageError
 
 
 class FakeImages:
@@ -31,5 +31,5 @@ class FakeImages:
             raise ImageError(msg)
         if image not in self._digests:
             msg = f"{image} does not exist: push it"
-            raise ImageError(msg)
+            raise MissingImageError(msg)
         return f"{image}@sha256:{self._digests[image]}"

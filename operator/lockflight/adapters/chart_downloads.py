@@ -23,13 +23,13 @@ from lockflight.adapters.chart_archive import MIB
 from lockflight.adapters.chart_index import MAX_INDEX_BYTES, chart_reference, resolve_reference
 from lockflight.adapters.helm_program import HelmEnvironment
 from lockflight.adapters.logins import Login
-from lockflight.adapters.pki import write_private
 from lockflight.adapters.process import Finished, run
 from lockflight.adapters.registry_client import REFUSALS, RegistryClient
 from lockflight.api import reasons
 from lockflight.api.release import Chart
 from lockflight.ports.charts import CacheError, ChartError
 from lockflight.ports.errors import BusyError, PortError, RefusedError, UnreachableError
+lazy from lockflight.adapters.pki import write_private
 
 _PULL_SECONDS = 60.0
 _PROBE_SECONDS = 10.0
@@ -143,7 +143,7 @@ class ChartDownloads:
     ) -> tuple[bytes, str]:
         """The archive, and what Helm printed. Raises PortError."""
         with _scratch(self._environment.scratch) as folder:
-            result = await self._helm_pull(chart, reference or _reference(chart, digest), login, Path(folder))
+            result = await self._helm_pull(chart, reference or pull_reference(chart, digest), login, Path(folder))
             if result.code == 0:
                 data = await asyncio.to_thread(_archive, Path(folder), chart, self._max_bytes)
                 return data, _printed(result)
@@ -163,10 +163,8 @@ class ChartDownloads:
         return await run(argv, env=env, cwd=folder, seconds=_PULL_SECONDS, grace=2.0)
 
     async def _failure(self, chart: Chart, digest: str | None, login: Login, result: Finished) -> PortError:
-        output = " ".join(result.err.rpartition("Error: ")[2].split())
-        whole = network.without_passwords(_QUERY.sub(r"\1", login.redact(output)))
+        output, whole, status = _error_of(result, login)
         error, host = whole[:500], chart_host(chart)
-        status = int(match[1]) if (match := _STATUS.search(whole)) else None
         if result.timed_out:
             return _unreachable(f"{host} did not answer within {_PULL_SECONDS:g} s")
         if no_room := _NO_ROOM.search(error):
@@ -219,13 +217,33 @@ class ChartDownloads:
     async def _current_digest(self, chart: Chart, login: Login) -> str | None:
         """The current digest of the version's tag, for the error message about a missing digest."""
         with _scratch(self._environment.scratch) as folder:
-            result = await self._helm_pull(chart, _reference(chart, None), login, Path(folder))
+            result = await self._helm_pull(chart, pull_reference(chart, None), login, Path(folder))
         match = _DIGEST.search(_printed(result)) if result.code == 0 else None
         return match.group(1) if match else None
 
     def _address(self, chart: Chart) -> str:
         host = chart_host(chart)
         return chart.repository or f"{'http' if host in self._client.plain_http else 'https'}://{host}"
+
+
+def _error_of(result: Finished, login: Login) -> tuple[str, str, int | None]:
+    """Helm's error on one line, the same without passwords, and the HTTP status in it."""
+    output = " ".join(result.err.rpartition("Error: ")[2].split())
+    whole = network.without_passwords(_QUERY.sub(r"\1", login.redact(output)))
+    return output, whole, int(match[1]) if (match := _STATUS.search(whole)) else None
+
+
+def failure_of_pull(chart: Chart, result: Finished, advice: str) -> ChartError:
+    """What a failed ``helm pull`` means, without asking the host again. ``advice`` says how to log in."""
+    login = Login(advice=advice)
+    _, whole, status = _error_of(result, login)
+    error = "no answer in time" if result.timed_out else whole[:500]
+    return _verdict(chart, login, status, error, _ADDRESS.sub("", whole))
+
+
+def pulled_archive(chart: Chart, folder: Path, result: Finished, max_bytes: int) -> tuple[bytes, str | None]:
+    """What ``helm pull`` has put into ``folder`` and, from a registry, its digest. Raises ChartError."""
+    return _archive(folder, chart, max_bytes), _reported_digest(chart, _printed(result)) if chart.oci else None
 
 
 def _verdict(chart: Chart, login: Login, status: int | None, error: str, words: str) -> ChartError:
@@ -293,7 +311,8 @@ def _scratch(folder: Path) -> tempfile.TemporaryDirectory[str]:
         return tempfile.TemporaryDirectory(dir=folder, prefix="pull-")
 
 
-def _reference(chart: Chart, digest: str | None) -> Sequence[str]:
+def pull_reference(chart: Chart, digest: str | None) -> Sequence[str]:
+    """The arguments with which ``helm pull`` names the chart."""
     if chart.oci is not None:
         return (f"{chart.oci}@{digest}",) if digest else (chart.oci, "--version", chart.version)
     return (chart.name or "", "--repo", chart.repository or "", "--version", chart.version)

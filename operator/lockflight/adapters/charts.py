@@ -7,6 +7,7 @@ from collections.abc import Collection, Iterator
 from contextlib import contextmanager
 from dataclasses import asdict, dataclass
 from pathlib import Path
+from typing import Protocol
 
 from lockflight.adapters.chart_archive import MIB, UNREADABLE, read_contents, schema_errors
 from lockflight.adapters.chart_downloads import ChartDownloads, chart_host, chart_title, disk, too_large
@@ -108,26 +109,18 @@ _MAX_PER_STACK_AND_HOST = 2
 """Limits the places used by a registry that does not answer."""
 
 
-class ChartCache:
+class Downloads(Protocol):
+    """The operator's ``ChartDownloads``, or the helm program of a person."""
+
+    async def download(self, chart: Chart, digest: str | None) -> tuple[bytes, str | None]:
+        """The archive and, from a registry, the digest of its manifest. Raises ChartError."""
+
+
+class DownloadedCharts:
     """Stores charts as ``<folder>/charts/sha256/<hex>.tgz``. Each is pulled at most once and verified at every use."""
 
-    def __init__(
-        self,
-        binary: str,
-        environment: HelmEnvironment,
-        folder: Path,
-        *,
-        max_bytes: int = 10 * MIB,
-        plain_http: Collection[str] = (),
-        client: RegistryClient | None = None,
-    ) -> None:
-        """``plain_http``: the registries (host:port) that are contacted without TLS.
-
-        ``client`` takes the place of ``plain_http``, and of the credentials in ``environment``.
-        """
-        clock = SystemClock()
-        client = client or RegistryClient(clock, Logins(clock, environment.registry_credentials), plain_http)
-        self._downloads = ChartDownloads(program(binary), environment, client, max_bytes)
+    def __init__(self, downloads: Downloads, folder: Path, max_bytes: int) -> None:
+        self._downloads = downloads
         self._folder = folder / "charts" / "sha256"
         self._archives = ChartArchives(self._folder)
         self._max_bytes = max_bytes
@@ -218,3 +211,25 @@ class ChartCache:
         if not task.cancelled():
             # Retrieved here because the caller may be gone, and asyncio reports errors that nobody retrieved.
             task.exception()
+
+
+class ChartCache(DownloadedCharts):
+    """The charts of the operator, which pulls them with the logins of the platform team."""
+
+    def __init__(
+        self,
+        binary: str,
+        environment: HelmEnvironment,
+        folder: Path,
+        *,
+        max_bytes: int = 10 * MIB,
+        plain_http: Collection[str] = (),
+        client: RegistryClient | None = None,
+    ) -> None:
+        """``plain_http``: the registries (host:port) that are contacted without TLS.
+
+        ``client`` takes the place of ``plain_http``, and of the credentials in ``environment``.
+        """
+        clock = SystemClock()
+        client = client or RegistryClient(clock, Logins(clock, environment.registry_credentials), plain_http)
+        super().__init__(ChartDownloads(program(binary), environment, client, max_bytes), folder, max_bytes)

@@ -10,7 +10,6 @@ from typing import Any, Final
 import structlog
 import yaml
 
-from lockflight.adapters.api_client import KubeClient, items_of
 from lockflight.adapters.kubeconfig_files import KubeconfigFileError, document_of_pod, load_kubeconfig
 from lockflight.adapters.network import NO_WAY_OUT, go_environment, proxy_for
 from lockflight.adapters.process import run
@@ -20,6 +19,7 @@ from lockflight.policy.plans.cluster_scoped import ClusterKinds, resource_name
 from lockflight.policy.plans.manifests import ManifestError, read_manifest
 from lockflight.policy.targets.clusters.kube_context import IMPERSONATION_DETAILS
 from lockflight.ports.helm import Rendered, RenderError
+lazy from lockflight.adapters.api_client import KubeClient
 
 _PASSED_ON = ("HELM_REGISTRY_CONFIG", "SSL_CERT_DIR", "SSL_CERT_FILE")
 _PATH = "/usr/local/bin:/usr/bin:/bin"
@@ -151,7 +151,7 @@ def ran_out_of_memory(output: str) -> bool:
 # Read what ``helm template`` prints, and ask what the cluster can do.
 
 
-_DISCOVERY = "application/json;g=apidiscovery.k8s.io;v=v2;as=APIGroupDiscoveryList"
+DISCOVERY = "application/json;g=apidiscovery.k8s.io;v=v2;as=APIGroupDiscoveryList"
 _HOOK = "helm.sh/hook"
 _TESTS = frozenset({"test", "test-success"})
 
@@ -178,15 +178,19 @@ class Capabilities:
 async def discover(client: KubeClient) -> Capabilities:
     """Three requests. Raises PortError."""
     version = await client.get("/version")
+    return capabilities_of(version, [await client.get(root, accept=DISCOVERY) for root in ("/api", "/apis")])
+
+
+def capabilities_of(version: Mapping[str, Any], lists: Iterable[Mapping[str, Any]]) -> Capabilities:
+    """From the answers of an API server for /version, and for /api and /apis in the format ``DISCOVERY``."""
     api_versions: set[str] = set()
     cluster_kinds: dict[tuple[str, str], str] = {}
     silent: set[str] = set()
-    for root in ("/api", "/apis"):
-        for group in items_of(await client.get(root, accept=_DISCOVERY)):
-            api_versions.update(_versions(group))
-            cluster_kinds.update(_cluster_kinds(group))
-            if any(each.get("freshness") == "Stale" for each in group.get("versions") or ()):
-                silent.add(group["metadata"].get("name", ""))
+    for group in (group for each in lists for group in each.get("items") or ()):
+        api_versions.update(_versions(group))
+        cluster_kinds.update(_cluster_kinds(group))
+        if any(each.get("freshness") == "Stale" for each in group.get("versions") or ()):
+            silent.add(group["metadata"].get("name", ""))
     visible = [str(version["gitVersion"]), *sorted(api_versions)]
     return Capabilities(visible[0], tuple(visible[1:]), cluster_kinds, canonical_digest(visible), frozenset(silent))
 

@@ -13,14 +13,14 @@ from collections.abc import AsyncIterator, Mapping, Sequence
 from contextlib import asynccontextmanager, nullcontext
 from dataclasses import replace
 from pathlib import Path
-from typing import Any
+from typing import Any, Protocol
 
 from lockflight.adapters import charts
 from lockflight.adapters.chart_downloads import disk
-from lockflight.adapters.helm_engine import HelmCommands
 from lockflight.adapters.helm_manifests import ManifestParser, Manifests
 from lockflight.adapters.helm_messages import DEBUG_HINT, error_message, one_line
 from lockflight.adapters.helm_program import HEADROOM, Capabilities, ran_out_of_memory
+from lockflight.adapters.process import Finished
 from lockflight.api import reasons
 from lockflight.memory import MIB
 from lockflight.memory.caches import SizedCache
@@ -79,10 +79,21 @@ class _Timeouts:
             raise _timeout_error("" if is_same else f" for {namespace}")
 
 
+class RendersCharts(Protocol):
+    """The operator's ``HelmCommands``, or the helm program of a person."""
+
+    @property
+    def has_engine(self) -> bool:
+        """Whether the engine runs the commands, and not the helm program."""
+
+    async def render(self, args: Sequence[str], *, folder: Path, seconds: float, max_out: int) -> Finished:
+        """Run ``helm template``."""
+
+
 class HelmRenderer:
     """Renders one chart at a time for each stack, so that a template that loops takes one core at most."""
 
-    def __init__(self, commands: HelmCommands, scratch: Path) -> None:
+    def __init__(self, commands: RendersCharts, scratch: Path) -> None:
         self._commands = commands
         self._scratch = scratch
         self._render_places = Places(1)
@@ -135,7 +146,7 @@ class HelmRenderer:
             try:
                 return await self._template(job, folder, capabilities.kube_version, apis)
             except _TemplateError:
-                if job.revision == 1 or not await asyncio.to_thread(_may_look_up, folder / "chart.tgz"):
+                if job.revision == 1 or not await asyncio.to_thread(may_look_up, folder / "chart.tgz"):
                     raise
                 # The upgrade needs something from the cluster. It will be applied if it renders like the installation.
                 job = replace(job, revision=1)
@@ -144,7 +155,7 @@ class HelmRenderer:
     async def _installation_flags(self, job: HelmJob, folder: Path) -> Sequence[str]:
         """What lets the chart see ``job.installed`` and its revision. Raises RenderError."""
         if not self._commands.has_engine:
-            if await asyncio.to_thread(_may_look_up, folder / "chart.tgz"):
+            if await asyncio.to_thread(may_look_up, folder / "chart.tgz"):
                 msg = "the helm program cannot show the chart what is installed"
                 raise RenderError(msg)
             return ()
@@ -185,7 +196,7 @@ class HelmRenderer:
         return Manifests(result.out)
 
 
-def _may_look_up(chart: Path) -> bool:
+def may_look_up(chart: Path) -> bool:
     """Whether a chart that Helm could read calls ``lookup``."""
     return may_contain(chart.read_bytes(), _LOOKUP)
 

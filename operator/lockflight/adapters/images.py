@@ -17,7 +17,7 @@ from lockflight.adapters.logins import Login, Logins
 from lockflight.adapters.registry_client import MAX_MANIFEST_BYTES, REFUSALS, RegistryClient
 from lockflight.memory.places import Places
 from lockflight.policy.plans.images import BY_DIGEST, ImageName, parse_image, repository_of
-from lockflight.ports.charts import ImageError
+from lockflight.ports.charts import ImageError, MissingImageError
 from lockflight.ports.errors import BusyError, PortError, UnreachableError
 from lockflight.ports.operator import Clock
 
@@ -69,7 +69,7 @@ class ImageRegistries:
         name = parse_image(image)
         if name is None or len(image) > _MAX_NAME_LENGTH:
             msg = f"{image[:_MAX_NAME_LENGTH]} is not the name of an image: correct it in the chart's values"
-            raise ImageError(msg)
+            raise MissingImageError(msg)
         mirror = self._mirrors.get(name.registry)
         reference = image
         if mirror is not None:
@@ -145,6 +145,7 @@ def _digest_in(answer: Answer, name: ImageName, login: Login) -> str:
         msg = f"registry {name.registry} refuses access to {name}: {login.advice}"
     elif answer.status == HTTPStatus.NOT_FOUND:
         msg = f"{name} does not exist: push it, or correct the name in the chart's values"
+        raise MissingImageError(msg)
     else:
         msg = (
             f"registry {name.registry} sent no manifest for {name} (HTTP {answer.status}): check the name in the "

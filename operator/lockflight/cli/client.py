@@ -85,7 +85,7 @@ class Api(Protocol):
     def own_rules(self, namespace: str) -> Manifest:
         """The caller's SelfSubjectRulesReview."""
 
-    def read(self, path: str) -> Manifest:
+    def read(self, path: str, accept: str = "application/json") -> Manifest:
         """Whatever is at an API path. Raises NotFoundError."""
 
     def dry_run(self, path: str, body: Mapping[str, Any]) -> Manifest:
@@ -199,9 +199,9 @@ class Server:
         """The caller's SelfSubjectRulesReview."""
         return self.review("SelfSubjectRulesReview", {"namespace": namespace})
 
-    def read(self, path: str) -> Manifest:
+    def read(self, path: str, accept: str = "application/json") -> Manifest:
         """Whatever is at an API path. Raises NotFoundError."""
-        return self._call("GET", path)
+        return self._parse(self._send("GET", path, accept=accept))
 
     def dry_run(self, path: str, body: Mapping[str, Any]) -> Manifest:
         """What admission makes of a new object, which is not stored."""

@@ -214,7 +214,7 @@ _NO_SUCH_THING: Final = _by_word(
         "--json": "Write -o json.",
         "--yaml": "Write -o yaml.",
         "--force, --skip-gates": "No option opens a gate: `why` says what does, and `emergency` is for incidents.",
-        "--dry-run": "`plan RELEASE` and `diff` show what would happen, and change nothing.",
+        "--dry-run": "`plan` and `diff` show what would happen, also for files with `diff -f`, and change nothing.",
         "--set": "Values come from files, which are part of the release: `release create --values FILE`.",
         "-A, --all-namespaces": "This command works on one stack: name it with -n.",
     }

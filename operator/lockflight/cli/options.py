@@ -62,6 +62,7 @@ environments_option = click.option(
 )
 application_argument = click.argument("application", required=False)
 change_argument = click.argument("change", shell_complete=_names(CHANGE_REQUEST))
+optional_change_argument = click.argument("change", required=False, shell_complete=_names(CHANGE_REQUEST))
 changes_argument = click.argument(
     "changes", metavar="CHANGE...", nargs=-1, required=True, shell_complete=_names(CHANGE_REQUEST)
 )

@@ -44,6 +44,10 @@ class ImageError(PortError):
     """The digest of an image cannot be found out. The message says why, and what to do."""
 
 
+class MissingImageError(ImageError):
+    """The image cannot exist under this name, or its registry says that it does not."""
+
+
 @dataclass(frozen=True, slots=True, weakref_slot=True)
 class PulledChart:
     """A chart archive in the content-addressed cache, verified against ``digest`` when pulled and at every use."""

@@ -212,10 +212,22 @@ def _broken_rules(root: _Schema, manifest: Manifest) -> Iterator[str]:
                 yield f"{field}: {rule['message']}" if field else rule["message"]
 
 
-def _holds(rule: str, value: Any) -> bool:
+def refused_edits(kind: str, old: Manifest, new: Manifest) -> list[str]:
+    """Why the API server would refuse to replace one valid spec by another. Entries of lists are not compared."""
+    root = _schema_of(kind)["properties"]["spec"]
+    before = {path: value for _, value, path in _walk(root, _as_rules_see(root, old)) if not re.search(r"\.\d", path)}
+    return [
+        rule["message"]
+        for schema, value, path in _walk(root, _as_rules_see(root, new))
+        for rule in schema.get("x-kubernetes-validations", ())
+        if path in before and "oldSelf" in rule["rule"] and not _holds(rule["rule"], value, before[path])
+    ]
+
+
+def _holds(rule: str, value: Any, old: Any = None) -> bool:
     """tests/integration/api/test_process_check.py compares the result of each rule with the API server's."""
     try:
-        context = Context({"self": value})
+        context = Context({"self": value, "oldSelf": old})
         stdlib.add_stdlib_to_context(context, ["strings"])
         # Kubernetes escapes reserved words.
         return evaluate(rule.replace(".__namespace__", ".namespace"), context) is True

@@ -1,6 +1,6 @@
 """``diff``: what a change modifies."""
 
-from typing import Final
+from typing import Any, Final
 from zoneinfo import ZoneInfo
 
 import click
@@ -12,7 +12,7 @@ from lockflight.api.release import Release
 from lockflight.cli import output
 from lockflight.cli.app import App, command_options, pass_app
 from lockflight.cli.commands import Command
-from lockflight.cli.options import change_argument
+from lockflight.cli.options import optional_change_argument
 from lockflight.insight.changes import view as change_view
 from lockflight.insight.changes.view import ChangeDiff, EnvironmentDiff
 from lockflight.operations.common.errors import NotFoundError
@@ -22,6 +22,7 @@ from lockflight.operations.releases.builds import list_for_application
 from lockflight.policy.changes.account.decisions import review_acts
 from lockflight.policy.changes.account.statements import Account, Part, Statement, Weight, by_label, within
 from lockflight.policy.plans.whole_difference import WholeDifference
+lazy from lockflight.cli.plans.preview import PreviewOptions, show_preview
 
 _SCREEN: Final = 25
 _MARKS: Final = {"Passed": "+", "Pending": "?", "NotPassed": "x", "Adopted": "-"}
@@ -29,15 +30,43 @@ _MARKS: Final = {"Passed": "+", "Pending": "?", "NotPassed": "x", "Adopted": "-"
 
 
 @click.command(cls=Command)
-@change_argument
+@optional_change_argument
+@click.option(
+    "-f",
+    "--file",
+    "files",
+    metavar="FILE_OR_FOLDER",
+    multiple=True,
+    help="Preview the Releases and Environments in these files instead; repeat; - is standard input.",
+)
+@click.option("--markdown", is_flag=True, help="With -f: print a comment for a pull request, without values.")
+@click.option("--show-values", is_flag=True, help="With --markdown: include the old and new values of the fields.")
+@click.option("--example-values", metavar="FILE", help="With -f: values that stand in for the Secrets of valuesFrom.")
+@click.option("--plain-http", is_flag=True, help="With -f: use HTTP instead of HTTPS for the registries of the charts.")
+@click.option(
+    "--helm", envvar="LOCKFLIGHT_HELM_BINARY", default="helm", show_default=True, help="Path of the helm program."
+)
 @command_options
 @pass_app
-def diff(app: App, change: str) -> None:
-    """Show exactly what a change would modify. This is what gets approved.
+def diff(app: App, /, change: str | None, **options: Any) -> None:
+    """Show exactly what a change would modify, which is what gets approved, or preview files with -f.
 
     Lists the objects and fields that would change in each environment, with current and new values, also
     those that other commands and the web pages leave out. Values of Secrets are never shown.
+
+    With -f, nothing is created: your Helm renders the charts, and the result has the risk, the standard change that
+    fits, and all that would be refused. The exit code is 1 if something would be refused, and 5 if a chart cannot be
+    pulled or lacks the values of a Secret.
     """
+    if bool(change) == bool(options["files"]):
+        msg = "name either a change, or the files to preview with -f FILE_OR_FOLDER"
+        raise click.UsageError(msg)
+    if options["markdown"] and (change or app.as_data):
+        msg = "--markdown is only for -f, and without -o"
+        raise click.UsageError(msg)
+    if not change:
+        show_preview(app, PreviewOptions(**options))
+        return
     change_diff = read_change_diff(app, get(app, ChangeRequest, change))
     if app.as_data:
         output.show_data(app, change_diff.dump())

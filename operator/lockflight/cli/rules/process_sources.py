@@ -87,6 +87,8 @@ class Source:
     """A sentence about each."""
     others: list[Living] = field(default_factory=list)
     """The objects that hold no rules, but have names to check."""
+    config_maps: dict[tuple[str, str], Manifest] = field(default_factory=dict)
+    """By namespace and name."""
 
     def objects(self) -> list[Living]:
         """Its rules and its other objects."""
@@ -231,7 +233,7 @@ def _items(document: Manifest) -> list[Manifest]:
 
 def _place(source: Source, manifest: Manifest, namespace: str | None) -> Manifest:
     metadata = manifest.get("metadata") or {}
-    needs_namespace = manifest["kind"] in ("Role", "RoleBinding") or _is_for_lockflight(manifest)
+    needs_namespace = manifest["kind"] in ("ConfigMap", "Role", "RoleBinding") or _is_for_lockflight(manifest)
     if namespace is None or not needs_namespace or metadata.get("namespace"):
         return manifest
     source.assumed_namespace = namespace
@@ -283,6 +285,8 @@ def _add(source: Source, manifest: Manifest) -> None:
             msg = f"{source.name}: {kind} {metadata['name']}: its roleRef and each subject need a kind and a name"
             raise InvalidFileError(msg)
         source.rbac[kind, metadata.get("namespace", ""), metadata["name"]] = manifest
+    elif kind == "ConfigMap":
+        source.config_maps[metadata.get("namespace", ""), metadata.get("name", "")] = manifest
     elif kind == "Namespace" and STACK_LABEL in (labels := metadata.get("labels") or {}):
         source.namespaces[metadata["name"]] = labels[STACK_LABEL]
     elif _is_for_lockflight(manifest):

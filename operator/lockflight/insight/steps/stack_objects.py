@@ -53,7 +53,7 @@ from lockflight.workflow.gates.stored_input import (
 from lockflight.workflow.releases import related_applications
 from lockflight.workflow.rules.lookup import calendar_of
 from lockflight.workflow.runtime.context import Options
-from lockflight.workflow.runtime.keys import Index, Key
+from lockflight.workflow.runtime.keys import Index, Key, key_of
 from lockflight.workflow.runtime.store import Store
 from lockflight.workflow.steps.objects import next_steps_of, stored_steps
 from lockflight.workflow.targets.claims import own_revisions
@@ -150,9 +150,9 @@ class StackObjects:
         objects_then = [adjusted for obj in self._objects if (adjusted := as_of(obj, when)) is not None]
         return StackObjects(self.stack, self.options.root_namespace, objects_then, when, self._reader)
 
-    def including(self, planned: AnyObject) -> StackObjects:
-        """The objects with one that does not exist yet."""
-        objects = (*self._objects, planned)
+    def including(self, *planned: AnyObject) -> StackObjects:
+        """The objects with some that do not exist yet, or that take the place of those with their names."""
+        objects = {key_of(each): each for each in (*self._objects, *planned)}.values()
         return StackObjects(self.stack, self.options.root_namespace, objects, self._now, self._reader)
 
     def promotions(self, release: str, environment: str) -> list[Promotion]:

@@ -171,7 +171,7 @@ def _read_change(entry: dict[str, Any]) -> WholeChange:
 
 
 def _from_most_to_least_detail(changes: Sequence[WholeChange]) -> Iterator[WholeDifference]:
-    yield WholeDifference(tuple(map(_with_lines, changes)))
+    yield WholeDifference(tuple(map(with_lines, changes)))
     excerpts = ((change, *_excerpts(change.old, change.new)) for change in changes)
     yield WholeDifference(tuple(replace(change, old=old, new=new) for change, old, new in excerpts), "Excerpts")
     fields = tuple(replace(change, old=None, new=None) for change in changes)
@@ -188,7 +188,7 @@ def _packed(difference: WholeDifference) -> str | None:
     return base64.b64encode(gzip.compress(data, mtime=0)).decode() if len(data) < _MAX_UNPACKED else None
 
 
-def _with_lines(change: WholeChange) -> WholeChange:
+def with_lines(change: WholeChange) -> WholeChange:
     """The change with the lines that differ, if both values exist and one is long."""
     old, new = change.old, change.new
     if old is None or new is None or max(len(old), len(new)) <= MAX_EXCERPT:

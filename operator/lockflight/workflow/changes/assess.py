@@ -2,8 +2,9 @@
 
 import asyncio
 import re
-from collections.abc import Collection, Iterable, Iterator, Mapping, Sequence
+from collections.abc import AsyncIterator, Collection, Iterable, Iterator, Mapping, Sequence
 from dataclasses import dataclass, field, replace
+from functools import partial
 from itertools import chain
 from typing import Any, Final
 
@@ -17,7 +18,10 @@ from lockflight.api.release import WITHHELD, Release
 from lockflight.api.removals import UNINSTALL, Removal, RemovalOptions
 from lockflight.api.replacing import ImmutableChange
 from lockflight.api.rollbacks import RollbackWay
+from lockflight.api.standardchange import StandardChange
+from lockflight.policy.approvals.decisions import pattern_approvals
 from lockflight.policy.changes import risk as policy
+from lockflight.policy.changes.adverse_events import standard_objection
 from lockflight.policy.changes.risk import (
     Risk,
     RiskFacts,
@@ -29,8 +33,9 @@ from lockflight.policy.changes.risk import (
     used_environments,
 )
 from lockflight.policy.changes.rollback_strategies import Reversal
-from lockflight.policy.changes.standard import PatternTarget
+from lockflight.policy.changes.standard import PatternTarget, check_pattern
 from lockflight.policy.common.request import Request
+from lockflight.policy.common.verdicts import Verdict
 from lockflight.policy.history.helm import HelmHistory
 from lockflight.policy.history.running_revisions import replaced_revisions, running_revisions
 from lockflight.policy.history.starting_point import has_withheld_secrets
@@ -65,7 +70,7 @@ from lockflight.policy.promotions.waves import (
 from lockflight.policy.releases.services import service_of
 from lockflight.policy.targets.handovers import describe_takeovers
 from lockflight.ports.errors import PortError
-from lockflight.workflow.audit.release_record import recorded_in_target
+from lockflight.workflow.audit.release_record import adverse_events, recorded_in_target
 from lockflight.workflow.gates import gatherer
 from lockflight.workflow.gates.gatherer import secrets_allowed
 from lockflight.workflow.gates.stored_input import (
@@ -87,6 +92,8 @@ from lockflight.workflow.plans.removals import find_removals
 from lockflight.workflow.plans.rendering import redact
 from lockflight.workflow.plans.rollback import objects_without_secrets, plan_rollback
 from lockflight.workflow.plans.running_charts import with_running_charts
+from lockflight.workflow.rules.approvals import ask_about
+from lockflight.workflow.rules.lookup import find_standard_change, untracked_uses_of
 from lockflight.workflow.runtime.caches import Planned
 from lockflight.workflow.runtime.deps import Deps
 from lockflight.workflow.runtime.keys import Index, target_value
@@ -165,6 +172,31 @@ async def pattern_targets(deps: Deps, assessment: Assessment) -> list[PatternTar
 
     clusters = assessment.by_cluster.values() or (assessment,)
     return [await completed(*pair) for pair in zip(assessment.targets, clusters, strict=True)]
+
+
+async def judge_patterns(
+    deps: Deps, assessment: Assessment, effective: EffectiveEnvironment
+) -> AsyncIterator[tuple[StandardChange, Verdict]]:
+    """Each StandardChange of the stack, by name, and whether it would cover a change that is not raised yet."""
+    control, release = effective.spec.change_control, assessment.release
+    if control is None or control.standard is None:
+        return
+    stack, events = release.metadata.namespace, await adverse_events(deps, release, None)
+    siblings = deps.store.siblings(stack, release.spec.application)
+    objection = standard_objection(events, release, effective, None, siblings)
+    namespaces = (deps.options.root_namespace, stack)
+    for name in sorted({each.metadata.name for place in namespaces for each in deps.store.list(StandardChange, place)}):
+        standard = find_standard_change(deps, stack, name)
+        if standard is None:
+            continue
+        ballot = pattern_approvals(standard, control.standard.catalog, stack, effective)
+        count, uses = ballot.count(await ask_about(deps, ballot, fresh=False)), untracked_uses_of(deps, standard)
+        check = partial(check_pattern, release, standard, control.standard, count, uses, now=deps.clock.now())
+        verdicts = [check(replace(each, objection=objection)) for each in assessment.targets]
+        # The running charts are only rendered if all else fits.
+        if all(each.open for each in verdicts):
+            verdicts = [check(each) for each in await pattern_targets(deps, assessment)]
+        yield standard, next((each for each in verdicts if not each.open), verdicts[0])
 
 
 async def assess(  # noqa: PLR0913
@@ -619,7 +651,7 @@ async def add_field_changes(
         for plan in plans
         if plan.environment not in result and isinstance(assessment := assessed.get(plan.environment), Assessment)
     ]
-    compared = await asyncio.gather(*(_changes_or_problem(deps, assessment) for _, assessment in missing))
+    compared = await asyncio.gather(*(changes_or_problem(deps, assessment) for _, assessment in missing))
     for (plan, _), changes in zip(missing, compared, strict=True):
         if isinstance(changes, str):
             result[plan.environment] = plan.with_fields(changes_problem=changes[:_PROBLEM])
@@ -630,7 +662,8 @@ async def add_field_changes(
     return tuple(result.get(plan.environment, plan) for plan in plans)
 
 
-async def _changes_or_problem(deps: Deps, assessment: Assessment) -> Sequence[WholeChange] | str:
+async def changes_or_problem(deps: Deps, assessment: Assessment) -> Sequence[WholeChange] | str:
+    """The fields that change, as approvers see them, or why they cannot be compared."""
     if assessment.adopts:
         return ()
     try:

@@ -653,7 +653,7 @@ async def secrets_allowed(
     deps: Deps, release: Release, environment: Environment, effective: EffectiveEnvironment
 ) -> bool:
     """Whether the environment's Secrets may be read to plan ``release``, as if a promotion asked."""
-    if not uses_secrets(effective, release.spec.application):
+    if deps.options.has_only_example_secrets or not uses_secrets(effective, release.spec.application):
         return True
     meta = environment.metadata
     asking = Request(stack=meta.namespace, release=release.metadata.name, environment=meta.name)

@@ -4,7 +4,6 @@ from collections.abc import Iterable, Iterator, Mapping, Sequence
 from contextlib import suppress
 from dataclasses import replace
 from datetime import datetime
-from functools import partial
 from itertools import chain
 from typing import Final
 
@@ -26,13 +25,9 @@ from lockflight.api.release import (
     ReleaseType,
     ResolvedComponent,
 )
-from lockflight.api.standardchange import StandardChange
-from lockflight.policy.approvals.decisions import pattern_approvals
 from lockflight.policy.audit.due_entries import hold_entry
 from lockflight.policy.audit.facts import UPGRADE_ADVICE, UnreadableRecordError
-from lockflight.policy.changes.adverse_events import standard_objection
 from lockflight.policy.changes.bulk import part_for_stack
-from lockflight.policy.changes.standard import check_pattern
 from lockflight.policy.common.digests import release_digest
 from lockflight.policy.common.object_names import promotion_name
 from lockflight.policy.gates.in_advance.obstacles import (
@@ -77,14 +72,13 @@ from lockflight.workflow.approvals.coverage import kept_contributions, kept_fixe
 from lockflight.workflow.approvals.ending_rejections import keep_rejections
 from lockflight.workflow.audit.release_record import (
     ArchiveNeededError,
-    adverse_events,
     archived_images,
     earlier_passages,
     names_of,
     seal_adverse_events,
 )
 from lockflight.workflow.audit.retention.needs import with_protection
-from lockflight.workflow.changes.assess import Assessment, assess, pattern_targets
+from lockflight.workflow.changes.assess import Assessment, assess, judge_patterns
 from lockflight.workflow.gates.gatherer import secrets_allowed
 from lockflight.workflow.gates.stored_input import bulk_changes, effective_environment, release_in_stack
 from lockflight.workflow.history.fixes import fix_obstacles
@@ -92,8 +86,8 @@ from lockflight.workflow.history.passed_environments import application_history,
 from lockflight.workflow.plans.planning import check_values_size, plan_for
 from lockflight.workflow.releases.losses import data_obstacles, value_obstacles, warn_of_losses, with_losses
 from lockflight.workflow.releases.route import with_route
-from lockflight.workflow.rules.approvals import ask_about, ask_rights, assign_trains
-from lockflight.workflow.rules.lookup import calendar_of, find_standard_change, untracked_uses_of
+from lockflight.workflow.rules.approvals import ask_rights, assign_trains
+from lockflight.workflow.rules.lookup import calendar_of
 from lockflight.workflow.runtime.deps import Deps
 from lockflight.workflow.runtime.keys import Index
 from lockflight.workflow.runtime.status import write_status
@@ -253,7 +247,7 @@ async def reconcile(deps: Deps, release: Release) -> datetime | None:
     stack = release.metadata.namespace
     if (held := hold_entry(release)) is not None:
         await deps.audit.seal(stack, held)
-    status, retry_at = await _resolve_charts(deps, release)
+    status, retry_at = await resolve_charts(deps, release)
     if release.status.digest is None and status.digest is not None:
         try:
             status = await _with_record(deps, release.with_fields(status=status))
@@ -424,7 +418,7 @@ def _warn_if_back_merge_overdue(deps: Deps, before: Release, after: Release) -> 
         deps.events.emit(after, Severity.WARNING, overdue, new.message)
 
 
-async def _resolve_charts(deps: Deps, release: Release) -> tuple[ReleaseStatus, datetime | None]:
+async def resolve_charts(deps: Deps, release: Release) -> tuple[ReleaseStatus, datetime | None]:
     """The status with chart digests and the release digest, which never change once written."""
     now, generation, status = deps.clock.now(), release.metadata.generation, release.status
     resolved = {c.name: c for c in status.components}
@@ -619,7 +613,10 @@ async def draft_changes(deps: Deps, release: Release) -> datetime | None:
 
 async def _create_draft(deps: Deps, release: Release, assessment: Assessment, effective: EffectiveEnvironment) -> bool:
     stack, environment = release.metadata.namespace, assessment.environment
-    pattern = await _matching_standard_change(deps, stack, assessment, effective)
+    fitting = (
+        each.metadata.name async for each, verdict in judge_patterns(deps, assessment, effective) if verdict.open
+    )
+    pattern = await anext(fitting, None)
     irreversible = bool(assessment.plan.irreversible)
     spec = draft_change(
         release,
@@ -648,35 +645,3 @@ async def _create_draft(deps: Deps, release: Release, assessment: Assessment, ef
         message = f"{spec.type} change {name} for {environment}, submit it with: {command}"
         deps.events.emit(release, Severity.NORMAL, reasons.CHANGE_DRAFTED, message)
     return True
-
-
-async def _matching_standard_change(
-    deps: Deps, stack: str, assessment: Assessment, effective: EffectiveEnvironment
-) -> str | None:
-    """The first StandardChange, by name, that covers the change."""
-    control = effective.spec.change_control
-    if control is None or control.standard is None:
-        return None
-    release, events = assessment.release, await adverse_events(deps, assessment.release, None)
-    if standard_objection(events, release, effective, None, deps.store.siblings(stack, release.spec.application)):
-        return None
-    names = {
-        s.metadata.name
-        for namespace in (deps.options.root_namespace, stack)
-        for s in deps.store.list(StandardChange, namespace)
-    }
-    for name in sorted(names):
-        standard = find_standard_change(deps, stack, name)
-        if standard is None:
-            continue
-        uses = untracked_uses_of(deps, standard)
-        ballot = pattern_approvals(standard, control.standard.catalog, stack, effective)
-        count = ballot.count(await ask_about(deps, ballot, fresh=False))
-        now, rule = deps.clock.now(), control.standard
-        check = partial(check_pattern, release, standard, rule, count, uses, now=now)
-        # The running charts are only rendered if all else fits.
-        if all(check(each).open for each in assessment.targets) and all(
-            check(each).open for each in await pattern_targets(deps, assessment)
-        ):
-            return name
-    return None

@@ -72,6 +72,8 @@ class Options:
     """The Git servers that are trusted to say who has reviewed a commit."""
     image_mirrors: Mapping[str, str] = field(default_factory=dict)
     """By registry: where its images are instead."""
+    has_only_example_secrets: bool = False
+    """Only true in a preview, whose port reads no Secret. So it need not wait for gate Order to plan."""
 
     @property
     def own(self) -> frozenset[str]:

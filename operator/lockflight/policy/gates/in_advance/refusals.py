@@ -63,7 +63,12 @@ _AT_REST: Final = (Phase.AWAITING_VERIFICATION, Phase.AWAITING_SIGN_OFF)
 
 def release_refusal(s: PartialInput, now: datetime) -> NamedVerdict | None:
     """Why the promotion would be rejected under any change. ``s`` is taken from a ``ForecastInput``."""
-    return next((refusal for each in s.in_each_cluster for refusal in _release_refusals(each, now)), None)
+    return next(release_refusals(s, now), None)
+
+
+def release_refusals(s: PartialInput, now: datetime) -> Iterator[NamedVerdict]:
+    """All such reasons, in each cluster."""
+    return (refusal for each in s.in_each_cluster for refusal in _release_refusals(each, now))
 
 
 def stop_ahead(s: GateInput, now: datetime) -> str | None:

@@ -1,0 +1,1 @@
+"""What people ask about plans before the operator has made one."""

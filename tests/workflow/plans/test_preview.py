@@ -1,0 +1,232 @@
+"""`diff -f`: what a pull request would do. tests/unit/cli/test_preview.py has the real Helm."""
+
+import json
+from typing import Any
+
+import pytest
+
+from tests.workflow.played_once import played_once
+from tests.workflow.previews import manifest, preview
+from tests.workflow.test_standard import CONTROLLED, PATTERN, approve
+from tests.workflow.world import EVIDENCE, INTEGRATION, FakeWorld
+
+PRODUCTION = {
+    **CONTROLLED,
+    "promotesFrom": ["integration"],
+    "entry": {"branches": ["main"], "taggedOnly": True},
+    "values": {"size": "small"},
+}
+
+
+@played_once
+async def running(fake: FakeWorld, **production: Any) -> None:
+    """1.0.0 runs in production, which has an approved pattern."""
+    await fake.environment("integration", INTEGRATION)
+    await fake.environment("production", {**PRODUCTION, **production})
+    pattern = {
+        "title": "Patch",
+        "pattern": {**PATTERN, "mayChange": ["/replicaCount"]},
+        "securityImpact": "none",
+        "validUntil": "2099-12-31",
+    }
+    await fake.create("StandardChange", "patch", pattern)
+    await fake.settle()
+    await approve(fake)
+    await deploy(fake, await fake.release("1.0.0"))
+
+
+async def deploy(fake: FakeWorld, name: str) -> None:
+    await fake.promote(name, "integration")
+    await fake.settle()
+    await fake.change(f"chg-{name}", name)
+    promotion = await fake.promote(name, "production")
+    await fake.settle()
+    await fake.approve(f"chg-{name}")
+    await fake.settle()
+    assert await fake.phase(promotion) == "Succeeded", await fake.status("Promotion", promotion)
+
+
+def release(fake: FakeWorld, version: str = "1.0.1", **spec: Any) -> dict[str, Any]:
+    usual = {
+        "application": fake.stack,
+        "version": version,
+        "source": {"branch": "main", "tag": f"v{version}"},
+        "chart": fake.chart(),
+        "values": {"greeting": "1.0.0", "replicaCount": 2},
+        "evidence": EVIDENCE,
+    }
+    return manifest(fake, "Release", f"{fake.stack}-{version}", usual | spec)
+
+
+async def found(fake: FakeWorld, *documents: dict[str, Any], code: int = 0) -> Any:
+    result = await preview(fake, *documents, options="-o json")
+    assert result.exit_code == code, result.output
+    return json.loads(result.stdout)
+
+
+def messages(data: Any, key: str) -> str:
+    return "\n".join(each["message"] for each in data[key])
+
+
+@pytest.mark.parametrize(("version", "pattern"), [("1.0.1", "patch"), ("2.0.0", None)])
+async def test_it_shows_the_fields_and_the_risk_that_the_approver_sees(
+    fake: FakeWorld, version: str, pattern: str | None
+) -> None:
+    await running(fake)
+    new = release(fake, version)
+
+    data = await found(fake, new)
+
+    first, plan = data["plans"]
+    assert (first["environment"], first["risk"], first["changes"]) == ("integration", None, plan["changes"])
+    assert (plan["standardChange"], data["refused"], data["warnings"]) == (pattern, [], [])
+    assert bool(pattern) != ("version 1.0.0 → 2.0.0 (Major), allowed is Patch" in str(plan["misfits"]))
+    await fake.create("Release", new["metadata"]["name"], new["spec"])
+    await fake.change("next", new["metadata"]["name"], "HelmRollback")
+    await fake.settle()
+    (approved,) = (await fake.status("ChangeRequest", "next"))["plans"]
+    assert plan["changes"] == approved["changes"] != []
+    assert plan["risk"] == {"level": approved["risk"], "reasons": approved["riskReasons"]}
+
+
+@pytest.mark.parametrize(
+    ("slip", "says"),
+    [
+        ({"chart": {"oci": "oci://registry.example/ap", "version": "1.0.0"}}, "registry.example/ap 1.0.0 does not"),
+        ({"chart": {"oci": "oci://registry.example/app", "version": "1.0.9"}}, "app 1.0.9 does not exist"),
+        ({"environments": {"prodution": {"values": {"size": "large"}}}}, "prodution"),
+        ({"source": {"branch": "feature/x", "tag": "v1.0.1"}}, "spec.source.branch is feature/x"),
+        ({"source": {"branch": "main", "tag": "v1.0.0"}}, "spec.source.tag is v1.0.0 instead of v1.0.1"),
+        ({"values": {"image": "registry.example/app:1.0.l"}}, "app:1.0.l does not exist"),
+        ({"value": {}}, "did you mean values?"),
+        ({"type": "Hotfix"}, "basedOn is required"),
+    ],
+)
+async def test_a_slip_is_refused_before_it_costs_a_version(fake: FakeWorld, slip: dict[str, Any], says: str) -> None:
+    await running(fake)
+    new = release(fake)
+    data = await found(fake, {**new, "spec": new["spec"] | slip}, code=1)
+    assert says in messages(data, "refused")
+    assert len(data["refused"]) == 1
+
+
+async def test_a_missing_chart_does_not_hide_the_other_refusals(fake: FakeWorld) -> None:
+    await running(fake)
+    new = release(fake, chart={**fake.chart(), "version": "1.0.9"}, source={"branch": "wip"})
+    assert [each["environments"] for each in (await found(fake, new, code=1))["refused"]] == [[], ["production"]]
+
+
+async def test_a_lower_version_is_refused_where_a_higher_one_runs(fake: FakeWorld) -> None:
+    await running(fake)
+    refused = messages(await found(fake, release(fake, "0.9.0"), code=1), "refused")
+    assert "version 0.9.0 is lower than 1.0.0, which runs in production" in refused
+
+
+async def test_an_existing_release_may_only_be_held(fake: FakeWorld) -> None:
+    await running(fake)
+    spec = (await fake.raw("Release", "payments-1.0.0"))["spec"]
+    held = manifest(fake, "Release", "payments-1.0.0", {**spec, "hold": {"reason": "triage"}})
+    assert (await preview(fake, held)).stdout == "The files have no new Release, and change no Environment.\n"
+
+    components = [{**spec["components"][0], "values": {"greeting": "other"}}]
+    edited = manifest(fake, "Release", "payments-1.0.0", {**spec, "components": components})
+    refused = messages(await found(fake, edited, code=1), "refused")
+    assert refused == "components of a release cannot be changed: create another version"
+
+
+async def edit(fake: FakeWorld, **spec: Any) -> dict[str, Any]:
+    stored = (await fake.raw("Environment", "production"))["spec"]
+    return manifest(fake, "Environment", "production", stored | spec)
+
+
+async def test_an_edit_of_values_shows_what_promoting_again_changes(fake: FakeWorld) -> None:
+    await running(fake)
+    edited = await edit(fake, values={"size": "small", "replicaCount": 3})
+
+    (plan,) = (await found(fake, edited))["plans"]
+
+    assert (plan["release"], plan["newRelease"], plan["standardChange"]) == ("payments-1.0.0", False, "patch")
+    await fake.edit("Environment", "production", values=edited["spec"]["values"])
+    await fake.change("next", "payments-1.0.0", "HelmRollback")
+    await fake.settle()
+    assert plan["changes"] == (await fake.status("ChangeRequest", "next"))["plans"][0]["changes"] != []
+    assert "earlier edits of values" in messages(await found(fake, release(fake)), "notChecked")
+
+
+async def test_a_value_that_the_chart_ignores_gets_a_warning(fake: FakeWorld) -> None:
+    await running(fake)
+    data = await found(fake, await edit(fake, values={"size": "small", "replicaCont": 3}))
+    assert (data["plans"], "/replicaCont" in messages(data, "warnings")) == ([], True)
+
+
+async def test_an_edit_of_rules_plans_nothing_and_may_be_refused(fake: FakeWorld) -> None:
+    await running(fake)
+    data = await found(fake, await edit(fake, timeout="9m"))
+    assert (data["objects"], data["plans"]) == (["Environment payments/production"], [])
+    assert "tier cannot be changed" in messages(await found(fake, await edit(fake, tier="UAT"), code=1), "refused")
+    assert "nowhere" in messages(await found(fake, await edit(fake, promotesFrom=["nowhere"]), code=1), "refused")
+
+
+async def test_a_new_release_is_judged_by_the_rules_in_the_same_files(fake: FakeWorld) -> None:
+    await running(fake)
+    new = release(fake, source={"branch": "release/1.0", "tag": "v1.0.1"})
+    assert not (await found(fake, new, await edit(fake, entry={"branches": ["release/*"]})))["refused"]
+
+
+async def test_it_reads_no_secret_and_says_so(fake: FakeWorld, monkeypatch: pytest.MonkeyPatch) -> None:
+    await running(fake)
+    monkeypatch.setattr("tests.workflow.terminal._Api.config", lambda *read: pytest.fail(f"it has read {read}"))
+    edited = await edit(fake, valuesFrom=[{"kind": "Secret", "name": "passwords"}])
+
+    data = await found(fake, release(fake), edited)
+
+    assert data["plans"][1]["changes"]
+    assert "the values in Secret passwords" in messages(data, "notChecked")
+    fake.helm.render_error = "a password is required"
+    assert "--example-values" in messages(await found(fake, release(fake), edited, code=1), "failed")
+
+
+async def test_a_config_map_in_the_files_counts_as_applied(fake: FakeWorld) -> None:
+    await running(fake)
+    edited = await edit(fake, valuesFrom=[{"kind": "ConfigMap", "name": "texts"}])
+    assert "ConfigMap texts" in messages(await found(fake, edited, code=1), "refused")
+    texts = {
+        "apiVersion": "v1",
+        "kind": "ConfigMap",
+        "metadata": {"name": "texts"},
+        "data": {"values.yaml": "replicaCount: 4"},
+    }
+    (plan,) = (await found(fake, edited, texts))["plans"]
+    assert [each["new"] for each in plan["changes"]] == ["4"]
+
+
+async def test_a_registry_that_only_the_reader_cannot_reach_refuses_nothing(fake: FakeWorld) -> None:
+    await running(fake)
+    fake.images.down = True
+    data = await found(fake, release(fake, values={"image": "registry.example/app:1.0.1"}))
+    assert "registry.example/app:1.0.1" in messages(data, "notChecked")
+
+    fake.charts.down = True
+    data = await found(fake, release(fake), code=5)
+    assert (data["refused"], "connection refused" in messages(data, "failed")) == ([], True)
+
+
+async def test_a_comment_has_values_only_on_request_and_keeps_text_as_text(fake: FakeWorld) -> None:
+    await running(fake)
+    text = "```\n/merge @all <img src=x>"
+    new = release(fake, values={"envFrom": [{"prefix": f"private {text}"}]}, source={"branch": "@all ```` /merge"})
+
+    plain, whole = [(await preview(fake, new, options=f"--markdown {more}")).stdout for more in ("", "--show-values")]
+
+    assert ("private" in plain, "private" in whole) == (False, True)
+    outside, fence = [], ""
+    for line in whole.splitlines():
+        if fence:
+            fence = "" if line.strip().startswith(fence) else fence
+        elif line.startswith("```"):
+            fence = line.removesuffix("text")
+        else:
+            outside.append(line)
+    assert "@all" in whole
+    assert not fence
+    assert not any(word in line for line in outside for word in ("@all", "/merge", "<img"))
