@@ -43,7 +43,8 @@ def test_a_chart_goes_to_production_and_back_after_another_has_failed(
     assert "read: not a packaged chart" in broken
     assert passwords.startswith("ok     passwords-1.0.0 "), passwords
     assert " s  0 hooks, 1 Secret; production, " in passwords
-    assert passwords.endswith("1 of 1 secret values kept; with passwords.values.yaml; with passwords.environments.yaml")
+    assert "1 of 1 secret values kept; preview of 1.0.0: " in passwords
+    assert passwords.endswith("; with passwords.values.yaml; with passwords.environments.yaml")
     assert total.startswith("1 of 2 charts passed")
 
 

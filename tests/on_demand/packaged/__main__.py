@@ -17,12 +17,15 @@ def main(arguments: list[str]) -> int:
     parser.add_argument("--jobs", type=int, default=2, help="charts at a time (default: 2)")
     parser.add_argument("--patience", type=int, default=90, help="seconds for one step (default: 90)")
     parser.add_argument("--alone", action="store_true", help="new clusters for each chart, one chart at a time")
+    parser.add_argument("--only-preview", action="store_true", help="only install each chart, and compare its preview")
     given = parser.parse_args(arguments)
     archives = sorted(given.folder.resolve().glob("*.tgz"))
     if not archives:
         parser.error(f"{given.folder} has no .tgz file: package charts with helm package CHART -d {given.folder}")
     started, passed = monotonic(), 0
-    for result in try_charts(archives, Options(given.deployer, given.jobs, given.patience, given.alone)):
+    for result in try_charts(
+        archives, Options(given.deployer, given.jobs, given.patience, given.alone, given.only_preview)
+    ):
         passed += result.passed
         print(result, flush=True)
     print(f"{passed} of {len(archives)} charts passed in {monotonic() - started:.0f} s with {given.deployer}")

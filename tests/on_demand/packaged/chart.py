@@ -73,6 +73,12 @@ class PackagedChart:
         path = self.archive.with_name(f"{self.name}.environments.yaml")
         return path if path.is_file() else None
 
+    @property
+    def successor(self) -> PackagedChart | None:
+        """A later version in the folder next, if there is one."""
+        charts = map(PackagedChart.read, sorted(self.archive.parent.glob(f"next/{self.name}-*.tgz")))
+        return next((each for each in charts if each.name == self.name), None)
+
     def placement(self, environment: str) -> Placement:
         """Raises StepError if the file with the environments has anything else than their namespaces and values."""
         try:

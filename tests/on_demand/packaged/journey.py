@@ -1,6 +1,7 @@
 """The way of one chart: to production, through an upgrade, and back. Only reading the results uses no command."""
 
 import json
+import re
 import shlex
 from collections.abc import Callable, Iterator
 from pathlib import Path
@@ -8,19 +9,23 @@ from pathlib import Path
 import yaml
 
 from lockflight.api import reasons
+from lockflight.api.changerequest import ChangePlan
 from lockflight.api.promotion import Outcome, Phase
 from lockflight.api.removals import Effect
 from lockflight.assets import asset
 from lockflight.devcluster.external import push_chart
 from lockflight.devcluster.operator import NAMESPACE
+from lockflight.insight.changes.view import whole_difference
+from lockflight.policy.plans.whole_difference import WholeChange, with_lines
 from tests.apiserver import connected
+from tests.commands import run_lockflight
 from tests.on_demand.packaged.artifacts import expect_no_leak, read_artifacts
-from tests.on_demand.packaged.chart import StepError
+from tests.on_demand.packaged.chart import StepError, output_of
 from tests.on_demand.packaged.clusters import HELM, PRODUCTION_CLUSTER, Clusters, run
 from tests.on_demand.packaged.contents import Contents, Object, Secrets, objects_in, secret_names, secret_values
 from tests.on_demand.packaged.target import Target, poll
 
-FIRST, SECOND, WITH_CONSENT = "1.0.0", "1.0.1", "1.0.2"
+FIRST, SECOND, WITH_CONSENT, PREVIEWED = "1.0.0", "1.0.1", "1.0.2", "1.1.0"
 _EVIDENCE = ("--evidence", "unit-tests=Passed", "--evidence", "static-analysis=Passed")
 _NOT_STARTED = (None, Phase.WAITING, Phase.ON_HOLD)
 
@@ -41,17 +46,19 @@ class Journey:
         self._renewed: set[tuple[str, str]] = set()
         self.notes: list[str] = []
 
-    def steps(self) -> Iterator[tuple[str, Callable[[], None]]]:
+    def steps(self, *, only_preview: bool = False) -> Iterator[tuple[str, Callable[[], None]]]:
         """Each one raises StepError if its result is wrong."""
         yield "stack", self._install_stack
         yield "integration", self._install_in_integration
         yield "production", self._install_in_production
-        yield "upgrade", self._upgrade
-        yield "drift", self._expect_no_drift
-        yield "rollback", self._roll_back
-        if self._deployer != HELM:
-            yield "artifacts", self._expect_clean_artifacts
-        yield "audit", self._verify_audit_trail
+        if not only_preview:
+            yield "upgrade", self._upgrade
+            yield "drift", self._expect_no_drift
+            yield "rollback", self._roll_back
+            if self._deployer != HELM:
+                yield "artifacts", self._expect_clean_artifacts
+            yield "audit", self._verify_audit_trail
+        yield "preview", self._compare_preview
 
     def end(self) -> None:
         """Save the stack's objects, and delete them, so that the operator has no more work with them."""
@@ -152,9 +159,48 @@ class Journey:
         poll(request.exists, lambda exists: not exists, self._patience)
         run(self._hub, "admin", "lockflight", "-n", self._stack, "audit", "verify")
 
-    def _release(self, version: str, *chart: str) -> None:
+    def _compare_preview(self) -> None:
+        """What `diff -f` says about a file has to be what the approver sees once it is applied."""
+        later = self._chart.successor or self._chart
+        registries = {each.registry for each in self._contents.images}
+        if unknown := {each.registry for each in Contents.render(later).images} - registries:
+            raise StepError(f"the preview would not know the mirror of {', '.join(sorted(unknown))}")
+        chart = push_chart(
+            self._hub, later.unpack(self._folder / "later"), None if self._chart.successor else later.version + "+b2"
+        )
+        name, file = f"{self._stack}-{PREVIEWED}", self._folder / "release.yaml"
+        file.write_text(self._release(PREVIEWED, chart, "--hold", "only for the preview", "--dry-run"))
+        command = ("-n", self._stack, "diff", "-f", str(file), "--plain-http", "-o", "json")
+        # It may rightly find a refusal, and then ends with 1.
+        result = run_lockflight(self._hub, "jo", *command)
+        preview = json.loads(result.stdout or output_of(result))
+        (self._folder / "preview.json").write_text(result.stdout)
+        shown = next((each for each in preview["plans"] if each["environment"] == "production"), None)
+        if shown is None or shown["changes"] is None:
+            raise StepError(f"no preview: {preview['refused']} {preview['failed']} {preview['notChecked']}")
+        run(self._hub, "jo", "kubectl", "apply", "--server-side", "--validate=false", "-f", file)
+        impact = ("--assessment", "A trial of the chart", "--security-impact", "none")
+        self._lockflight("change", "new", "--release", name, "--env", "production", *impact)
+        status = self._wait("changerequests", f"{name}-production", lambda s: s.get("planDigest"), self._patience)
+        (self._folder / "change.json").write_text(json.dumps(status))
+        plan = ChangePlan.model_validate(status["plans"][0])
+        whole = whole_difference(plan)
+        fields = [_comparable(each.dump()) for each in (whole.changes if whole else plan.changes)]
+        previewed = [WholeChange(**each) for each in shown["changes"]]
+        expected = [_comparable((with_lines(each) if whole else each).dump()) for each in previewed]
+        differences = [each for each in (*fields, *expected) if (each in fields) != (each in expected)]
+        # Only the cluster can find the password that a chart keeps.
+        if fields != expected and not any("lookup" in each["message"] for each in preview["notChecked"]):
+            raise StepError(f"the preview and the change differ in {differences}")
+        risks = {shown["risk"]["level"], plan.risk}
+        self.notes.append(f"preview of {later.version}: {len(fields)} changes, {len(differences)} differ")
+        self.notes.append(f"risk {' and '.join(sorted(risks))}" + (", immutable fields" if plan.immutable else ""))
+
+    def _release(self, version: str, *chart: str) -> str:
         identity = ("--application", self._stack, "--version", version)
-        self._lockflight("release", "create", *identity, "--chart", *chart, *self._chart.values_option, *_EVIDENCE)
+        return self._lockflight(
+            "release", "create", *identity, "--chart", *chart, *self._chart.values_option, *_EVIDENCE
+        )
 
     def _integrate(self, version: str) -> None:
         self._expect_success(f"{self._stack}-{version}-integration", self._integration, _action(version))
@@ -239,6 +285,11 @@ class Journey:
 
     def _list(self, resource: str) -> list[Object]:
         return list(self._api.listed(f"{resource}.lockflight.dev", self._stack))
+
+
+def _comparable(change: Object) -> Object:
+    """Without the end of the name of a test, which many charts draw at random."""
+    return {**change, "object": re.sub(r"-[a-z0-9]{5}$", "", change["object"])} if change.get("test") else change
 
 
 def _action(version: str) -> str:

@@ -26,6 +26,7 @@ class Options:
     jobs: int
     patience: int
     alone: bool
+    only_preview: bool
 
 
 @dataclass(frozen=True)
@@ -68,6 +69,7 @@ def _try_group(charts: Sequence[Contents], options: Options) -> Iterator[Result]
     """The logs are kept if a chart fails."""
     folder = Path(tempfile.mkdtemp(prefix="lockflight-charts-"))
     images = {image for chart in charts for image in chart.images}
+    images.update(*(Contents.render(later).images for each in charts if (later := each.chart.successor)))
     all_passed = True
     with ExitStack() as running:
         try:
@@ -95,9 +97,10 @@ def _try_chart(contents: Contents, options: Options, folder: Path) -> Result:
     own_folder.mkdir(parents=True)
     journey = Journey(contents, Clusters.attach(folder), options.deployer, own_folder, options.patience)
     try:
-        for step, action in journey.steps():  # noqa: B007 - named if it fails
+        for step, action in journey.steps(only_preview=options.only_preview):  # noqa: B007 - named if it fails
             action()
-        passed, outcome = True, ["production, upgrade, no drift, rollback", *journey.notes]
+        done = "production" if options.only_preview else "production, upgrade, no drift, rollback"
+        passed, outcome = True, [done, *journey.notes]
     except Exception as error:  # noqa: BLE001 - reported as this chart's failure
         passed, outcome = False, [_cause(step, error), f"logs in {folder}"]
     with suppress(Exception):  # If the cluster is gone, the result says so already.
