@@ -11,7 +11,7 @@ from collections.abc import Iterable, Iterator, Sequence
 from pathlib import Path
 from tempfile import TemporaryDirectory
 
-from bench import admission, analyses, commands, commits, fleet, incident, large, writes
+from bench import admission, analyses, commands, commits, fleet, incident, large, preview, writes
 from bench.processes import MemoryMeter
 from bench.promotions import Measured, Promoted, at_once, one_by_one, promote
 from bench.startup import OBJECTS, start_with_many
@@ -23,6 +23,7 @@ PARTS = (
     "gates",
     "promotions",
     "commands",
+    "preview",
     "start",
     "approvals",
     "writes",
@@ -55,7 +56,7 @@ def _measure(chosen: argparse.Namespace) -> Table:
     table = Table()
     if "gates" in chosen.only:
         _gates()
-    if {"promotions", "commands", "start", "approvals"} & set(chosen.only):
+    if {"promotions", "commands", "preview", "start", "approvals"} & set(chosen.only):
         count = max([pages.TOGETHER, *(chosen.at_once if "promotions" in chosen.only else ())])
         applications = [f"app-{number:04}" for number in range(count)]
         print(f"\n{os.cpu_count()} cores; one cluster for all rows; chart: 4 objects and a test", flush=True)
@@ -132,6 +133,8 @@ def _rows(w: World, applications: Sequence[str], chosen: argparse.Namespace) -> 
         promote(w, applications[:1], "1.0.0")
     if "commands" in chosen.only:
         yield from commands.measure(w, applications)
+    if "preview" in chosen.only:
+        yield from preview.measure(w, applications[-1])
     if "start" in chosen.only or "approvals" in chosen.only:
         proposed = applications[: pages.TOGETHER]
         propose(w, proposed, "5.0.0")

@@ -13,7 +13,7 @@ from bench.world import World, name, propose, stack_of
 
 ROUNDS = 5
 _VERSION = "4.0.0"
-_LOCKFLIGHT = (sys.executable, "-P", "-c", "from lockflight.cli.main import main; main()")
+LOCKFLIGHT = (sys.executable, "-P", "-c", "from lockflight.cli.main import main; main()")
 """What the installed command runs. Other commits are not installed."""
 
 
@@ -27,8 +27,8 @@ def measure(world: World, applications: Sequence[str]) -> Iterator[Row]:
     propose(world, applications[:ROUNDS], _VERSION)
     names = [name(application, _VERSION) for application in applications[:ROUNDS]]
     # The first run of kubectl reads the list of all kinds, and that of Python compiles.
-    _cost(world, names[0], "kubectl", "get", "promotions")
-    _cost(world, names[0], *_LOCKFLIGHT, "why", names[0])
+    cost_of(world, names[0], "kubectl", "get", "promotions")
+    cost_of(world, names[0], *LOCKFLIGHT, "why", names[0])
     pairs = {
         "why": lambda each: (("why", each), ("promotion", each)),
         "board": lambda _: (("board",), ("environments.lockflight.dev",)),
@@ -39,14 +39,15 @@ def measure(world: World, applications: Sequence[str]) -> Iterator[Row]:
         for each in names:
             own_arguments, objects = arguments_for(each)
             wait_until_quiet(world.cluster.audit_log, 1)
-            plain.append(_cost(world, each, "kubectl", "get", *objects))
-            ours.append(_cost(world, each, *_LOCKFLIGHT, *own_arguments))
+            plain.append(cost_of(world, each, "kubectl", "get", *objects))
+            ours.append(cost_of(world, each, *LOCKFLIGHT, *own_arguments))
         for what, field in ((f"lockflight {command}, and kubectl get", "seconds"), ("  CPU time", "cpu")):
             own, other = (median(getattr(cost, field) for cost in costs) for costs in (ours, plain))
             yield what, f"{own:.2f} s", f"{other:.3f} s", f"{own / other:.1f}", "10"
 
 
-def _cost(world: World, object_name: str, *command: str) -> _Cost:
+def cost_of(world: World, object_name: str, *command: str) -> _Cost:
+    """The time of a command that alice runs in the stack of an object."""
     began, used = perf_counter(), _cpu_of_children()
     world.call(*command, "-n", stack_of(object_name), person="alice")
     return _Cost(perf_counter() - began, _cpu_of_children() - used)
