@@ -198,6 +198,6 @@ def _code(lines: Sequence[str], room: int) -> str:
     """A block of about ``room`` characters at most, with a fence that no line can end."""
     text = "\n".join(lines)
     if len(text) > room - 100:
-        text = f"{text[: max(room - 200, 0)]}\n… cut here: lockflight diff -f shows all of it"
+        text = f"{text[: max(room - 200, 0)]}\n… cut here; the output without --markdown has all of it"
     fence = "`" * max(3, *(len(marks) + 1 for marks in re.findall("`*", text)))
     return f"{fence}text\n{text}\n{fence}"
