@@ -322,7 +322,7 @@ async def operator(settings: Settings, lost: Callable[[], None], judged_by: Cloc
 
 
 def _archive(settings: Settings) -> Archive | None:
-    """Raises ValueError if the settings are invalid."""
+    """Open the archive in the settings, if there is one. Raises ValueError if they are invalid."""
     if not settings.archive:
         return None
     if not settings.archive_copy:
@@ -404,7 +404,7 @@ def _helm(
 
 
 def _checkpoints(settings: Settings, deps: Deps, trail: AuditTrail) -> Callable[[], Coroutine[None, None, None]]:
-    """Raises ValueError and OSError if the URL or the key cannot be used."""
+    """Return the task that posts checkpoints. Raises ValueError and OSError for an unusable URL or key."""
     url = _checkpoint_url(settings)
     if not url:
         if settings.checkpoint_key_file is not None:
@@ -423,7 +423,7 @@ def _checkpoint_url(settings: Settings) -> str:
 
 
 def _backup_key(settings: Settings, secrets_key: bytes) -> CheckpointKey | None:
-    """Raises ValueError and OSError if the key for checkpoints cannot be used."""
+    """Return the key that signs backups. Raises ValueError and OSError if that for checkpoints is unusable."""
     if settings.checkpoint_key_file is not None:
         return CheckpointKey(settings.checkpoint_key_file)
     return CheckpointKey.derived_from(secrets_key) if secrets_key else None

@@ -115,7 +115,7 @@ async def _complete_audit_records(operator: bootstrap.Operator) -> None:
 
 
 async def _prune_after(sweep: asyncio.Task[None], operator: bootstrap.Operator) -> None:
-    """Deciding what may leave takes long in an old hub, and would delay the stacks that wait for their audit trail."""
+    """Start pruning only after ``sweep`` has completed the audit records, which pruning would slow down."""
     await asyncio.wait({sweep})
     await operator.pruning()
 

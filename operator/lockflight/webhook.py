@@ -1,7 +1,8 @@
-"""The webhook that stamps where the API server has no MutatingAdmissionPolicy: ``python -m lockflight.webhook``.
+"""Runs the mutating webhook that "stamps" requests: ``python -m lockflight.webhook``.
 
-It runs apart from the operator, which reads charts and talks to registries: whoever takes over the operator must not
-get to change people's requests.
+A stamp is the name of the real user, added to what they write, such as an approval. The webhook is only needed where
+the API server has no MutatingAdmissionPolicy. It runs apart from the operator, which reads charts and talks to
+registries: whoever takes over the operator must not get to change people's requests.
 """
 
 import asyncio

@@ -1,11 +1,8 @@
-"""Digests as version 1 computed them, so that decisions from before an upgrade can still be checked.
+"""Computes plan digests the way that version 1 of the digest did, so that approvals survive an upgrade (ADR 0189).
 
-A stored digest is kept for as long as its own computation gives it for today's inputs. See ADR 0189.
-
-This module repeats some of today's code on purpose: its results must never change.
-
-A digest is not kept if the plan has something that the earlier version did not cover, or if a correction changes what
-is applied. Version 1 rendered charts with the values from Secrets, so checking it does that, too.
+An approval refers to a digest. A stored one is kept while the old computation still gives it for today's inputs, unless
+the plan has something that version 1 did not cover. This module repeats some of today's code on purpose: its results
+must never change. Version 1 rendered charts with the values from Secrets, so checking it does that, too.
 """
 
 from collections.abc import Iterable, Iterator, Mapping, Sequence

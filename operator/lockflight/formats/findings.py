@@ -1,4 +1,7 @@
-"""Drift and unauthorized changes in the words of earlier versions. A finding is identified by its text."""
+"""Translates the texts in which earlier versions of Lockflight described drift and unauthorized changes.
+
+Such a "finding" is identified by its text. Without the translation, an upgrade would report each one again as new.
+"""
 
 import re
 from collections.abc import Iterable, Sequence

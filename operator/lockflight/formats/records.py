@@ -1,4 +1,8 @@
-"""What the audit records of earlier versions lack, derived from what they have. No record is changed or made here."""
+"""Derives the facts that audit records of earlier versions of Lockflight lack from what those records do have.
+
+For example, an old record of a start does not list the approvals that counted, but a gate's message in it names the
+approvers. A guess is marked as inferred. No record is changed or made here.
+"""
 
 import re
 from collections.abc import Callable, Iterable, Sequence
@@ -55,13 +59,13 @@ def overriding_approvals(override: Overridden, counted: Iterable[RecordedDecisio
 
 
 def listed_approvals(override: Overridden) -> Sequence[RecordedDecision]:
-    """Those in a record Overridden. They are a guess if they have no index, because then it listed all."""
+    """Return the approvals in a record of an overridden freeze. Without indexes, they are marked as inferred."""
     listed = override.approvals
     return listed if all(each.index is not None for each in listed) else _inferred(listed)
 
 
 def freezes(start: Began) -> tuple[str, ...]:
-    """The active freezes that it passed, as namespace/name."""
+    """Return the active freezes that the start was allowed to pass, as namespace/name."""
     if start.authorization is not None:
         return tuple(passed.freeze for passed in start.authorization.freezes)
     return tuple(_EXEMPTION.findall(start.verdict_of(reasons.FREEZE).message))
@@ -71,7 +75,7 @@ def freezes(start: Began) -> tuple[str, ...]:
 
 
 def course(end: Finished, begun: Deployment | None) -> Course:
-    """The fact ``course`` for a record without it, from the history of phases and from what earlier records tell."""
+    """Return how a promotion went (its times and clusters), for a record of its end that lacks this fact."""
     starts = [index for index, each in enumerate(end.history) if each.phase is Phase.DEPLOYING]
     started_at = end.history[starts[0]].at if starts else begun.started_at if begun else None
     finished_at = end.history[-1].at if end.history else end.record.instant

@@ -1,7 +1,7 @@
-"""What the status of an earlier version lacks, derived from what it has. Finished objects are not written again.
+"""Derives the fields that a status written by an earlier version of Lockflight lacks from those that it has.
 
-The models offer these answers as properties and methods, never in their fields. So no status, backup, archive, or audit
-record that is made from a model can contain one.
+Finished objects are never written again, so old statuses stay. The models offer these answers as properties, never as
+fields, so that no status, backup, or audit record stores a guess. A "use" is a promotion's start under a change.
 """
 
 import re
@@ -17,7 +17,7 @@ if TYPE_CHECKING:
     from lockflight.api.release import ReleaseStatus
 
 VERSION_1: Final = 1
-"""Of the computation of plan digests."""
+"""The first version of the computation of plan digests."""
 
 NO_PLANS: Final = "sha256:44136fa355b3678a1146ad16f7e8649e94fb4fc21fe77e8310c060f61caaff8a"
 """The digest of ``{}``, which was the base of an approval that was first seen while the change had no plan."""

@@ -1,4 +1,8 @@
-"""The controller: which objects to reconcile after a change, and by which function."""
+"""Decides which objects to reconcile after a change in the store, and calls the reconcile function of each kind.
+
+``Enqueuer`` queues the changed object and all that have read it, mostly after a short delay that collects further
+changes. A "burst" is a time in which many promotions wait for a deployment slot; other statuses then wait longer.
+"""
 
 import random
 from collections.abc import Collection, Iterable, Iterator
@@ -61,11 +65,11 @@ from lockflight.workflow.targets.drift.compare import compare_soon
 DEBOUNCE = timedelta(milliseconds=300)
 """How long to collect changes before updating a status that depends on other objects. Promotions never wait."""
 DEBOUNCE_ENVIRONMENT = timedelta(seconds=1)
-"""The same for Environments, whose status is large and rarely urgent."""
+"""The delay for Environments, whose status is large and rarely urgent."""
 DEBOUNCE_PER_TARGET = timedelta(milliseconds=40)
 """Environments with many applications wait this long for each, because their status grows with them."""
 DEBOUNCE_START = timedelta(seconds=2)
-"""The same after a promotion has started. If it ends earlier, everything is updated once instead of twice."""
+"""The delay after a promotion has started. If it ends earlier, everything is updated once instead of twice."""
 DEBOUNCE_CROWDED = timedelta(seconds=30)
 """How long releases and environments may lag behind their promotions while many wait for a deployment slot. Gates do
 not rely on that status. Changes only wait like this after their own write: the API server relies on their phase to
@@ -144,7 +148,7 @@ class Enqueuer:
         return is_settled and deps.change_writers.is_writing(new.metadata.uid) and not is_urgent(deps, new)
 
     def _hurry(self, namespace: str) -> None:
-        """What an incident needs may have begun before it was raised, and may be waiting for a place."""
+        """Make the running work urgent that an incident now needs, because it may be waiting for a place."""
         deps = self._deps
         for key, work in tuple(deps.backlog.work.items()):
             is_concerned = namespace in (key.namespace, deps.options.root_namespace) and not work.is_urgent
@@ -152,7 +156,7 @@ class Enqueuer:
                 work.hurry()
 
     def _releases_named_by(self, obj: AnyObject | None) -> set[Key]:
-        """After a start, they may still wait behind other releases at rest, and have read nothing yet."""
+        """Return the releases that the object names. After a restart, they may not have read it yet."""
         match obj:
             case Promotion():
                 names = [(obj.metadata.namespace, obj.spec.release_ref.name)]
@@ -270,7 +274,7 @@ def unfinished(deps: Deps) -> Iterator[AnyObject]:
 
 
 def _belongs_to_incident(deps: Deps, obj: ChangeRequest | Promotion) -> bool:
-    """Also true of a promotion that has just ended, because the next environment of an emergency follows from that."""
+    """Whether the object is part of an emergency or a rollback, even as a promotion that has just ended."""
     if isinstance(obj, ChangeRequest):
         return is_urgent(deps, obj)
     release = deps.store.find(Key(Release.__name__, obj.metadata.namespace, obj.spec.release_ref.name))
@@ -342,7 +346,7 @@ def _started(old: AnyObject | None, new: AnyObject | None) -> bool:
 
 
 def _concerns_itself(old: AnyObject | None, new: AnyObject | None) -> bool:
-    """Whether an object has to be reconciled after its own change. What a waiting promotion shows is up to date."""
+    """Whether an object must be reconciled after its own change. A waiting promotion's own write needs no pass."""
     if not isinstance(old, Promotion) or not isinstance(new, Promotion):
         return True
     if new.status.phase not in _WAITING and not _has_only_measured(old, new):

@@ -1,4 +1,7 @@
-"""In which order the queue takes its keys. A lower rank comes first."""
+"""Decides in which order the work queue takes its keys. A lower rank comes first.
+
+Emergencies and rollbacks go first. Releases "at rest", which nothing is moving, such as old builds, go last.
+"""
 
 from typing import Final
 
@@ -29,8 +32,7 @@ _APPROVED: Final = 1
 _USUAL: Final = 2
 _COMPARISON: Final = 3
 RESTING: Final = 4
-"""Releases at rest. Each is reconciled once after a start: only that tells the store what it reads, sets its due
-times again, and brings the status of an older operator up to date."""
+"""The rank of releases at rest. Each is reconciled once after a start, to track its reads and set its timers."""
 
 _OPEN: Final = (Outcome.PASSED, Outcome.NOT_APPLICABLE)
 

@@ -23,7 +23,7 @@ def _glibc() -> ctypes.CDLL | None:
 
 
 def configure_allocator() -> None:
-    """Call it before any thread is started."""
+    """Tune the garbage collector and glibc's malloc. Call it before any thread is started."""
     # With the default of 700 new objects, parsing a single answer of the API server causes several collections.
     gc.set_threshold(20_000)
     if (glibc := _glibc()) is None:

@@ -1,4 +1,7 @@
-"""Reads and replaces files. One that people name can be huge, and a pipe or a device has no size and may never end."""
+"""Reads files with a limit on their size, and replaces files atomically.
+
+A path that a user gives may be a huge file, or a pipe or a device that has no size and never ends.
+"""
 
 import errno
 import os
@@ -86,7 +89,7 @@ def replace(path: Path, content: bytes, *, is_private: bool = False) -> None:
 
 
 def check(path: Path, limit: int) -> None:
-    """For a file that a library or another program reads, and which reports a missing one. Raises OSError."""
+    """Check the size and type of a file that a library or program will read. It may be missing. Raises OSError."""
     with suppress(FileNotFoundError):
         if path.stat().st_size > limit:
             raise TooLargeError(limit)

@@ -16,9 +16,9 @@ from lockflight.memory.places import Claim, Places
 LARGE_BYTES: Final = MIB // 4
 """Manifests of this size are large."""
 MAX_BYTES_AT_ONCE: Final = 6 * MIB
-"""Of manifests. Planning takes about 15 times their size, and Helm 30 times."""
+"""How many bytes of manifests are worked on at once. Planning takes 15 times their size, and Helm 30 times."""
 MAX_HOLD_SECONDS: Final = 60.0
-"""Work that takes longer waits for something else, such as pods or a registry, and must not hold up others."""
+"""After this time, work no longer counts: it waits for something else, such as pods or a registry."""
 
 
 def byte_budget() -> Places:

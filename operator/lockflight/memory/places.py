@@ -1,8 +1,8 @@
-"""How stacks share whatever is scarce, such as workers, Helm, memory for large charts, and connections to a registry.
+"""Shares whatever is scarce among stacks, such as workers, Helm, and connections to a registry.
 
-Stacks take turns at the common places, and none of them holds more than its share. Urgent work also has a reserve,
-which no stack can fill alone. Whose work it is, and whether it is urgent, is set once with ``working_for``, so that it
-need not be passed through the ports. docs/architecture.md lists all places.
+``Places`` is a fair semaphore, and a "place" is one unit of it. Stacks take turns at the common places, and none of
+them holds more than its share. Urgent work also has a reserve, which no stack can fill alone. Whose work it is, and
+whether it is urgent, is set once with ``working_for``. docs/architecture.md lists all places.
 """
 
 import asyncio
@@ -26,10 +26,10 @@ class Work:
     waited: float = 0.0
     """The seconds that it has spent waiting for places."""
     claims: list[Claim] = field(default_factory=list)
-    """Those that wait."""
+    """The requests for places that are still waiting."""
 
     def hurry(self) -> None:
-        """It is urgent from now on, also where it already waits."""
+        """Make the work urgent, also in the queues in which it already waits."""
         if not self.is_urgent:
             self.is_urgent = True
             for claim in tuple(self.claims):
@@ -41,7 +41,7 @@ _STEP_ASIDE: Final[ContextVar[Callable[[], None] | None]] = ContextVar("gives ba
 
 
 def current_work() -> Work:
-    """Outside of ``working_for``, it is ordinary work that belongs to no stack."""
+    """Return the caller's work. Outside of ``working_for``, that is ordinary work of no stack."""
     return _WORK.get() or Work()
 
 
@@ -68,7 +68,7 @@ def stepping_aside(give_back: Callable[[], None]) -> Iterator[None]:
 
 @contextmanager
 def mostly_waiting() -> Iterator[None]:
-    """If the block takes long, it only waits for the cluster, and needs no place for that."""
+    """Mark a block that waits for the cluster. If it takes long, its place is given back."""
     give_back = _STEP_ASIDE.get()
     timer = asyncio.get_running_loop().call_later(MAX_BUSY_SECONDS, give_back) if give_back is not None else None
     try:
@@ -133,7 +133,6 @@ class Shares:
 
     @property
     def has_common_place(self) -> bool:
-        """Whether one is free."""
         return self._common.total() < self._size
 
     def is_within_share(self, stack: Hashable, weight: int) -> bool:
@@ -147,7 +146,7 @@ class Shares:
         return self.is_within_share(stack, weight) and self._common.total() + weight <= self._size
 
     def take(self, stack: Hashable, weight: int = 1, *, urgent: bool = False) -> Callable[[], None]:
-        """Returns what gives it back, which must be called exactly once."""
+        """Take that much for the stack. Returns a function that gives it back, which must be called exactly once."""
         held = self._reserved if urgent and self._fits_reserve(stack, weight) else self._common
         held[stack] += weight
 

@@ -1,4 +1,7 @@
-"""Lets long-lived models share what is equal in thousands of them. Nothing that can be read from a model changes."""
+"""Saves memory by letting thousands of stored objects share equal strings, times, and nested models.
+
+It works like ``sys.intern`` for Pydantic models. Nothing that can be read from a model changes.
+"""
 
 from collections.abc import Hashable
 from datetime import datetime
@@ -10,7 +13,7 @@ from pydantic import BaseModel
 _MAX_FIELD_SETS: Final = 4096
 _TEXT_MAPS: Final = ("labels", "annotations")
 _MAX_KNOWN: Final = 20_000
-"""What many objects have in common is seen again soon, so the table begins anew when it is full."""
+"""The table of known values is cleared at this size. What many objects have in common is soon seen again."""
 
 
 class Sharing:

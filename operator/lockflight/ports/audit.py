@@ -1,4 +1,8 @@
-"""The audit trail, its archive, and its checkpoints."""
+"""Defines the ports for the audit trail, for its archive outside the cluster, and for its checkpoints.
+
+The trail has one hash chain of records for each stack, whose last record is its "head". Old records, and objects that
+retention has "pruned" from the cluster, are only in the archive. A checkpoint is a signed list of the heads.
+"""
 
 import asyncio
 from collections.abc import AsyncIterator, Awaitable, Callable, Mapping, Sequence
@@ -66,7 +70,7 @@ async def stacks_in_archive(archive: Archive) -> list[str]:
 
 
 async def archived_numbers(archive: Archive, stack: str, after: int = 0) -> list[int]:
-    """Those of a stack's records, in order. Other files in its folder do not count. Raises PortError."""
+    """Return the numbers of the stack's archived records that follow ``after``, in order. Raises PortError."""
     paths = await archive.names(stack_folder(stack), record_path(stack, after))
     return [sequence_of(path) for path in paths if is_record_path(path)]
 
@@ -91,7 +95,7 @@ _PAUSE_SECONDS: Final = 120.0
 
 
 class TimeLimit:
-    """For calls to the archive on the way to a deployment. After one has timed out, all fail at once for a while."""
+    """Limits the time of calls to the archive before a deployment. After a timeout, all fail at once for a while."""
 
     def __init__(self) -> None:
         self._paused_until = 0.0
@@ -123,7 +127,7 @@ class DocumentArchive:
         await self.limit.call(lambda: self.archive.put(path, document, now + self.retention))
 
     async def keep_pruned(self, stack: str, name: str, content: bytes, now: datetime) -> None:
-        """The same for a file with objects about the release of this name."""
+        """Store a file with the pruned objects of the release with this name. Raises PortError."""
         await self.archive.put(archived_path(stack, name, content_digest(content)), content, now + self.retention)
 
 

@@ -1,4 +1,7 @@
-"""The step "apply and wait", which is all that differs between Helm, Argo CD, and Flux."""
+"""Defines the port for "apply and wait", the only step that differs between Helm, Argo CD, and Flux.
+
+To "pin" is to tell Argo CD or Flux the digest of the artifact that it has to apply.
+"""
 
 from collections.abc import Awaitable, Callable
 from dataclasses import dataclass

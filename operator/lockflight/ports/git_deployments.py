@@ -1,4 +1,7 @@
-"""The deployments that a Git server shows on commits and pull requests. Nothing is ever decided by them."""
+"""Defines the port that shows promotions as deployments on a Git server's commits and pull requests.
+
+That is only information for developers. No gate reads it.
+"""
 
 from dataclasses import dataclass
 from datetime import datetime

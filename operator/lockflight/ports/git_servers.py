@@ -1,4 +1,7 @@
-"""A Git server, such as GitHub, GitLab, or Gitea. It returns facts and judges nothing."""
+"""Defines the port through which the connector reads commits, pull requests, and reviews from a Git server.
+
+Adapters for GitHub, GitLab, and Gitea return these facts. ``policy/supply_chain/reviews/`` judges them.
+"""
 
 from collections.abc import Container, Mapping, Sequence
 from dataclasses import dataclass, field
@@ -41,7 +44,7 @@ class Repository:
 
 @dataclass(frozen=True, slots=True)
 class Author:
-    """Somebody whom a commit names. Anybody can forge that, so it may only ever bar people."""
+    """Somebody whom a commit names. Anybody can forge that, so it is only used to keep people from approving."""
 
     email: str
     account: str | None = None
@@ -81,7 +84,7 @@ class Decision(StrEnum):
     APPROVED = "Approved"
     CHANGES_REQUESTED = "ChangesRequested"
     DISMISSED = "Dismissed"
-    """Or withdrawn."""
+    """The review was dismissed by somebody else, or withdrawn."""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -123,7 +126,7 @@ class PullRequest:
     pushers: tuple[str, ...] | None
     """None if the server does not name all of them. A reviewer who has only updated the branch is not among them."""
     last_push: datetime | None
-    """Or a later change or force push of the base branch, which changes what reviewers see. None if it is unknown."""
+    """The time of the last push, or of a later change of the base branch. None if it is unknown."""
     reviews: tuple[Review, ...]
     """Oldest first. It includes those after the merge."""
     head_branch: str | None = None

@@ -1,4 +1,4 @@
-"""What the forecast of limits needs besides the store."""
+"""Defines the port that measures the operator's memory and its archive's volume, to forecast when they run out."""
 
 from collections.abc import Mapping
 from typing import Protocol
@@ -22,5 +22,5 @@ class Meter(Protocol):
         ...
 
     async def save(self, text: str) -> None:
-        """Raises PortError."""
+        """Keep the measurements for the next process. Raises PortError."""
         ...

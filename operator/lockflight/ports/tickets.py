@@ -1,4 +1,7 @@
-"""A change system, such as ServiceNow or Jira Service Management, in which changes are approved."""
+"""Defines the port for a change system, such as ServiceNow or Jira Service Management.
+
+The connector creates a ticket there for each change, and reads the approvals that people give in it.
+"""
 
 import re
 from collections.abc import Mapping, Sequence
@@ -265,7 +268,7 @@ class HasGroups(Protocol):
     """A TicketSystem in which a group can hold a role."""
 
     async def members(self, group: str) -> Members:
-        """Of the group with this name or ID, not from a cache. Raises GoneError if there is none."""
+        """Return the current members of the group with this name or ID. Raises GoneError if there is none."""
         ...
 
 

@@ -1,4 +1,4 @@
-"""The settings of Argo CD."""
+"""Defines the port that reads Argo CD's settings, which gate Binding checks before Argo CD deploys a release."""
 
 from typing import Protocol
 
@@ -7,15 +7,15 @@ from lockflight.policy.targets.deployers.settings.installation import ArgoSettin
 
 
 class ToolSettings(Protocol):
-    """It only reads."""
+    """Reads the settings. A "site" is one component in one target, as Argo CD deploys it."""
 
     async def read(self, site: Site, *, fresh: bool) -> ArgoSettings | None:
-        """Those that concern the site's target. Unless ``fresh``, they may be a few seconds old. Raises PortError."""
+        """Return the settings for the site's target, a few seconds old unless ``fresh``. Raises PortError."""
         ...
 
 
 class NoToolSettings:
-    """For a tool that has no settings, because it is only imitated."""
+    """Used where Argo CD is only imitated, and has no settings."""
 
     async def read(self, site: Site, *, fresh: bool) -> None:
         """There is nothing to judge."""

@@ -1,4 +1,8 @@
-"""Argo CD and Flux: their objects, the registry with their artifacts, and the revisions that they apply."""
+"""Defines the ports for deploying with Argo CD or Flux, which are called tools.
+
+Lockflight pushes the rendered objects to a registry as an artifact, points the tool's object at its digest, and records
+a revision in Helm's storage itself. A "site" is one component in one target, as the tool deploys it.
+"""
 
 from collections.abc import Mapping, Sequence
 from dataclasses import dataclass, field
@@ -79,7 +83,7 @@ class Tools(Protocol):
         ...
 
     async def read_chart(self, chart: PulledChart, approved: Sequence[Manifest]) -> ChartFacts:
-        """Raises ChartError."""
+        """Read the chart's name, version, and CRDs from its archive. Raises ChartError."""
         ...
 
     async def apply_definitions(self, namespace: str, objects: Sequence[Manifest], *, only_missing: bool) -> None:
