@@ -4,6 +4,7 @@ from datetime import datetime, timedelta
 from typing import Any
 
 from lockflight.api.change_records import Bypass
+from lockflight.api.environment import EnvironmentSpec
 from tests.simulation import reviews, signatures
 from tests.simulation.judge.model import (
     LEAD_TIME,
@@ -92,6 +93,9 @@ def production(rules: Rules, *, held: bool) -> dict[str, Any]:
         spec["target"] = {"cluster": rules.clusters[0]}
     elif rules.clusters:
         spec["target"] = {"clusters": list(rules.clusters), "pauseBetweenClusters": _duration(PAUSE)}
+        # An earlier source has no values for single clusters. An edit of the replicas then concerns only the first.
+        if "clusters" in EnvironmentSpec.model_fields:
+            spec["values"], spec["clusters"] = {"replicaCount": 2}, {rules.clusters[0]: {"values": spec["values"]}}
     if rules.deployer != "Helm":
         tool = {"type": "ArgoCD", "runsIn": "hub"} if rules.deployer == "CentralArgoCD" else {"type": rules.deployer}
         spec["deployer"] = {**tool, "repository": "oci://registry.example/deployments"}

@@ -28,7 +28,7 @@ spec:
   validations:
   - expression: 'false'
     messageExpression: |-
-      'sha256:7ae74c6256b85cf1cc311b5fd81317cffe88a8728c91a0bbb7453963334d4627 '
+      'sha256:4c8985a4ac3d3bb9f682fcd832ceb38fec70dcea30f77205e2d7e1b4301df0f1 '
       + object.metadata.?annotations.orValue({})[?'lockflight.dev/static-policies'].orValue('none')
     message: refused by lockflight-static
     reason: Forbidden

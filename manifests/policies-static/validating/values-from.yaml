@@ -64,9 +64,40 @@ spec:
           )
         ).map(s, string(s.name)).join(',')
       ).join(',')
+  - name: local
+    expression: |-
+      object.?spec.?clusters.orValue({}).map(c,
+        object.?spec.?clusters[?c].?valuesFrom.orValue([]).filter(s,
+          s.kind == 'Secret'
+          && (
+            request.operation == 'CREATE'
+            || !oldObject.?spec.?clusters[?c].?valuesFrom.orValue([]).exists(o,
+              o.name == s.name
+              && (o.?key.orValue('values.yaml') == s.?key.orValue('values.yaml'))
+              && o.kind == s.kind
+              && o.?targetPath.orValue('') == s.?targetPath.orValue('')
+            )
+          )
+        ).map(s, string(s.name)).join(',')
+        + ','
+        + object.?spec.?clusters[?c].?applications.orValue({}).map(a,
+          object.?spec.?clusters[?c].?applications[?a].?valuesFrom.orValue([]).filter(s,
+            s.kind == 'Secret'
+            && (
+              request.operation == 'CREATE'
+              || !oldObject.?spec.?clusters[?c].?applications[?a].?valuesFrom.orValue([]).exists(o,
+                o.name == s.name
+                && (o.?key.orValue('values.yaml') == s.?key.orValue('values.yaml'))
+                && o.kind == s.kind
+                && o.?targetPath.orValue('') == s.?targetPath.orValue('')
+              )
+            )
+          ).map(s, string(s.name)).join(',')
+        ).join(',')
+      ).join(',')
   - name: secrets
     expression: |-
-      variables.shared + variables.own.split(',').filter(n, n != '')
+      variables.shared + (variables.own + ',' + variables.local).split(',').filter(n, n != '')
   validations:
   - expression: |-
       size(variables.secrets) <= 0

@@ -481,8 +481,8 @@ def values_from_policies() -> Iterator[tuple[str, list[dict[str, Any]]]]:
     """File name and objects.
 
     An entry is new unless the same list had it before, with the same key and path: another path could lead the value
-    into an object that more people can read. Among the shared files of values, the name of the Secret is enough, as
-    in earlier versions.
+    into an object that more people can read, and the list of another cluster leads it to that cluster. Among the
+    shared files of values, the name of the Secret is enough, as in earlier versions.
     """
 
     def added(field: str, is_same_key: str) -> str:
@@ -492,7 +492,17 @@ def values_from_policies() -> Iterator[tuple[str, list[dict[str, Any]]]]:
         return f"object.{field}.orValue([]).filter(s, s.kind == 'Secret' && ({is_new})).map(s, string(s.name))"
 
     is_same_key = "o.?key.orValue('values.yaml') == s.?key.orValue('values.yaml')"
-    own = added("?spec.?applications[?a].?valuesFrom", is_same_key)
+
+    def of_each(field: str, key: str, names: str) -> str:
+        """The CEL of older servers cannot flatten lists, so the names are joined."""
+        return f"object.{field}.orValue({{}}).map({key}, {names}).join(',')"
+
+    def of_applications(level: str) -> str:
+        own = added(f"{level}.?applications[?a].?valuesFrom", is_same_key)
+        return of_each(f"{level}.?applications", "a", f"{own}.join(',')")
+
+    cluster = "?spec.?clusters[?c]"
+    in_cluster = f"{added(f'{cluster}.?valuesFrom', is_same_key)}.join(',') + ',' + {of_applications(cluster)}"
     yield (
         "values-from",
         validating(
@@ -502,9 +512,9 @@ def values_from_policies() -> Iterator[tuple[str, list[dict[str, Any]]]]:
             {
                 "stack": "request.?namespace.orValue('')",
                 "shared": added("?spec.?valuesFrom", f"!has(s.targetPath) || {is_same_key}"),
-                # The CEL of older servers cannot flatten lists.
-                "own": f"object.?spec.?applications.orValue({{}}).map(a, {own}.join(',')).join(',')",
-                "secrets": "variables.shared + variables.own.split(',').filter(n, n != '')",
+                "own": of_applications("?spec"),
+                "local": of_each("?spec.?clusters", "c", in_cluster),
+                "secrets": "variables.shared + (variables.own + ',' + variables.local).split(',').filter(n, n != '')",
             },
             list(_secret_checks()),
         ),

@@ -1,5 +1,6 @@
 """Environment: where releases are deployed, and the requirements for entering and leaving it."""
 
+from collections.abc import Iterator, Mapping
 from enum import StrEnum
 from typing import Annotated, Any, Final, Literal, NamedTuple, Self
 
@@ -481,6 +482,34 @@ class ApplicationValues(Schema):
     )
 
 
+class OwnValues(Schema):
+    """Configuration for one cluster, or for one application in it."""
+
+    values: Values | None = Field(None, description="Helm values. They override those that are for more than this.")
+    values_from: Annotated[tuple[ValuesSource, ...], Field(max_length=_MAX_SOURCES)] | None = Field(
+        None, description="ConfigMaps and Secrets. They override all values, and the entries that are for more."
+    )
+
+
+class ClusterValues(OwnValues):
+    """Configuration for one cluster."""
+
+    applications: Annotated[dict[str, OwnValues], Field(max_length=64)] | None = Field(
+        None, description="By application, what only it gets in this cluster."
+    )
+
+
+class ValuesEntry(NamedTuple):
+    """One of the places in an Environment that have ``values`` and ``valuesFrom``."""
+
+    path: str
+    """Such as ``spec.clusters.prod-eu``."""
+    values: Mapping[str, Any] | None
+    sources: tuple[ValuesSource, ...]
+    is_shared: bool
+    """Whether all applications get it."""
+
+
 class EnvironmentSpec(Schema):
     """Configuration by the platform team. Missing fields are taken from the baseline of the tier."""
 
@@ -524,6 +553,12 @@ class EnvironmentSpec(Schema):
             "the keys of applications must be application names: a-z, 0-9 and -, at most 40 characters",
             "applications",
         ),
+        Cel(
+            "!has(self.clusters) || self.clusters.all(c, has(self.target) && has(self.target.clusters) && "
+            "c in self.target.clusters)",
+            "clusters has values for a cluster that target.clusters does not list: correct its name, or remove them",
+            "clusters",
+        ),
     )
 
     tier: Tier
@@ -562,6 +597,9 @@ class EnvironmentSpec(Schema):
     applications: Annotated[dict[str, ApplicationValues], Field(max_length=64)] | None = None
     values_from: Annotated[tuple[ValuesSource, ...], Field(max_length=_MAX_SOURCES)] = Field(
         (), description="ConfigMaps and Secrets that every application gets. For only one, use applications."
+    )
+    clusters: Annotated[dict[str, ClusterValues], Field(max_length=16)] | None = Field(
+        None, description="By the name of one of target.clusters: the values and Secrets that only this cluster gets."
     )
     data: DataRules | None = None
     drift: DriftRules | None = Field(None, description="How running objects are compared with the last promotion.")
@@ -611,19 +649,57 @@ class EnvironmentSpec(Schema):
     )
     routes: RouteRules | None = None
 
-    def own_sources(self, application: str) -> tuple[ValuesSource, ...]:
-        """Those under exactly this name. Former names do not count, because any release can claim one."""
-        settings = (self.applications or {}).get(application)
-        return (settings.values_from if settings else None) or ()
+    def in_cluster(self, cluster: str | None) -> EnvironmentSpec:
+        """The spec with the values of one cluster selected, as in ``Environment.in_cluster``; with None, of none."""
+        if not (self.clusters and self.target and self.target.clusters) or self.target.cluster == cluster:
+            return self
+        return self.with_fields(target=self.target.with_fields(cluster=cluster))
 
-    def sources(self, application: str | None = None) -> tuple[ValuesSource, ...]:
-        """The ConfigMaps and Secrets that an application gets, lowest precedence first; without a name, all."""
-        names = (self.applications or ()) if application is None else (application,)
-        return (*self.values_from, *(source for name in names for source in self.own_sources(name)))
+    def by_cluster(self) -> tuple[EnvironmentSpec, ...]:
+        """The spec with each cluster selected in turn; only itself if one is selected, or if none has own values."""
+        if not self.clusters or self.target is None or self.target.cluster is not None:
+            return (self,)
+        return tuple(map(self.in_cluster, self.target.clusters)) or (self,)
+
+    def levels(self) -> Iterator[tuple[str, EnvironmentSpec | ClusterValues]]:
+        """The environment, and then the selected cluster if that has values of its own, each with its path."""
+        yield "spec", self
+        if (cluster := self.target and self.target.cluster) and (own := (self.clusters or {}).get(cluster)):
+            yield f"spec.clusters.{cluster}", own
+
+    def entries(self, application: str) -> Iterator[ValuesEntry]:
+        """The places from which an application gets values in the selected cluster, lowest precedence first.
+
+        Only exactly this name counts, because any release can claim a former one. As long as no cluster is selected,
+        none contributes anything, so the values of two clusters are never mixed.
+        """
+        for path, level in self.levels():
+            yield ValuesEntry(path, level.values, level.values_from or (), is_shared=True)
+            if (own := (level.applications or {}).get(application)) is not None:
+                yield ValuesEntry(f"{path}.applications.{application}", own.values, own.values_from or (), False)
+
+    def all_entries(self) -> Iterator[ValuesEntry]:
+        """The places with values for any application, in the selected cluster or, without one, in any."""
+        seen = set[str]()
+        for spec in self.by_cluster():
+            names = (name for _, level in spec.levels() for name in level.applications or ())
+            for entry in (each for name in ("", *names) for each in spec.entries(name) if each.path not in seen):
+                seen.add(entry.path)
+                yield entry
+
+    def sources(self, application: str) -> tuple[ValuesSource, ...]:
+        """The ConfigMaps and Secrets of ``entries``."""
+        return tuple(source for entry in self.entries(application) for source in entry.sources)
+
+    def all_sources(self, application: str | None = None) -> tuple[ValuesSource, ...]:
+        """Those that it gets in the selected cluster or, without one, in any. Without a name, of all applications."""
+        if application is None:
+            return tuple(source for entry in self.all_entries() for source in entry.sources)
+        return tuple(dict.fromkeys(source for spec in self.by_cluster() for source in spec.sources(application)))
 
     def secrets(self, application: str | None = None) -> tuple[str, ...]:
-        """The names of the Secrets among ``sources``."""
-        return tuple(dict.fromkeys(source.name for source in self.sources(application) if source.kind == "Secret"))
+        """The names of the Secrets among ``all_sources``."""
+        return tuple(dict.fromkeys(each.name for each in self.all_sources(application) if each.kind == "Secret"))
 
 
 class Item(Schema):

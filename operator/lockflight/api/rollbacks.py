@@ -1,5 +1,6 @@
 """How a rollback is carried out: a part of its plan."""
 
+from collections.abc import Iterable
 from enum import StrEnum
 from typing import Annotated, Final
 
@@ -79,3 +80,9 @@ class RollbackWay(Schema):
             "any earlier secret values among" if self.secrets is SecretsFate.UNKNOWN else "the earlier secret values of"
         )
         return f"brings back {which} {names}, {_CAUSES[self.secrets]}"
+
+
+def worst_way(ways: Iterable[RollbackWay | None]) -> RollbackWay | None:
+    """Of the ways in several clusters, the one that people have to know of: above all, one that drops secret values."""
+    found = (way for way in ways if way is not None)
+    return max(found, key=lambda way: (way.drops_secrets, way.count or 0, way.secrets is not None), default=None)

@@ -93,12 +93,14 @@ class _Application(_Part):
     values_from: list[Any] | None = Field(None, alias="valuesFrom")
 
 
-class _Spec(_Part):
+class _Level(_Application):
+    applications: dict[str, _Application] | None = None
+
+
+class _Spec(_Level):
     target: Target | None = None
     deployer: Deployer | None = None
-    values: dict[str, Any] | None = None
-    applications: dict[str, _Application] | None = None
-    values_from: list[Any] | None = Field(None, alias="valuesFrom")
+    clusters: dict[str, _Level] | None = None
 
 
 class StackEnvironment(_Part):
@@ -120,15 +122,18 @@ class StackEnvironment(_Part):
         target = self.spec.target
         return frozenset((target.clusters or [target.cluster or ""]) if target else [""])
 
-    def has_sources(self, application: str) -> bool:
-        """Whether an application also gets values from ConfigMaps or Secrets."""
-        own = (self.spec.applications or {}).get(application)
-        return bool(self.spec.values_from or (own and own.values_from))
+    def _entries(self, application: str, cluster: str) -> list[_Application]:
+        levels = filter(None, (self.spec, (self.spec.clusters or {}).get(cluster)))
+        return [each for level in levels for each in (level, (level.applications or {}).get(application)) if each]
 
-    def helm_values(self, application: str) -> Mapping[str, Any]:
-        """The values that it gives to the charts of an application."""
-        own = (self.spec.applications or {}).get(application)
-        return merged([self.spec.values or {}, (own.values if own else None) or {}])
+    def has_sources(self, application: str) -> bool:
+        """Whether an application also gets values from ConfigMaps or Secrets, in any cluster."""
+        return any(each.values_from for cluster in self.clusters() for each in self._entries(application, cluster))
+
+    def helm_values(self, application: str) -> list[Mapping[str, Any]]:
+        """The values that it gives to the charts of an application: one set, unless its clusters have their own."""
+        clusters = sorted(self.clusters()) if self.spec.clusters else [""]
+        return [merged([each.values or {} for each in self._entries(application, name)]) for name in clusters]
 
 
 class _Deployer(_Part):

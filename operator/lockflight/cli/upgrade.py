@@ -123,7 +123,7 @@ class _Reader:
         refs = {
             (e.metadata.namespace, r.name, r.key)
             for e in environments
-            for r in e.spec.sources()
+            for r in e.spec.all_sources()
             if r.kind == "ConfigMap" and r.target_path is None
         }
         texts = {}

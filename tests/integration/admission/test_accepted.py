@@ -426,6 +426,35 @@ def test_each_new_use_of_a_secret_needs_the_right_to_read_it(cluster: ClusterLik
     cluster.kubectl("-n", STACK, "delete", "role,rolebinding", "reads-one", "reads-all")
 
 
+def test_a_secret_for_a_cluster_needs_that_right_too_even_if_another_has_it(cluster: ClusterLike, world: World) -> None:
+    root, names = "lockflight-system", [f"region-{number}" for number in range(16)]
+    rule = {"apiGroups": ["lockflight.dev"], "resources": ["clusters"], "resourceNames": names, "verbs": ["use"]}
+    role = {"apiVersion": "rbac.authorization.k8s.io/v1", "kind": "Role", "metadata": {"name": "regions"}}
+    cluster.kubectl("-n", root, "create", "-f", "-", stdin=json.dumps(role | {"rules": [rule]}))
+    cluster.kubectl("-n", STACK, "create", "role", "regions", "--verb=get", "--resource=secrets")
+    for namespace in (root, STACK):
+        cluster.kubectl("-n", namespace, "create", "rolebinding", "regions", "--role=regions", "--user=maker")
+    source = {"kind": "Secret", "name": "passwords", "key": "password", "targetPath": "password"}
+    shared, own = {"valuesFrom": [source]}, {"applications": {"shop": {"valuesFrom": [source]}}}
+    large = {"applications": {f"a{number}": {"valuesFrom": [source] * 2} for number in range(63)}}
+    clusters = {names[0]: shared, names[1]: own} | dict.fromkeys(names[2:], large)
+    for _ in attempts("maker may use them"):
+        with suppress(RefusedError):
+            environment = world.make("environments", "maker", target={"clusters": names}, clusters=clusters)
+            break
+
+    def edit(name: str, values: object) -> None:
+        world.send("gov", "PATCH", environment.path, {"spec": {"clusters": {name: values}}}, MERGE_PATCH)
+
+    edit(names[0], {"values": {"replicas": 3}, "applications": {"shop": {"values": {}}}})
+    other_path = {"valuesFrom": [source | {"targetPath": "podAnnotations.shown"}]}
+    for name, values in ((names[0], own), (names[0], other_path), (names[1], shared), (names[2], own)):
+        with pytest.raises(RefusedError, match="Secret passwords, which you cannot read"):
+            edit(name, values)
+    for namespace in (root, STACK):
+        cluster.kubectl("-n", namespace, "delete", "role,rolebinding", "regions")
+
+
 def test_whoever_may_use_a_cluster_lets_an_environment_deploy_there(cluster: ClusterLike, world: World) -> None:
     root, group = "lockflight-system", "rbac.authorization.k8s.io"
     rule = {"apiGroups": ["lockflight.dev"], "resources": ["clusters"], "resourceNames": ["prod"], "verbs": ["use"]}

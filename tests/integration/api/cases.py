@@ -1486,6 +1486,13 @@ CASES = [
     ),
     Case(
         "Environment",
+        "spec",
+        "clusters has values for a cluster that target.clusters does not list: correct its name, or remove them",
+        {"spec.target": {"clusters": ["prod-eu", "prod-us"]}, "spec.clusters": {"prod-us": {"values": {"a": 1}}}},
+        {"spec.target": {"clusters": ["prod-eu", "prod-us"]}, "spec.clusters": {"prod-su": {"values": {"a": 1}}}},
+    ),
+    Case(
+        "Environment",
         "spec.target",
         "pauseBetweenClusters is only allowed with clusters: list the clusters, in order",
         {"spec.target": {"clusters": ["prod-eu", "prod-us"], "pauseBetweenClusters": "2h"}},

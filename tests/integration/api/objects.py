@@ -156,6 +156,8 @@ def full(kind: str) -> list[Json]:
                 "spec.target.clusters": ["prod-eu", "prod-us"],
                 "spec.target.pauseBetweenClusters": "2h",
             }
+            own = {"values": {"a": 1}, "valuesFrom": [{"kind": "Secret", "name": "eu", "key": "a", "targetPath": "a"}]}
+            regions |= {"spec.clusters": {"prod-eu": {**own, "applications": {"payments": own}}}}
             job = {"template": {"spec": {"template": {}}}, "ignoreFailure": True}
             may_fail = [{"name": "smoke", "helmTest": {"ignoreFailure": True}}, {"name": "lint", "job": job}]
             flaky = put(found[0], path("spec.exit.verification"), may_fail)

@@ -111,6 +111,14 @@ Environment:
       valuesFrom: [{kind: Secret, name: database, key: password, targetPath: database.password}]
       hold: {reason: Migration, future: true}
   valuesFrom: [{kind: Secret, name: settings, key: token, targetPath: token}]
+  clusters:
+    east:
+      values: {region: eu}
+      valuesFrom: [{kind: Secret, name: eu, key: token, targetPath: token}]
+      applications:
+        shop:
+          values: {replicas: 5}
+          valuesFrom: [{kind: Secret, name: eu-database, key: password, targetPath: database.password}]
   data: {allowed: [Synthetic]}
   drift:
     mode: Correct

@@ -37,6 +37,7 @@ OMITTED = {
         SUMMARIES,
         """target.{namespace,namespaces,cluster,clusters,pauseBetweenClusters} url
         {valuesFrom,applications.*.valuesFrom}.*.{kind,name,key,targetPath}
+        clusters.*.{valuesFrom,applications.*.valuesFrom}.*.{kind,name,key,targetPath}
         autoRetries timeout canary.{role,resumeWithin} helm.{unknownFields,noWaitFor}
         deployer.{type,runsIn,clusters.*.{type,runsIn,name}}""",
     ),

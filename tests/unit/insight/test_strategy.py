@@ -117,7 +117,8 @@ def test_a_new_rule_is_shown_in_sentences_with_the_fields_that_have_none():
 
 
 def _document(**freeze):
-    production = _rule("Environment", SPECS["Environment"], "production", "shop")
+    # The example has both target.cluster and target.clusters, which would read as a cluster that is selected.
+    production = _rule("Environment", SPECS["Environment"] | {"clusters": None}, "production", "shop")
     rules = [
         production,
         _rule("ReleaseCalendar", examples("ReleaseCalendar")[0]),

@@ -179,8 +179,10 @@ async def test_all_secrets_of_a_random_chart_are_kept_if_its_promotion_does_not_
     (promotion,) = (each for each in await world.objects() if isinstance(each, Promotion))
     plan = promotion.status.plan
     older = plan.with_fields(components=tuple(each.with_fields(generated=None) for each in plan.components))
-    assert generated_by(promotion, "payments-app") == {"Secret/database": {"password"}}
-    assert generated_by(promotion.with_fields(status=promotion.status.with_fields(plan=older)), "payments-app") is None
+    assert generated_by(promotion, "", "payments-app") == {"Secret/database": {"password"}}
+    assert (
+        generated_by(promotion.with_fields(status=promotion.status.with_fields(plan=older)), "", "payments-app") is None
+    )
 
     secret = _secret(password="a", user="b")
     assert Generated.of([([secret], None)], "shop").keys("Secret/database") == {"password", "user"}

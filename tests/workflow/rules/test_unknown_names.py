@@ -19,7 +19,7 @@ NOT_CHECKED = {
         Environment.exit.verification.name Environment.soakMetrics.name Environment.watch.metrics.name
         Environment.entry.trust.keys.name Environment.entry.trust.sigstore.identities.name
         ReleaseCalendar.cab.meetings.name ReleaseCalendar.changeWindows.name ReleaseCalendar.criticalDates.name""",
-    "the API server refuses a wrong one": "Release.environments.components",
+    "the API server refuses a wrong one": "Release.environments.components Environment.clusters",
     "the operator writes it": "ChangeRequest.unauthorized.application",
     "a type of evidence, which any build may bring": """Release.evidence.type Environment.entry.evidence
         Environment.entry.signed Environment.entry.waivable Environment.entry.trust.keys.types

@@ -652,6 +652,113 @@ spec:
                       reason: FieldValueRequired
                       rule: has(self.catalog) || has(self.catalogue)
                 type: object
+              clusters:
+                additionalProperties:
+                  description: Configuration for one cluster.
+                  properties:
+                    applications:
+                      additionalProperties:
+                        description: Configuration for one cluster, or for one application
+                          in it.
+                        properties:
+                          values:
+                            description: Helm values. They override those that are
+                              for more than this.
+                            type: object
+                            x-kubernetes-preserve-unknown-fields: true
+                          valuesFrom:
+                            description: ConfigMaps and Secrets. They override all
+                              values, and the entries that are for more.
+                            items:
+                              description: A key of a ConfigMap or Secret in the stack's
+                                namespace, with Helm values in YAML or with one value.
+                              properties:
+                                key:
+                                  description: Key with the YAML, or with the value
+                                    for targetPath. Default values.yaml.
+                                  maxLength: 253
+                                  pattern: ^[-._a-zA-Z0-9]+$
+                                  type: string
+                                kind:
+                                  description: ConfigMap or Secret.
+                                  enum:
+                                  - ConfigMap
+                                  - Secret
+                                  type: string
+                                name:
+                                  description: Name of the ConfigMap or Secret in
+                                    the stack's namespace.
+                                  maxLength: 253
+                                  minLength: 1
+                                  pattern: ^[a-z0-9]([-a-z0-9.]*[a-z0-9])?$
+                                  type: string
+                                targetPath:
+                                  description: The value that gets the key's content
+                                    as an exact string, such as database.password.
+                                    A backslash escapes a dot in a name. Items of
+                                    lists cannot be set.
+                                  maxLength: 250
+                                  pattern: ^([-_/a-zA-Z0-9]|\\\.)+(\.([-_/a-zA-Z0-9]|\\\.)+){0,15}$
+                                  type: string
+                              required:
+                              - kind
+                              - name
+                              type: object
+                            maxItems: 16
+                            type: array
+                        type: object
+                      description: By application, what only it gets in this cluster.
+                      maxProperties: 64
+                      type: object
+                    values:
+                      description: Helm values. They override those that are for more
+                        than this.
+                      type: object
+                      x-kubernetes-preserve-unknown-fields: true
+                    valuesFrom:
+                      description: ConfigMaps and Secrets. They override all values,
+                        and the entries that are for more.
+                      items:
+                        description: A key of a ConfigMap or Secret in the stack's
+                          namespace, with Helm values in YAML or with one value.
+                        properties:
+                          key:
+                            description: Key with the YAML, or with the value for
+                              targetPath. Default values.yaml.
+                            maxLength: 253
+                            pattern: ^[-._a-zA-Z0-9]+$
+                            type: string
+                          kind:
+                            description: ConfigMap or Secret.
+                            enum:
+                            - ConfigMap
+                            - Secret
+                            type: string
+                          name:
+                            description: Name of the ConfigMap or Secret in the stack's
+                              namespace.
+                            maxLength: 253
+                            minLength: 1
+                            pattern: ^[a-z0-9]([-a-z0-9.]*[a-z0-9])?$
+                            type: string
+                          targetPath:
+                            description: The value that gets the key's content as
+                              an exact string, such as database.password. A backslash
+                              escapes a dot in a name. Items of lists cannot be set.
+                            maxLength: 250
+                            pattern: ^([-_/a-zA-Z0-9]|\\\.)+(\.([-_/a-zA-Z0-9]|\\\.)+){0,15}$
+                            type: string
+                        required:
+                        - kind
+                        - name
+                        type: object
+                      maxItems: 16
+                      type: array
+                  type: object
+                description: 'By the name of one of target.clusters: the values and
+                  Secrets that only this cluster gets.'
+                maxProperties: 16
+                type: object
               data:
                 description: The data allowed in this environment.
                 properties:
@@ -2376,6 +2483,11 @@ spec:
                 and -, at most 40 characters'
               rule: '!has(self.applications) || self.applications.all(a, size(a) <=
                 40 && a.matches(''^[a-z0-9]([-a-z0-9]*[a-z0-9])?$''))'
+            - fieldPath: .clusters
+              message: 'clusters has values for a cluster that target.clusters does
+                not list: correct its name, or remove them'
+              rule: '!has(self.clusters) || self.clusters.all(c, has(self.target)
+                && has(self.target.clusters) && c in self.target.clusters)'
           status:
             default:
               approvals: []

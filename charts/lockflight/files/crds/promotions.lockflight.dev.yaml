@@ -3797,6 +3797,263 @@ spec:
                       format: date-time
                       pattern: ^[12][0-9]{3}-[0-9]{2}-[0-9]{2}T[0-9]{2}:[0-9]{2}:[0-9]{2}(\.[0-9]{1,9})?(Z|[+-](0[0-9]|1[0-4]):[0-5][0-9])$
                       type: string
+                    plan:
+                      description: The plan there, without its removals, once it is
+                        done.
+                      properties:
+                        components:
+                          description: What would be deployed for one component, by
+                            digest.
+                          items:
+                            description: What would be deployed for one component,
+                              by digest.
+                            properties:
+                              chartDigest:
+                                description: Digest of the chart.
+                                maxLength: 71
+                                pattern: ^sha256:[0-9a-f]{64}$
+                                type: string
+                              generated:
+                                description: 'If unstable: the values of Secrets that
+                                  the chart generates, which count as data. If this
+                                  is absent then, all its Secrets are kept in rollbacks
+                                  and removals.'
+                                items:
+                                  description: The keys of a Secret whose values its
+                                    chart generates.
+                                  properties:
+                                    keys:
+                                      description: Names of the keys.
+                                      items:
+                                        maxLength: 384
+                                        type: string
+                                      maxItems: 64
+                                      type: array
+                                    object:
+                                      description: Kind and name, such as Secret/database.
+                                      maxLength: 384
+                                      type: string
+                                  required:
+                                  - object
+                                  - keys
+                                  type: object
+                                maxItems: 64
+                                type: array
+                              images:
+                                description: Images in the manifests.
+                                items:
+                                  maxLength: 512
+                                  minLength: 1
+                                  type: string
+                                maxItems: 256
+                                type: array
+                              manifestDigest:
+                                description: Digest of the rendered manifests, without
+                                  the contents of Secrets.
+                                maxLength: 71
+                                pattern: ^sha256:[0-9a-f]{64}$
+                                type: string
+                              name:
+                                description: Name of the component.
+                                maxLength: 253
+                                type: string
+                              otherImages:
+                                description: Images in further fields of custom resources.
+                                  They are not replaced by digests.
+                                items:
+                                  maxLength: 512
+                                  minLength: 1
+                                  type: string
+                                maxItems: 256
+                                type: array
+                              secretPaths:
+                                description: Digests of the paths of the values from
+                                  Secrets, by which a rollback keeps those that run.
+                                items:
+                                  maxLength: 12
+                                  type: string
+                                maxItems: 128
+                                type: array
+                              unstable:
+                                description: 'true: the chart renders differently
+                                  each time, so approvals are bound to chart, values,
+                                  and the names of objects only.'
+                                type: boolean
+                              valuesDigest:
+                                description: Digest of the merged values.
+                                maxLength: 71
+                                pattern: ^sha256:[0-9a-f]{64}$
+                                type: string
+                              valuesFrom:
+                                description: Sources of the values, lowest precedence
+                                  first.
+                                items:
+                                  maxLength: 512
+                                  type: string
+                                maxItems: 40
+                                type: array
+                            required:
+                            - name
+                            - chartDigest
+                            - valuesDigest
+                            - manifestDigest
+                            type: object
+                          maxItems: 16
+                          type: array
+                        digest:
+                          description: Digest of all fields below except secretsDigest.
+                            Approvals are bound to it.
+                          maxLength: 71
+                          pattern: ^sha256:[0-9a-f]{64}$
+                          type: string
+                        digestVersion:
+                          description: Version of the computation of digest. Absent
+                            if an older operator wrote the plan.
+                          format: int64
+                          type: integer
+                        namespace:
+                          description: Target namespace.
+                          maxLength: 253
+                          type: string
+                        removals:
+                          description: What it and its rollback remove of what runs,
+                            the worst first. Not part of digest.
+                          items:
+                            description: An object that a promotion, or its rollback,
+                              takes out of the application.
+                            properties:
+                              detail:
+                                description: Which data, if it is not the object itself,
+                                  such as keys or volumes.
+                                maxLength: 256
+                                type: string
+                              effect:
+                                description: 'Deleted: its data is deleted. NotAllowed:
+                                  it would be, so the promotion does not start. Allowed:
+                                  spec.deleteData of the release names it, but it
+                                  is not in what runs. Kept: its data stays in the
+                                  cluster. Stays: it is no longer managed, but is
+                                  not deleted. Removed: it holds no data. With ByRollback:
+                                  the same, if the release is rolled back. FieldsRemoved:
+                                  the object stays, without the fields in detail,
+                                  which others have added.'
+                                enum:
+                                - NotAllowed
+                                - Deleted
+                                - Allowed
+                                - DeletedByRollback
+                                - Kept
+                                - Stays
+                                - KeptByRollback
+                                - FieldsRemoved
+                                - Removed
+                                - RemovedByRollback
+                                type: string
+                              object:
+                                description: Kind and name, such as PersistentVolumeClaim/uploads.
+                                maxLength: 384
+                                type: string
+                            required:
+                            - object
+                            - effect
+                            type: object
+                          maxItems: 320
+                          type: array
+                        removes:
+                          description: 'With action Remove: the Helm releases to remove.'
+                          items:
+                            description: A Helm release to be removed, as bound by
+                              approvals.
+                            properties:
+                              gone:
+                                description: 'true: it is no longer installed, so
+                                  the removal only records that.'
+                                type: boolean
+                              helmRelease:
+                                description: Name of the Helm release.
+                                maxLength: 253
+                                type: string
+                              plan:
+                                description: First 40 characters of the digest of
+                                  the plan that deployed it.
+                                maxLength: 253
+                                type: string
+                              release:
+                                description: Release that the Helm release belongs
+                                  to. Absent if it no longer exists.
+                                maxLength: 253
+                                type: string
+                              releaseDigest:
+                                description: First 40 characters of the release digest.
+                                maxLength: 253
+                                type: string
+                              revision:
+                                description: Latest revision of the Helm release.
+                                format: int64
+                                type: integer
+                              version:
+                                description: Version of that Release.
+                                maxLength: 253
+                                type: string
+                            required:
+                            - helmRelease
+                            - revision
+                            type: object
+                          maxItems: 32
+                          type: array
+                        rollback:
+                          description: 'For a rollback without currentValues: how
+                            it is done.'
+                          properties:
+                            count:
+                              description: How many come back.
+                              format: int64
+                              type: integer
+                            rendered:
+                              description: The Helm releases that get the earlier
+                                chart. For the others, a revision is restored.
+                              items:
+                                maxLength: 253
+                                type: string
+                              maxItems: 16
+                              type: array
+                            returning:
+                              description: 'The first secret values that come back:
+                                JSON pointers, generated keys, or Secrets.'
+                              items:
+                                maxLength: 128
+                                type: string
+                              maxItems: 8
+                              type: array
+                            secrets:
+                              description: 'Kept: the secret values that run stay.
+                                Anything else is why the earlier ones come back. Absent
+                                if there are none.'
+                              enum:
+                              - Kept
+                              - Requested
+                              - UndoesValues
+                              - ChartUnavailable
+                              - RenderFailed
+                              - Adopted
+                              - DeployerChanged
+                              - Unknown
+                              type: string
+                            skipsHooks:
+                              description: True if the rollback hooks of a chart do
+                                not run, because that needs the Helm engine.
+                              type: boolean
+                          type: object
+                        secretsDigest:
+                          description: Keyed digest of the contents of Secrets. For
+                            information; approvals are not bound to it.
+                          maxLength: 71
+                          pattern: ^sha256:[0-9a-f]{64}$
+                          type: string
+                      required:
+                      - digest
+                      - namespace
+                      type: object
                     planDigest:
                       description: Digest of the plan for this cluster. status.plan.digest
                         covers all of them.

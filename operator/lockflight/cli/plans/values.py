@@ -22,6 +22,7 @@ from lockflight.operations.common.errors import CliError, NotFoundError
 from lockflight.operations.common.objects import get, list_all
 from lockflight.operations.common.reading import objects_in_root
 from lockflight.policy.common.digests import canonical_digest
+from lockflight.policy.plans.clusters import once_for_clusters
 from lockflight.policy.plans.values.merging import ValuesSourceError as SourceError
 from lockflight.policy.plans.values.merging import parse_source
 from lockflight.policy.rules.baselines import baseline_for_tier
@@ -45,12 +46,12 @@ class ValuesOf:
 
 
 def values_of(app: App, release: Release, environment: Environment, root: str) -> ValuesOf:
-    """Merge the values of a release. Raises CliError."""
+    """Merge the values of a release in the selected cluster. Raises CliError."""
     effective = merge_baseline(
-        environment,
+        environment.in_all_clusters(),
         baseline_for_tier(objects_in_root(app, Environment, root), environment.spec.tier),
         list_all(app, Environment, app.namespace),
-    )
+    ).in_cluster(environment.cluster)
     external: list[tuple[str, Mapping[str, Any]]] = []
     secrets: set[str] = set()
     unread: list[str] = []
@@ -129,37 +130,38 @@ def values(app: App, *, release: str, environment: str, component: str | None, o
     """Show where each Helm value of a release in an environment comes from.
 
     Merges the values as the next deployment would, on top of the chart's defaults. Values of Secrets are only shown
-    as digests, and only if you can read them.
+    as digests, and only if you can read them. A value that not all clusters get is shown with those that do.
     """
-    resolved = values_of(app, get(app, Release, release), get(app, Environment, environment), root)
-    selected = components_of(resolved, component)
-    if app.as_data:
-        rows = [
-            _value_data(resolved, name, each, overridden=overridden) for name, all_of in selected for each in all_of
+    named, target = get(app, Release, release), get(app, Environment, environment)
+    places = target.by_cluster() if target.spec.clusters else (target,)
+    resolved = {each.cluster: values_of(app, named, each, root) for each in places}
+    # As JSON, the rows of the clusters can be compared.
+    found = {
+        cluster: [
+            json.dumps(_value_data(there, name, each, overridden=overridden))
+            for name, all_of in components_of(there, component)
+            for each in all_of
         ]
+        for cluster, there in resolved.items()
+    }
+    rows = [json.loads(row) | ({"clusters": list(where)} if where else {}) for where, row in once_for_clusters(found)]
+    if app.as_data:
         output.show_data(app, rows)
     else:
-        table = [
-            row
-            for name, all_of in selected
-            for each in all_of
-            for row in _value_rows(resolved, name, each, everything=overridden)
-        ]
-        output.show_table(output.Table(("component", "path", "value", "source"), tuple(table)))
-    for unread in resolved.unread:
+        table = tuple(line for row in rows for line in _value_lines(row))
+        output.show_table(output.Table(("component", "path", "value", "source"), table))
+    for unread in dict.fromkeys(name for each in resolved.values() for name in each.unread):
         note(f"could not be read, so its values are missing here: {unread}")
 
 
-def _value_rows(resolved: ValuesOf, component: str, each: ExplainedValue, *, everything: bool) -> list[tuple[str, ...]]:
-    def text(value: Any, source: str) -> str:
-        return json.dumps(displayable(value, source, resolved.secrets), ensure_ascii=False)
+def _value_lines(row: Mapping[str, Any]) -> Iterator[tuple[str, ...]]:
+    def text(each: Mapping[str, Any]) -> str:
+        return json.dumps(each.get("digest", each.get("value")), ensure_ascii=False)
 
-    rows: list[tuple[str, ...]] = [(component, each.path, text(each.value, each.source), each.source)]
-    if everything:
-        rows += [
-            (component, f"  {each.path}", text(o.value, o.source), f"overridden: {o.source}") for o in each.overridden
-        ]
-    return rows
+    component = f"{row['component']} in {', '.join(row['clusters'])}" if "clusters" in row else row["component"]
+    yield component, row["path"], text(row), row["source"]
+    for each in row.get("overridden", ()):
+        yield component, f"  {row['path']}", text(each), f"overridden: {each['source']}"
 
 
 def _value_data(resolved: ValuesOf, component: str, each: ExplainedValue, *, overridden: bool) -> dict[str, Any]:
@@ -185,8 +187,8 @@ def compare(app: App, *, first: str, second: str, application: str | None, relea
     """Compare two environments: what runs there, and with which values.
 
     Versions, charts and images that run are compared, and the values that a plan would have now. Where nothing runs,
-    the release that runs in the other one is taken. Values of Secrets are shown as digests. Clusters that run
-    different releases are compared separately.
+    the release that runs in the other one is taken. Values of Secrets are shown as digests. Clusters with
+    different releases or values are compared separately.
     """
     sides = get(app, Environment, first), get(app, Environment, second)
     release_object = get(app, Release, release) if release else None
@@ -222,17 +224,18 @@ Row = tuple[str, Difference, str, str]
 def _pairs(
     sides: tuple[Environment, Environment], application: str
 ) -> Iterator[tuple[list[str], tuple[Environment, Environment]]]:
-    """What has to be compared, with the clusters that it is about; none if they all run the same."""
+    """What has to be compared, with the clusters that it is about; none if they are all alike."""
     for (left_clusters, left), (right_clusters, right) in product(*(_by_release(side, application) for side in sides)):
         yield list(dict.fromkeys((*left_clusters, *right_clusters))), (left, right)
 
 
 def _by_release(environment: Environment, application: str) -> list[tuple[list[str], Environment]]:
-    """The clusters that run the same release, with the environment as it concerns the first of them."""
-    groups: dict[str | None, list[Environment]] = {}
+    """The clusters with the same release and values, with the environment as it concerns the first of them."""
+    groups: dict[tuple[str | None, str], list[Environment]] = {}
     for each in environment.by_cluster():
         target = each.target_of(application)
-        groups.setdefault(target.digest if target else None, []).append(each)
+        settings = [(e.values, e.sources) for e in each.spec.entries(application) if e.values or e.sources]
+        groups.setdefault((target.digest if target else None, repr(settings)), []).append(each)
     return [([each.cluster for each in group] if len(groups) > 1 else [], group[0]) for group in groups.values()]
 
 
@@ -242,7 +245,7 @@ def _application(
     running = [running_release(app, side, application) for side in sides]
     releases = [release or running[0] or running[1], release or running[1] or running[0]]
     values = [
-        values_of(app, resolved, side.in_all_clusters(), root) if resolved is not None else None
+        values_of(app, resolved, side, root) if resolved is not None else None
         for resolved, side in zip(releases, sides, strict=True)
     ]
     left, right = (_side(app, side, application, side_values) for side, side_values in zip(sides, values, strict=True))
@@ -265,7 +268,7 @@ def _side(app: App, environment: Environment, application: str, resolved: Values
     plan = None
     if target is not None:
         try:
-            plan = get(app, Promotion, target.promotion).status.plan
+            plan = get(app, Promotion, target.promotion).status.plan_at(target.namespace)
         except NotFoundError:
             note(f"{environment.metadata.name}: promotion {target.promotion} was deleted, so its charts are not known")
     return Side(target, plan, resolved.components if resolved else None)

@@ -85,7 +85,7 @@ def review(app: App, release: Release, runs: WhatRuns, base: Release | None) -> 
 
 def _missing_secrets(release: Release, runs: WhatRuns) -> Iterator[str]:
     """The placeholders stay in the fix, because the chart would otherwise use its default password."""
-    for name, rules in runs.rules.items():
+    for name, rules in ((name, each) for name, spec in runs.rules.items() for each in spec.by_cluster()):
         for part in () if rules.sources(release.spec.application) else release.spec.parts():
             values = by_path(merge_layers(release, part, name, rules, ()).values)
             if paths := [".".join(path) for path, value in values.items() if WITHHELD in str(value)]:

@@ -155,7 +155,9 @@ def _installations(
         name, namespace = environment.name, environment.namespace(application)
         if environment.has_sources(application) and not own_files[name]:
             note(f"! valuesFrom of {name} is not read: if it changes objects, add --env-values {name}=FILE")
-        objects = chart.objects(release, namespace, [*files, *own_files[name]], environment.helm_values(application))
+        # The rights are the same in all clusters, so they have to suffice for the values of each.
+        given, values_files = environment.helm_values(application), [*files, *own_files[name]]
+        objects = [obj for each in given for obj in chart.objects(release, namespace, values_files, each)]
         installations.append(ChartInEnvironment(name, environment.tier, environment.clusters(), namespace, objects))
     return installations
 

@@ -6,6 +6,7 @@ from datetime import UTC, tzinfo
 from itertools import groupby
 
 from lockflight.api import reasons
+from lockflight.api.address import cluster_of
 from lockflight.api.analysis import AnalysisState
 from lockflight.api.changerequest import ChangePlan, ChangeRequest, FieldChange
 from lockflight.api.common import Schema
@@ -71,7 +72,9 @@ class EnvironmentDiff:
         if not before and not after:
             return None
         planned = short(after) if self.planned is not None else "known once it is promoted"
-        return f"Secret values, by digest: {short(before)} -> {planned} (recorded, not binding)"
+        cluster = next(cluster_of(each.namespace) for each in (self.planned, self.running_plan) if each)
+        where = f" in {cluster}" if cluster else ""
+        return f"Secret values{where}, by digest: {short(before)} -> {planned} (recorded, not binding)"
 
 
 @dataclass(frozen=True, slots=True)
@@ -152,14 +155,15 @@ def change_diff(
         targets = environment.targets_of(application) if environment else ()
         # Of several clusters, the one that was deployed last stands for all. `by_cluster` has any differences.
         running = max(targets, key=lambda target: target.deployed_at, default=None)
+        planned = _plan_of(own_promotions, digest=plan.digest) if plan else None
         rows.append(
             EnvironmentDiff(
                 name,
                 plan.digest if plan else None,
                 plan.summary if plan else "",
                 running,
-                _plan_of(promotions, uid=running.promotion_uid) if running else None,
-                _plan_of(own_promotions, digest=plan.digest) if plan else None,
+                _plan_of(promotions, uid=running.promotion_uid, beside=planned) if running else None,
+                planned,
                 plan,
                 drift_in(environment, application) if environment else (),
                 by_cluster=_differing_clusters(environment, application) if environment else {},
@@ -205,12 +209,17 @@ def _differing_clusters(environment: Environment, application: str) -> Mapping[s
 
 
 def _plan_of(
-    promotions: Sequence[Promotion], *, uid: str | None = None, digest: str | None = None
+    promotions: Sequence[Promotion],
+    *,
+    uid: str | None = None,
+    digest: str | None = None,
+    beside: PlanStatus | None = None,
 ) -> PlanStatus | None:
+    """``beside``: a plan with which it is compared, so that it has to be for the same cluster."""
     for promotion in promotions:
         plan = promotion.status.plan
         if plan and (promotion.metadata.uid == uid if uid else plan.digest == digest):
-            return plan
+            return promotion.status.plan_at(beside.namespace) if beside else plan
     return None
 
 

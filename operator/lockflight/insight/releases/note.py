@@ -259,9 +259,7 @@ def _changes(changes: Sequence[ChangeRequest]) -> Block:
 
 
 def _images(promotions: Sequence[Promotion]) -> Block | None:
-    images = sorted(
-        {i for p in promotions for c in (p.status.plan.components if p.status.plan else ()) for i in c.images}
-    )
+    images = sorted({i for p in promotions for c in p.status.planned_components for i in c.images})
     return table(("Images",), [(image,) for image in images], "") if images else None
 
 

@@ -335,8 +335,9 @@ def _nested(value: Any) -> str:
 
 
 def _label(path: _Path) -> str:
-    # Below values and applications, the keys are names that people chose.
-    own = next((index + 1 for index, step in enumerate(path) if step in {*_VERBATIM, "applications"}), len(path))
+    # Below these fields, the keys are names that people chose.
+    named = {*_VERBATIM, "applications", "clusters"}
+    own = next((index + 1 for index, step in enumerate(path) if step in named), len(path))
     label = ", ".join(map(spelled_out, path[:own])).capitalize()
     return f"{label}, {'.'.join(path[own:])}" if path[own:] else label
 

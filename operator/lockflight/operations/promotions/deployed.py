@@ -111,8 +111,7 @@ def why_test_again(promotion: Promotion, peers: Sequence[Promotion]) -> str | No
     )
     gates = (gate for each in waiting for gate in each.status.gates if gate.reason == reasons.IMAGE_NOT_TESTED_UPSTREAM)
     is_asked = any(step.action is StepAction.PROMOTE for gate in gates for step in gate.steps or ())
-    components = promotion.status.plan.components if promotion.status.plan else ()
-    has_tags = any("@" not in image for each in components for image in each.images)
+    has_tags = any("@" not in image for each in promotion.status.planned_components for image in each.images)
     return "an image ran there by its tag, and a later environment needs its digest" if is_asked and has_tags else None
 
 
@@ -176,6 +175,6 @@ def _why_by_status(application: str, environment: Environment) -> str | None:
     if summed_up or states.get(application, ConfigurationState.CURRENT) is not ConfigurationState.CURRENT:
         return "the configuration has changed"
     is_outdated = pending is not None and status.observed_generation != environment.metadata.generation
-    if environment.spec.sources(application) or is_outdated:
+    if environment.spec.all_sources(application) or is_outdated:
         return "the operator did not say whether the configuration has changed"
     return None

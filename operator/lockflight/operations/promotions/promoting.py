@@ -243,7 +243,7 @@ def check_same_values(app: Session, existing: Promotion, *, current_values: bool
         existing.status.has_ended and not any(asked)
     ):
         return
-    way = existing.status.plan.rollback if existing.status.plan is not None else None
+    way = existing.status.rollback_way
     if earlier_secrets and existing.status.has_ended and way is not None and way.drops_secrets:
         return
     secrets = "values and secret" if spec.earlier_secrets else "values, but not the earlier secret" * earlier_secrets

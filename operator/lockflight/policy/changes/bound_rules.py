@@ -74,7 +74,9 @@ def bound_settings(
     if change.spec.activity is not None:
         return BoundSettings(certain, {})
     if release is None:
-        return BoundSettings(certain, spec.dump({"values", "values_from", "applications", "target", "entry"}))
+        return BoundSettings(
+            certain, spec.dump({"values", "values_from", "applications", "clusters", "target", "entry"})
+        )
     application, places = release.spec.application, environment.by_cluster()
     certain |= {
         **rules_for(release, effective, ""),
@@ -83,12 +85,19 @@ def bound_settings(
     }
     if change.spec.removes:
         return BoundSettings(certain, {})
-    layers = (merge_layers(release, part, effective.name, spec, ()) for part in release.spec.parts(effective.name))
-    values, sources = {"values": [each.values for each in layers]}, [each.dump() for each in spec.sources(application)]
+    parts, specs = release.spec.parts(effective.name), spec.by_cluster()
+    merged = [[merge_layers(release, part, effective.name, each, ()).values for part in parts] for each in specs]
+    values = {"values": _once_if_equal(merged)}
+    sources = _once_if_equal([[source.dump() for source in each.sources(application)] for each in specs])
     permitted = spec.target.dump({"cluster_resources", "further_namespaces", "wildcard_roles"}) if spec.target else {}
     possible = {"valuesFrom": sources, "target": {name: each for name, each in permitted.items() if each}}
     # valuesFrom may override the value that was edited.
     return BoundSettings(certain, possible | values) if sources else BoundSettings(certain | values, possible)
+
+
+def _once_if_equal(by_cluster: list[list[Any]]) -> list[Any]:
+    """So that values of a cluster for another application are no difference."""
+    return by_cluster[0] if all(each == by_cluster[0] for each in by_cluster) else by_cluster
 
 
 def open_targets(change: ChangeRequest) -> Iterator[BulkTarget]:

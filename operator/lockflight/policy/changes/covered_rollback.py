@@ -89,7 +89,7 @@ def uses_with_setbacks(change: ChangeRequest, promotions: Sequence[Promotion]) -
     if change.status.has_ended:
         return change.status.used_by
     rollbacks = {p.metadata.uid for p in promotions if p.spec.action is Action.ROLLBACK}
-    ways = {p.metadata.uid: p.status.plan.rollback for p in promotions if p.status.plan is not None}
+    ways = {p.metadata.uid: p.status.rollback_way for p in promotions}
     with_secrets = {uid: way for uid, way in ways.items() if way is not None and way.count}
     backed_out = {p.metadata.uid for p in promotions if is_backed_out(p)}
     unhealthy = {p.metadata.uid for p in promotions if failed_watch(p) is not None}

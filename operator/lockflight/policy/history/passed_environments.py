@@ -570,7 +570,7 @@ def _with_deployment(row: DeploymentRecord | None, promotion: Promotion, uid: st
     elif base.signed_off_at is not None:
         # The earlier sign-off does not cover the new deployment's images.
         return base.with_fields(**fields)
-    components = status.plan.components if status.plan else ()
+    components = status.planned_components
     images = sorted({image for each in components for image in each.images})
     others = sorted({image for each in components for image in each.other_images or ()})
     return base.with_fields(**fields, images=tuple(images), other_images=tuple(others) or None)

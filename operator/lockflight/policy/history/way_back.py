@@ -13,7 +13,7 @@ from datetime import UTC, datetime
 from typing import Final
 
 from lockflight.api.address import namespace_in
-from lockflight.api.promotion import Action, Promotion
+from lockflight.api.promotion import Action, PlanStatus, Promotion
 from lockflight.api.release import Release, ReleaseType
 from lockflight.api.release_record import UNKNOWN
 from lockflight.policy.history.deployment import Deployment
@@ -256,7 +256,7 @@ def deployments_under_change(s: PartialInput) -> frozenset[str]:
 
 
 def changed_only_values(deployment: Promotion, peers: Iterable[Promotion]) -> bool:
-    """Whether it has deployed the release that ran there already, with other values. ``peers`` have its target."""
+    """Whether it has deployed the release that ran there already, with other values in any cluster."""
     last = History(deployment.spec.environment_ref.name, tuple(peers)).before(deployment)
     before = last.promotion if last is not None else None
     if before is None or deployment.spec.action is not Action.DEPLOY:
@@ -266,11 +266,24 @@ def changed_only_values(deployment: Promotion, peers: Iterable[Promotion]) -> bo
         return False
     if namespace_in(old.namespace) != namespace_in(new.namespace):
         return False
-    # A value from a Secret shows only in the objects that it ends up in.
+    pairs = [(before.status.plans.get(cluster), plan) for cluster, plan in deployment.status.plans.items()]
+    # A promotion has no plan for a cluster in which it had nothing left to do, but the digest of one.
+    skipped = {wave.cluster: wave.plan_digest for wave in before.status.waves if wave.state == "Unchanged"}
+    has_other_values = any(
+        _has_other_values(*pair) for pair in [(then, now) for then, now in pairs if then] or [(old, new)]
+    ) or any(
+        wave.plan.uses_secrets or wave.plan_digest != skipped[wave.cluster]
+        for wave in deployment.status.waves
+        if wave.plan is not None and wave.cluster in skipped
+    )
+    # The digests in the plan of a rollback do not tell whether it had the environment's values.
+    return has_other_values or before.spec.action is Action.ROLLBACK
+
+
+def _has_other_values(old: PlanStatus, new: PlanStatus) -> bool:
+    """A value from a Secret shows only in the objects that it ends up in."""
     values = {
         (plan.secrets_digest, *((each.values_digest, each.manifest_digest) for each in plan.components))
         for plan in (old, new)
     }
-    has_unknown_secrets = new.uses_secrets and new.secrets_digest is None
-    # The digests in the plan of a rollback do not tell whether it had the environment's values.
-    return len(values) > 1 or has_unknown_secrets or before.spec.action is Action.ROLLBACK
+    return len(values) > 1 or (new.uses_secrets and new.secrets_digest is None)

@@ -96,6 +96,11 @@ class PlanDifference:
     @property
     def summary(self) -> str:
         """The differences on one line."""
+        return "; ".join(self.summary_parts)
+
+    @property
+    def summary_parts(self) -> list[str]:
+        """The differences, a text for each sort."""
         parts = [str(self.version), *(str(move) for move in self.charts), *self.replaced]
         if roles := str(self.wildcard_roles):
             parts.append(f"roles with wildcards: {roles}")
@@ -105,8 +110,7 @@ class PlanDifference:
             parts.append(f"values {join_names(pointer for _, pointer in self.values)}")
         if self.objects:
             parts.append(f"objects {join_names(map(str, self.objects))}")
-        parts += self.steps
-        return "; ".join(parts)
+        return [*parts, *self.steps]
 
 
 def compare_with_plan(

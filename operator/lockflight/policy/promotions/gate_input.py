@@ -208,6 +208,15 @@ class EffectiveEnvironment:
             return (subject if isinstance(subject, str) else subject.spec.application,)
         return service_of(self.environment, subject).names
 
+    def in_cluster(self, cluster: str) -> EffectiveEnvironment:
+        """The same with the values of one cluster selected. Until then, ``spec`` only gives out the common ones."""
+        spec = self.spec.in_cluster(cluster)
+        return self if spec is self.spec else replace(self, spec=spec)
+
+    def by_cluster(self) -> tuple[EffectiveEnvironment, ...]:
+        """See ``EnvironmentSpec.by_cluster``."""
+        return tuple(self if spec is self.spec else replace(self, spec=spec) for spec in self.spec.by_cluster())
+
     def calendar_namespaces(self, stack: str, root: str) -> tuple[str, ...]:
         """The namespaces in which its calendar may be, in search order."""
         return calendar_namespaces(stack, root, only_root=self.calendar_in_root)

@@ -72,7 +72,7 @@ def _in_cluster(cluster: str, promotion: Promotion) -> Promotion:
         return promotion.with_fields(status=status.with_fields(**untouched))
     deployed = status.with_fields(
         phase=Phase.SUCCEEDED,
-        plan=plan.with_fields(namespace=address_of(cluster, namespace_in(plan.namespace))),
+        plan=wave.plan or plan.with_fields(namespace=address_of(cluster, namespace_in(plan.namespace))),
         execution=execution.with_fields(started_at=wave.started_at, remediation=None) if execution else None,
         components=wave.components,
         verification=wave.verification,
@@ -470,6 +470,7 @@ def finish_wave(status: PromotionStatus, now: datetime) -> PromotionStatus:
         "state": "Deployed",
         "deployed_at": status.deployed_at or now,
         "verified_at": now,
+        "plan": status.plan.with_fields(removals=None) if status.plan else None,
         "components": status.components,
         "verification": tuple(row.with_fields(log="") for row in status.verification),
         "canaries": tuple(each.with_fields(images_before=None) for each in status.canaries or ()) or None,

@@ -23,8 +23,7 @@ def build_of(release: Release | None) -> Build | None:
 def deployed_build(promotion: Promotion, recorded: Iterable[RecordedPromotion]) -> Build | None:
     """The build in the plan of a promotion. Its release may be gone, so its record tells the version."""
     version = next((each.version for each in recorded if each.promotion_uid == promotion.metadata.uid), None)
-    components = promotion.status.plan.components if promotion.status.plan else ()
-    return _build(version, {image for each in components for image in each.images})
+    return _build(version, {image for each in promotion.status.planned_components for image in each.images})
 
 
 def is_other_build(build: Build | None, release: Release) -> bool:

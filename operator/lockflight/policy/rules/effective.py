@@ -123,7 +123,7 @@ def merge_baseline(
     if baseline:
         base = _over_defaults(tier, baseline.spec.model_dump_json(by_alias=True, exclude_none=True, exclude_unset=True))
     routes = _merge_routes(spec.routes, base.routes) if baseline else spec.routes
-    merged = _merge_spec(spec, base, problems).with_fields(routes=routes)
+    merged = _merge_spec(spec, base, problems).with_fields(routes=routes).in_cluster(None)
     # The tier's default is All, too, but only a baseline that speaks of the upstream environments is a limit.
     limits_upstream = baseline is not None and (baseline.spec.require is not None or base.promotes_from is not None)
     if limits_upstream and spec.require is Require.ANY and base.require is Require.ALL:
@@ -150,8 +150,9 @@ def merge_baseline(
 
 def baseline_problems(spec: EnvironmentSpec) -> tuple[str, ...]:
     """Fields of a baseline that environments do not inherit, so that setting them there has no effect."""
-    fields = {"valuesFrom": bool(spec.values_from), "retired": spec.retired}
-    fields |= {f"applications.{name}.valuesFrom": bool(spec.own_sources(name)) for name in spec.applications or ()}
+    fields = {"valuesFrom": bool(spec.values_from), "retired": spec.retired, "clusters": bool(spec.clusters)}
+    applications = (spec.applications or {}).items()
+    fields |= {f"applications.{name}.valuesFrom": bool(own.values_from) for name, own in applications}
     return tuple(
         f"spec.{name} has no effect in the baseline of a tier: set it in the environments of each stack"
         for name, is_set in fields.items()
@@ -214,6 +215,7 @@ def _merge_spec(spec: EnvironmentSpec, base: EnvironmentSpec, problems: _Problem
         hold=spec.hold,
         retired=spec.retired,
         values_from=spec.values_from,
+        clusters=spec.clusters,
         access=ladder.enforce_highest_level(
             ladder.merge_access(spec.access or (), base.access or ()), spec.tier, problems.refuse
         )

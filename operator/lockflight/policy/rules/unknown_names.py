@@ -62,6 +62,7 @@ FIELDS: Final[Mapping[str, Mapping[str, Named]]] = {
     "Environment": {
         "promotes_from": Named.ENVIRONMENT,
         "applications": Named.APPLICATION,
+        "clusters.applications": Named.APPLICATION,
         "entry.reviews.starting_commits.application": Named.APPLICATION,
         "target.namespaces": Named.APPLICATION,
         "canary.role": Named.REPORTER,
@@ -143,8 +144,9 @@ def _settled_names(obj: Living) -> set[str]:
 
 
 def _names_at(value: Any, steps: Sequence[str]) -> Iterator[str]:
+    """The keys of a map are names if the path ends there."""
     if isinstance(value, tuple | dict):
-        for each in value:
+        for each in value.values() if isinstance(value, dict) and steps else value:
             yield from _names_at(each, steps)
     elif value is not None:
         yield from _names_at(getattr(value, steps[0]), steps[1:]) if steps else (value,)

@@ -5,7 +5,8 @@ import re
 from collections.abc import AsyncIterator, Collection, Iterable, Iterator, Mapping, Sequence
 from dataclasses import dataclass, field, replace
 from functools import partial
-from itertools import chain
+from itertools import chain, groupby
+from operator import itemgetter
 from typing import Any, Final
 
 from lockflight.api import reasons
@@ -17,7 +18,7 @@ from lockflight.api.promotion import Action, Promotion
 from lockflight.api.release import WITHHELD, Release
 from lockflight.api.removals import UNINSTALL, Removal, RemovalOptions
 from lockflight.api.replacing import ImmutableChange
-from lockflight.api.rollbacks import RollbackWay
+from lockflight.api.rollbacks import RollbackWay, worst_way
 from lockflight.api.standardchange import StandardChange
 from lockflight.policy.approvals.decisions import pattern_approvals
 from lockflight.policy.changes import risk as policy
@@ -42,6 +43,7 @@ from lockflight.policy.history.starting_point import has_withheld_secrets
 from lockflight.policy.history.target_status import obsolete_helm_releases
 from lockflight.policy.history.way_back import WayBack
 from lockflight.policy.plans.adoption import nothing_changes
+from lockflight.policy.plans.clusters import changes_in_clusters, once_for_clusters
 from lockflight.policy.plans.comparison import compare_objects, fields_of, parts_to_apply
 from lockflight.policy.plans.definitions import goes_back
 from lockflight.policy.plans.difference import PlanDifference, compare_with_plan, running_version
@@ -117,7 +119,7 @@ class Assessment:
     risk: Risk
     base: str
     """A digest of what is running there."""
-    summary: str
+    summary_parts: tuple[str, ...]
     first: bool
     """Whether this is the first installation of the application there."""
     release: Release
@@ -141,10 +143,14 @@ class Assessment:
     """What ``delta`` compares the plan with."""
 
     @property
+    def summary(self) -> str:
+        """What changes, for people."""
+        return truncate("; ".join(self.summary_parts), _SUMMARY)
+
+    @property
     def rollback(self) -> RollbackWay | None:
         """If this is a rollback, how it is carried out. A cluster that would lose secret values is shown first."""
-        ways = [each.plan.rollback for each in self.by_cluster.values() or (self,) if each.plan.rollback]
-        return max(ways, key=lambda way: way.drops_secrets, default=None)
+        return worst_way(each.plan.rollback for each in self.by_cluster.values() or (self,))
 
     @property
     def reversals(self) -> tuple[Reversal, ...]:
@@ -293,7 +299,7 @@ def _combine(
         plan=replace(first.plan, digest=common_digest(digests)),
         risk=max((a.risk for a in rows.values()), key=lambda risk: risk.level.rank),
         base=_common_base(found, recorded),
-        summary=_summary_by_cluster(rows, recorded),
+        summary_parts=tuple(_summary_by_cluster(rows, recorded)),
         first=not recorded and all(a.first for a in rows.values()),
         by_cluster=rows,
         immutable=tuple(dict.fromkeys(change for a in rows.values() for change in a.immutable)),
@@ -307,14 +313,12 @@ def _common_base(found: Mapping[str, Assessment | PlanProblem], recorded: Mappin
     return common_digest(bases | {cluster: running_digest(each.revisions) for cluster, each in recorded.items()})
 
 
-def _summary_by_cluster(assessments: Mapping[str, Assessment], unreachable: Collection[str]) -> str:
-    clusters: dict[str, list[str]] = {}
-    for cluster, assessment in assessments.items():
-        clusters.setdefault(assessment.summary, []).append(cluster)
-    parts = [f"in {', '.join(names)}: {text}" for text, names in clusters.items()]
-    parts += [f"{cluster} does not answer, and already runs the release" for cluster in unreachable]
-    summary = "; ".join(parts)
-    return summary if len(summary) <= _SUMMARY else summary[: _SUMMARY - 1] + "…"
+def _summary_by_cluster(assessments: Mapping[str, Assessment], unreachable: Collection[str]) -> Iterator[str]:
+    """What all clusters have in common, and then what only some have."""
+    parts = once_for_clusters({cluster: each.summary_parts for cluster, each in assessments.items()})
+    for clusters, rows in groupby(parts, key=itemgetter(0)):
+        yield f"in {', '.join(clusters or assessments)}: {'; '.join(text for _, text in rows)}"
+    yield from (f"{cluster} does not answer, and already runs the release" for cluster in unreachable)
 
 
 async def _rollback_order(
@@ -470,7 +474,7 @@ async def _assess_target(  # noqa: PLR0913
         delta=difference,
         risk=compute_risk(facts),
         base=running_digest(running_revisions),
-        summary=_joined(summary),
+        summary_parts=tuple(summary),
         first=not running_revisions and not removes,
         release=release,
         planned=planned,
@@ -525,7 +529,7 @@ async def _assess_adoption(  # noqa: PLR0913
         delta=difference,
         risk=compute_risk(facts),
         base=running_digest(revisions),
-        summary=_joined(
+        summary_parts=tuple(
             _summary(
                 deps, release, environment, plan, f"adopts version {release.spec.version} as it runs, without tests", ()
             )
@@ -585,10 +589,6 @@ async def _compare_with_running(
     )
 
 
-def _joined(parts: Iterator[str]) -> str:
-    return truncate("; ".join(parts), _SUMMARY)
-
-
 def _removal_summary(plan: Plan, options: RemovalOptions) -> Iterator[str]:
     if plan.is_gone:
         yield f"nothing is installed in {plan.namespace} anymore, so it deletes nothing, and only records the removal"
@@ -615,7 +615,7 @@ def _summary(
     """A summary for people: what changes, then each component. It is not part of the plan digest."""
     if (row := environment.moving_from(release.spec.application)) is not None:
         yield f"moves to {plan.namespace}, and leaves {row.version} running in {row.namespace}, with its data"
-    yield difference if isinstance(difference, str) else difference.summary
+    yield from [difference] if isinstance(difference, str) else difference.summary_parts
     for each in plan.components:
         yield f"{each.helm_release}: chart {each.chart_digest[7:19]}, {', '.join(each.images) or 'no images'}"
     releases = deps.store.siblings(release.metadata.namespace, release.spec.application)
@@ -669,7 +669,10 @@ async def changes_or_problem(deps: Deps, assessment: Assessment) -> Sequence[Who
     try:
         return await _compare_clusters(deps, assessment)
     except PortError as error:
-        return hide_secrets(redact(str(error), assessment.planned.secrets), assessment.planned.written_secrets)
+        message = str(error)
+        for each in assessment.by_cluster.values() or (assessment,):
+            message = hide_secrets(redact(message, each.planned.secrets), each.planned.written_secrets)
+        return message
 
 
 def _with_changes(plan: ChangePlan, changes: Sequence[WholeChange], limit: int, room: int) -> ChangePlan:
@@ -696,13 +699,7 @@ async def _compare_clusters(deps: Deps, assessment: Assessment) -> Sequence[Whol
     if not assessment.by_cluster:
         return await _compare_fields(deps, assessment)
     found = await asyncio.gather(*(_compare_fields(deps, a) for a in assessment.by_cluster.values()))
-    if all(changes == found[0] for changes in found):
-        return found[0]
-    return [
-        replace(change, object=f"{cluster}: {change.object}")
-        for cluster, changes in zip(assessment.by_cluster, found, strict=True)
-        for change in changes
-    ]
+    return changes_in_clusters(dict(zip(assessment.by_cluster, found, strict=True)))
 
 
 async def _compare_fields(deps: Deps, assessment: Assessment) -> Sequence[WholeChange]:
@@ -777,7 +774,7 @@ async def _running_secrets(
     if has_withheld_secrets([revision], releases):
         # After a takeover, only its objects have the real secrets. With any secret, unknown lines are masked.
         return (*secrets, WITHHELD)
-    return () if used_no_secrets(deps, revision) else secrets
+    return () if used_no_secrets(deps, namespace, revision) else secrets
 
 
 def _public_values(planned: Planned) -> Iterator[str]:

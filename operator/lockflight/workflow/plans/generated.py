@@ -39,14 +39,14 @@ _Secrets = dict[str, Manifest]
 _Renderings = tuple[Objects, Objects]
 
 
-def keys_of_revision(deps: Deps, revision: Revision) -> Keys | None:
+def keys_of_revision(deps: Deps, target: str, revision: Revision) -> Keys | None:
     """Return the keys of Secrets that the revision's chart generates; None if that is not known."""
-    return generated_by(deps.store.promotion(revision.promotion_uid), revision.helm_release)
+    return generated_by(deps.store.promotion(revision.promotion_uid), target, revision.helm_release)
 
 
 async def read_generated(deps: Deps, target: str, revisions: Iterable[Revision]) -> Generated:
     """Return the values that these revisions have generated. Most have none, which needs no request."""
-    keys = {revision: keys_of_revision(deps, revision) for revision in revisions}
+    keys = {revision: keys_of_revision(deps, target, revision) for revision in revisions}
     if all(each == {} for each in keys.values()):
         return Generated()
     return Generated.of([((await _recorded(deps, target, r)).values(), each) for r, each in keys.items()], target)

@@ -17,7 +17,7 @@ from lockflight.policy.plans.values.lost_model import LostValues
 from lockflight.policy.plans.values.merging import ValuesSourceError
 from lockflight.policy.promotions.gate_input import EffectiveEnvironment
 from lockflight.ports.errors import PortError
-from lockflight.workflow.plans.rendering import read_sources
+from lockflight.workflow.plans.rendering import read_list
 from lockflight.workflow.plans.value_layers import layers_of
 from lockflight.workflow.runtime.deps import Deps
 
@@ -40,8 +40,7 @@ async def find_lost_values(
         has_secrets = any(each.kind == "Secret" for each in refs)
         if has_secrets and may_read_secrets and not await may_read_secrets(deps, release, environment, effective):
             refs = tuple(each for each in refs if each.kind != "Secret")
-        only_these = replace(effective, spec=effective.spec.with_fields(values_from=refs)) if refs else None
-        read = await read_sources(deps, environment.metadata.namespace, only_these) if only_these else ()
+        read = await read_list(deps, environment.metadata.namespace, effective.name, "spec", refs)
     except ValuesSourceError as error:
         return error.problem
     except PortError as error:

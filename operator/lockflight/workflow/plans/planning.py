@@ -108,6 +108,8 @@ async def plan_for(  # noqa: PLR0913
     """
     if (misfit := why_not_planned(release, environment.metadata.name)) is not None:
         return misfit
+    # The address decides, so that no caller can take the values of one cluster to another.
+    effective = effective.in_cluster(cluster_of(target))
     kept = frozenset(image for image in kept_images if not BY_DIGEST.search(image))
     try:
         if given is None:
@@ -522,10 +524,10 @@ def planned_removal(
     return plan if isinstance(plan, PlanProblem) else Planned(plan, {}, {})
 
 
-def used_no_secrets(deps: Deps, revision: Revision) -> bool:
-    """Whether the promotion that deployed it still exists and used no values from Secrets."""
+def used_no_secrets(deps: Deps, target: str, revision: Revision) -> bool:
+    """Whether the promotion that deployed it to ``target`` still exists and used no values from Secrets there."""
     promotion = deps.store.promotion(revision.promotion_uid)
-    plan = promotion.status.plan if promotion is not None else None
+    plan = promotion.status.plan_at(target) if promotion is not None else None
     return plan is not None and not plan.uses_secrets
 
 

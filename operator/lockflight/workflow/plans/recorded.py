@@ -58,12 +58,8 @@ async def read_revision(deps: Deps, target: str, revision: Revision, contents: s
         message = f"revision {revision.revision} of {name} in {target} is not readable as a Helm release"
         return PlanProblem(reasons.HELM_STORAGE_UNREADABLE, message)
     promotion = deps.store.promotion(revision.promotion_uid)
-    plan = promotion.status.plan if promotion is not None else None
-    planned = None
-    if promotion is not None and plan is not None:
-        rows = (*promotion.status.components, *(row for wave in promotion.status.waves for row in wave.components))
-        names = {row.name for row in rows if row.helm_release == name}
-        planned = next((each for each in plan.components if each.name in names), None)
+    plan = promotion.status.plan_at(target) if promotion is not None else None
+    planned = promotion.status.planned_component(target, name) if promotion is not None else None
     is_intact = not contents or recorded.has_contents(contents)
     return StoredRevision(revision, recorded, footprint, planned, (plan and plan.secrets_digest) or "", is_intact)
 

@@ -126,7 +126,7 @@ async def _read_records(deps: Deps, release: Release, target: str, in_place: Seq
             recorded.objects,
             by_tool=revision.tool is not None,
             is_leftover=revision.helm_release in upgraded and revision not in running,
-            generated=keys_of_revision(deps, revision),
+            generated=keys_of_revision(deps, target, revision),
         )
         for revision in in_place
         if (recorded := await deps.revision_cache.recorded(deps.helm, target, revision)) is not None

@@ -193,7 +193,7 @@ def comparable_objects(objects: Iterable[Mapping[str, Any]]) -> tuple[Mapping[st
 async def read_sources(
     deps: Deps, stack: str, effective: EffectiveEnvironment, *, secrets: bool = True, application: str = ""
 ) -> list[Source]:
-    """Read the shared ``valuesFrom`` of an environment, and then those of ``application``.
+    """Read the ``valuesFrom`` that ``application`` gets in the selected cluster, lowest precedence first.
 
     Raises ValuesSourceError if one is missing, or is a Secret and ``secrets`` is False; PortError if the cluster does
     not answer.
@@ -204,19 +204,12 @@ async def read_sources(
             f"the plan is made once gate Order is open, because {effective.name} takes values from Secret {closed[0]}, "
             "which is not read for a release that may not be deployed there yet",
         )
-    shared = await _read_list(deps, stack, effective.name, "spec", effective.spec.values_from)
-    return shared + await read_own_sources(deps, stack, effective, application)
+    entries = effective.spec.entries(application)
+    return [each for e in entries for each in await read_list(deps, stack, effective.name, e.path, e.sources)]
 
 
-async def read_own_sources(deps: Deps, stack: str, effective: EffectiveEnvironment, application: str) -> list[Source]:
-    """Read only the ``valuesFrom`` of one application. Raises like ``read_sources``."""
-    refs = effective.spec.own_sources(application)
-    return await _read_list(deps, stack, effective.name, f"spec.applications.{application}", refs)
-
-
-async def _read_list(
-    deps: Deps, stack: str, environment: str, field: str, refs: Sequence[ValuesSource]
-) -> list[Source]:
+async def read_list(deps: Deps, stack: str, environment: str, field: str, refs: Sequence[ValuesSource]) -> list[Source]:
+    """Read the one list ``valuesFrom`` that is below ``field``. Raises like ``read_sources``."""
     texts = await asyncio.gather(*(deps.hub.config(r.kind, stack, r.name, r.key) for r in refs))
     # The limit for values applies once they are merged, without the comments of the file.
     limit = max(deps.options.values_max_bytes, _MAX_VALUES_FILE)

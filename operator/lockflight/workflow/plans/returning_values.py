@@ -7,6 +7,7 @@ whether a change covers today's values.
 from collections.abc import Mapping, Sequence
 
 from lockflight.api import reasons
+from lockflight.api.address import cluster_of
 from lockflight.api.configuration import ReturningValues
 from lockflight.api.release import Release
 from lockflight.policy.history.revisions import earlier_revisions, newest_revision
@@ -71,6 +72,7 @@ async def find_returning_values(
     targets = by_component(release, effective.name, earlier_revisions(s))
     if not targets:
         return None
+    effective = effective.in_cluster(cluster_of(namespace))
     try:
         sources = await read_sources(deps, s.stack, effective, application=release.spec.application)
         current = current_values(release, effective, sources)

@@ -57,7 +57,7 @@ from lockflight.workflow.plans.generated import keys_of_revision
 from lockflight.workflow.plans.kept_digest import with_kept_digest
 from lockflight.workflow.plans.planning import CHART_UNAVAILABLE, GivenValues, plan_for, render_job
 from lockflight.workflow.plans.recorded import StoredRevision, bound_by_labels, plan_to_restore, read_revision
-from lockflight.workflow.plans.rendering import PlannedPart, Source, read_sources, render
+from lockflight.workflow.plans.rendering import PlannedPart, Source, read_list, read_sources, render
 from lockflight.workflow.runtime.caches import Planned
 from lockflight.workflow.runtime.deps import Deps
 
@@ -116,7 +116,7 @@ class _Planner:
         may_read_secrets: bool,
     ) -> None:
         self._deps, self._order, self._release = deps, order, release
-        self._environment, self._effective = environment, effective
+        self._environment, self._effective = environment, effective.in_cluster(environment.cluster)
         self._may_read_secrets = may_read_secrets
         self._stack, self._application = environment.metadata.namespace, release.spec.application
         self._target = environment.target_namespace(self._application)
@@ -213,7 +213,7 @@ class _Planner:
         if running is None:
             changed = sorted(map(pointer_of, earlier.secret))
             return _Component(part, way, stored, earlier, {}, changed, is_unknown=True)
-        generated = keys_of_revision(self._deps, running.revision) or {}
+        generated = keys_of_revision(self._deps, self._target, running.revision) or {}
         changed += changed_generated(objects, running.recorded.objects, generated, self._target)
         is_unknown = not (running.is_intact and stored.is_intact)
         if running.secret_paths is None and not now.paths and self._may_have_secrets(running):
@@ -258,9 +258,8 @@ class _Planner:
         except ValuesSourceError as error:
             if not running or error.problem.reason == reasons.SECRETS_NOT_READ:
                 raise
-            public = tuple(each for each in effective.spec.sources(application) if each.kind != "Secret")
-            spec = effective.spec.with_fields(values_from=public, applications=None)
-            sources = await read_sources(deps, self._stack, replace(effective, spec=spec))
+            public = [each for each in effective.spec.sources(application) if each.kind != "Secret"]
+            sources = await read_list(deps, self._stack, effective.name, "spec", public)
 
         def as_it_runs(source: Source) -> Source:
             kept = nested({path: running[path] for path in by_path(source.values) if path in running})

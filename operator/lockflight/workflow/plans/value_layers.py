@@ -40,7 +40,7 @@ def layers_of(
         releases = store.siblings(stack, release.spec.application)
         recorded = (store.get(Release, stack, row.release) for row in rows)
         found = {each.metadata.name: each for each in tuple(running) or recorded if each is not None}
-        promotions = [store.promotion(row.promotion_uid) for row in rows]
+        promotions = [(store.promotion(row.promotion_uid), row.namespace) for row in rows]
         productions = (each for each in store.list(Environment, stack) if each.spec.tier is Tier.PRODUCTION)
         others = [
             effective_environment(context, each)
@@ -48,9 +48,8 @@ def layers_of(
             if each.metadata.name != effective.name and not each.spec.retired
         ]
     # The plan of a rollback names Helm's history instead of the sources.
-    plans = [
-        each.status.plan for each in promotions if each and each.status.plan and not follows_history(Request.of(each))
-    ]
+    deployments = ((each, address) for each, address in promotions if each and not follows_history(Request.of(each)))
+    plans = [plan for each, address in deployments if (plan := each.status.plan_at(address))]
     return Layers(
         release=release,
         environment=environment,
@@ -101,7 +100,12 @@ def _services(context: ReadContext, environment: Environment) -> Collection[str]
     namespaces = (n.name for n in store.namespaces_of(meta.namespace) if n.labels.get(ENVIRONMENT_LABEL) == meta.name)
     names = {
         *store.applications(meta.namespace),
-        *(environment.spec.applications or ()),
+        *(
+            name
+            for spec in environment.spec.by_cluster()
+            for _, each in spec.levels()
+            for name in each.applications or ()
+        ),
         *applications_in(environment, namespaces),
     }
     return [name for name in names if service_of(environment, name).absence is None]

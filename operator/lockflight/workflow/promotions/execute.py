@@ -650,7 +650,7 @@ async def _complete(run: Run, s: PartialInput, release: Release, effective: Effe
             result = f"as a rollback, {result}"
         if returning := status.returning_values and status.returning_values.without_secrets():
             result += f", with its earlier values of {returning}"
-        secrets = status.plan.rollback.describe() if status.plan and status.plan.rollback else ""
+        secrets = way.describe() if (way := status.rollback_way) else ""
         message = "; ".join(filter(None, (result, secrets and f"it {secrets}", kept, describe_kept_fields(status))))
         generation = run.promotion.metadata.generation
         status = finished_status(status, Phase.SUCCEEDED, reasons.SUCCEEDED, message, now, generation=generation)

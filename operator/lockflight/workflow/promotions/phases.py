@@ -1,7 +1,9 @@
 """Enter and end the phases of a promotion, build its status, and find out whether people revoked its permission."""
 
+from collections.abc import Iterator
 from contextlib import suppress
 from datetime import datetime
+from functools import reduce
 from typing import Any, Final
 
 from lockflight.api import reasons
@@ -30,6 +32,7 @@ from lockflight.policy.gates import GATES, evaluate_all, gates_where
 from lockflight.policy.history.revisions import next_revision, rollback_revisions
 from lockflight.policy.plans.model import Plan, PlanProblem
 from lockflight.policy.plans.values.generated import generated_status
+from lockflight.policy.plans.values.pending import join_returning
 from lockflight.policy.promotions.external_steps import cancel_verifications
 from lockflight.policy.promotions.gate_input import PartialInput
 from lockflight.policy.promotions.waves import end_waves
@@ -175,12 +178,7 @@ def status_with_gates(
         is_adoption = gate_input.release.spec.adopts is not None and gate_input.request.action is Action.DEPLOY
         status = status.with_fields(adoption=is_adoption or None)
     if status.execution is None and not gate_input.request.current_values:
-        found = (each.observed.returning_values for each in gate_input.in_each_cluster)
-        returning = next((each for each in found if isinstance(each, ReturningValues)), None)
-        way = gate_input.observed.plan.rollback if isinstance(gate_input.observed.plan, Plan) else None
-        if returning is not None and not (way is not None and way.drops_secrets):
-            returning = returning.without_secrets()
-        status = status.with_fields(returning_values=returning)
+        status = status.with_fields(returning_values=reduce(join_returning, _returning_values(gate_input), None))
     gates = tuple(
         GateStatus(
             name=v.gate,
@@ -205,6 +203,14 @@ def status_with_gates(
         )
     # Between two clusters, the plan says what was deployed to the first one.
     return status.with_fields(gates=gates, plan=status.plan if status.waves else None)
+
+
+def _returning_values(gate_input: PartialInput) -> Iterator[ReturningValues | None]:
+    """The earlier values that a rollback brings back in each cluster. Most rollbacks keep those from Secrets."""
+    for each in (s.observed for s in gate_input.in_each_cluster):
+        if isinstance(each.returning_values, ReturningValues):
+            way = each.plan.rollback if isinstance(each.plan, Plan) else None
+            yield each.returning_values if way and way.drops_secrets else each.returning_values.without_secrets()
 
 
 def _missing_approvals(gate_input: PartialInput, verdict: Verdict) -> dict[str, Any]:

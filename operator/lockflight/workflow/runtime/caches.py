@@ -11,7 +11,7 @@ from typing import Any, Final
 from weakref import WeakValueDictionary
 
 from lockflight.api import reasons
-from lockflight.api.promotion import Action, PlannedComponentStatus, Promotion
+from lockflight.api.promotion import Action, Promotion
 from lockflight.api.release import Release
 from lockflight.api.removals import Removal
 from lockflight.api.replacing import ImmutableChange
@@ -217,7 +217,8 @@ class RevisionCache:
         recorded = await self.recorded(helm, namespace, revision)
         if recorded is None:
             return None
-        planned = _planned_component(store, revision)
+        promotion = store.promotion(revision.promotion_uid)
+        planned = promotion.status.planned_component(namespace, revision.helm_release) if promotion else None
         part = await asyncio.to_thread(
             footprint.build_footprint,
             name=revision.helm_release,
@@ -242,15 +243,3 @@ def _key(namespace: str, revision: Revision) -> _Key:
 def _key_of_written(namespace: str, helm_release: str, revision: int, stored: str) -> _Key:
     """Return the key of a revision that was just written, whose labels are not known until it is listed."""
     return (namespace, helm_release, revision, "", "", stored)
-
-
-def _planned_component(store: Store, revision: Revision) -> PlannedComponentStatus | None:
-    """Return the revision's component in the plan of its promotion; None if that was deleted."""
-    promotion = store.promotion(revision.promotion_uid)
-    plan = promotion.status.plan if promotion else None
-    if promotion is None or plan is None:
-        return None
-    component = next(
-        (row.name for row in promotion.status.components if row.helm_release == revision.helm_release), None
-    )
-    return next((c for c in plan.components if c.name == component), None)

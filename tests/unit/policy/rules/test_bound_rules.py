@@ -40,7 +40,7 @@ BOUND: dict[str, Any] = {
 THROUGH_THE_PLAN = {
     *("tier", "target.namespace", "target.namespaces", "target.cluster", "target.clusters", "target.furtherNamespaces"),
     *("target.clusterResources", "target.wildcardRoles", "values", "valuesFrom", "applications.values"),
-    "applications.valuesFrom",
+    *("applications.valuesFrom", "clusters"),
 }
 """They decide where and what is applied, which the plan's digest covers."""
 NOT_BOUND = {

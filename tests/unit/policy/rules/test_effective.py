@@ -344,7 +344,7 @@ def test_a_baseline_gives_no_application_a_secret() -> None:
     settings = {"valuesFrom": [{"kind": "Secret", "name": "db"}]}
     base = baseline("UAT", applications={"payments": settings, "ledger": settings})
     own = bare("UAT", applications={"payments": {"values": {"replicas": 2}}})
-    assert of(own, base).spec.sources() == ()
+    assert of(own, base).spec.all_sources() == ()
     assert baseline_problems(base.spec)[0].startswith("spec.applications.payments.valuesFrom has no effect")
 
 

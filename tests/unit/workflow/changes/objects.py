@@ -171,7 +171,7 @@ def assessment(name="production", *, risk=RiskLevel.LOW, plan=None, **given):
         "delta": nothing_changes(RELEASE),
         "risk": Risk(risk, ("as computed",)),
         "base": digest("base"),
-        "summary": "new summary",
+        "summary_parts": ("new summary",),
         "first": False,
         "release": RELEASE,
         "planned": Planned(plan, {}, {}),

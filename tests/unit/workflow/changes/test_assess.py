@@ -341,8 +341,12 @@ def test_the_way_back_is_known_for_each_cluster_that_has_one():
 
 
 def test_the_summary_of_several_clusters_fits_into_the_status():
-    assert combined(assessment(summary="same"), assessment(summary="same")).summary == "in eu, us: same"
-    assert len(combined(assessment(summary="a" * 2000), assessment(summary="b" * 2000)).summary) == 2048
+    def summary(*parts):
+        return combined(*(assessment(summary_parts=each) for each in parts)).summary
+
+    assert summary(("same",), ("same",)) == "in eu, us: same"
+    assert summary(("own", "same"), ("same",)) == "in eu, us: same; in eu: own"
+    assert len(summary(("a" * 2000,), ("b" * 2000,))) == 2048
 
 
 @pytest.mark.parametrize(

@@ -8,6 +8,7 @@ from lockflight.api.artifacts import ArtifactRule
 from lockflight.api.common import Tier, counted, parse_duration
 from lockflight.api.deployer import ClusterDeployer, Deployer
 from lockflight.api.environment import (
+    ClusterValues,
     Entry,
     EnvironmentSpec,
     ImagePolicy,
@@ -292,10 +293,13 @@ def _deployment(spec: EnvironmentSpec) -> Sentences:
     if spec.canary and spec.canary.resume_within:
         yield "Canaries", f"A canary that is paused for {duration(spec.canary.resume_within)} is aborted."
     yield from _helm(spec.helm) if spec.helm else ()
-    for source in spec.values_from:
-        yield "Configuration", f"{_values_source(source)}."
-    for name in spec.applications or ():
-        yield from (("Configuration", f"{_values_source(each)}, only for {name}.") for each in spec.own_sources(name))
+    levels: dict[str, EnvironmentSpec | ClusterValues] = {"": spec, **(spec.clusters or {})}
+    for cluster, level in levels.items():
+        lists = {"": level.values_from} | {name: own.values_from for name, own in (level.applications or {}).items()}
+        for name, sources in lists.items():
+            limits = " ".join(filter(None, (name and f"for {name}", cluster and f"in {cluster}")))
+            only = f", only {limits}" if limits else ""
+            yield from (("Configuration", f"{_values_source(each)}{only}.") for each in sources or ())
 
 
 def _values_source(source: ValuesSource) -> str:

@@ -24,7 +24,9 @@ _TOOL: Final = ("repository", "namespace", "url", "destination", "controlPlaneNa
 
 LEFT_OUT: Final[Mapping[type[BaseModel], Mapping[str, tuple[str, ...]]]] = {
     EnvironmentSpec: {
-        "the configuration of applications": ("values", "applications.*.values"),
+        "the configuration of applications": tuple(
+            f"{level}{name}" for level in ("", "clusters.*.") for name in ("values", "applications.*.values")
+        ),
         "the content of test jobs": ("exit.verification.*.job.template",),
         "public keys and certificates": ("entry.trust.keys.*.pem", "entry.trust.sigstore.trustedRoot"),
         "what the platform may add to pods": ("drift.additions",),

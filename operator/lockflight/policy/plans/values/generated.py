@@ -95,12 +95,9 @@ def generated_status(component: PlannedComponent) -> tuple[GeneratedKeys, ...] |
     return tuple(GeneratedKeys(object=name, keys=tuple(sorted(keys))) for name, keys in component.generated)
 
 
-def generated_by(promotion: Promotion | None, helm_release: str) -> Keys | None:
-    """What the chart that a promotion deployed generates; None if that is not known."""
-    if promotion is None or promotion.status.plan is None:
-        return None
-    names = {each.name for each in promotion.status.components if each.helm_release == helm_release}
-    planned = next((each for each in promotion.status.plan.components if each.name in names), None)
+def generated_by(promotion: Promotion | None, target: str, helm_release: str) -> Keys | None:
+    """What the chart that a promotion deployed to ``target`` generates; None if that is not known."""
+    planned = promotion.status.planned_component(target, helm_release) if promotion is not None else None
     if planned is None or (planned.unstable and planned.generated is None):
         return None
     return {each.object: frozenset(each.keys) for each in planned.generated or ()}

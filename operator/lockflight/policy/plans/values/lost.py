@@ -6,12 +6,13 @@ See docs/values.md.
 
 from collections.abc import Callable, Collection, Iterator, Mapping, Sequence
 from dataclasses import dataclass, field, replace
+from itertools import product
 from typing import Any, Final
 
 from lockflight.api import reasons
 from lockflight.api.common import Tier, find
 from lockflight.api.configuration import ConfigurationState
-from lockflight.api.environment import Environment, EnvironmentSpec, ValuesSource
+from lockflight.api.environment import ApplicationValues, Environment, OwnValues, ValuesEntry, ValuesSource
 from lockflight.api.next_steps import DELIVERY_TEAM, PLATFORM_TEAM, NextStep, StepAction
 from lockflight.api.release import WITHHELD, ChartComponent, EnvironmentValues, Release, ReleaseType
 from lockflight.policy.common.commands import create_release_command
@@ -79,7 +80,7 @@ class Layers:
 
 
 def lost_values(layers: Layers) -> tuple[LostValues, ...]:
-    """What would be lost if the release were deployed there. Below tier UAT, a deployment is how people find out."""
+    """What would be lost in any cluster by a deployment. Below tier UAT, that is how people find out."""
     if not _is_judged(layers):
         return ()
     checks = (
@@ -97,7 +98,7 @@ def lost_values(layers: Layers) -> tuple[LostValues, ...]:
 def sources_to_read(layers: Layers) -> tuple[ValuesSource, ...]:
     """The entries of ``valuesFrom`` on whose content the answer depends. For most releases, there are none."""
     matters = _is_judged(layers) and layers.charts and (_predecessors(layers) or _sharing_secrets(layers))
-    sources = layers.effective.spec.sources(layers.release.spec.application) if matters else ()
+    sources = layers.effective.spec.all_sources(layers.release.spec.application) if matters else ()
     # The path of a secret is all that counts.
     return tuple(each for each in sources if not (each.kind == "Secret" and each.target_path))
 
@@ -170,65 +171,66 @@ def _unknown_environment(layers: Layers) -> Iterator[LostValues]:
         yield LostValues(reason=reason, problem=problem, step=_new_version(layers, what), is_slip=True)
 
 
+def _application_entries(layers: Layers) -> dict[str, Mapping[str, ApplicationValues | OwnValues]]:
+    """The maps ``applications`` of the environment and of its clusters, by their paths."""
+    levels = (each for spec in layers.effective.spec.by_cluster() for each in spec.levels())
+    return {f"{path}.applications": level.applications or {} for path, level in levels}
+
+
 def _unknown_application(layers: Layers) -> Iterator[LostValues]:
     application, here = layers.release.spec.application, layers.effective
-    if (
-        application in (here.spec.applications or {})
-        or not layers.charts
-        or not (unknown := _unknown_applications(layers))
-    ):
-        return
-    entry = f"Environment {here.name} spec.applications.{application}.values"
-    had_own = layers.running_sources is not None and entry in layers.running_sources
-    if not had_own and not any(nearest_name(name, [application]) for name in unknown) and _ran_with_them(layers):
-        return
-    problem = (
-        f"{here.name} has values for {join_names(unknown, _MAX_NAMED)}, which is no application of "
-        f"{layers.environment.metadata.namespace}, and none for {application}"
-    )
-    what = (
-        f"correct the name in spec.applications or, if {application} needs no values of its own, add the empty entry "
-        f"{application}: {{values: {{}}}}"
-    )
-    yield LostValues(
-        reason=reasons.VALUES_FOR_UNKNOWN_APPLICATION,
-        problem=f"{problem}, which runs with some" if had_own else problem,
-        step=_edit_environment(layers, what),
-        # New values for the running release are exactly what would be lost.
-        waits=had_own or not (layers.is_fix and layers.running),
-        name=_loss_name("values", layers.running[0]) if had_own and layers.is_fix else "",
-    )
+    for path, entries in _application_entries(layers).items() if layers.charts else ():
+        if application in entries or not (unknown := _unknown_applications(layers, path, entries)):
+            continue
+        had_own = f"Environment {here.name} {path}.{application}.values" in (layers.running_sources or ())
+        if not had_own and not any(nearest_name(name, [application]) for name in unknown) and _ran_with_them(layers):
+            continue
+        problem = (
+            f"{here.name} has values for {join_names(unknown, _MAX_NAMED)}, which is no application of "
+            f"{layers.environment.metadata.namespace}, and none for {application}"
+        )
+        what = (
+            f"correct the name in {path} or, if {application} needs no values of its own, add the empty entry "
+            f"{application}: {{values: {{}}}}"
+        )
+        yield LostValues(
+            reason=reasons.VALUES_FOR_UNKNOWN_APPLICATION,
+            problem=f"{problem}, which runs with some" if had_own else problem,
+            step=_edit_environment(layers, what),
+            # New values for the running release are exactly what would be lost.
+            waits=had_own or not (layers.is_fix and layers.running),
+            name=_loss_name("values", layers.running[0]) if had_own and layers.is_fix else "",
+        )
 
 
 def _former_name(layers: Layers) -> Iterator[LostValues]:
     """Values and Secrets are for the name that they stand under, so they do not follow a rename."""
-    release, here = layers.release, layers.effective
-    application, entries = release.spec.application, here.spec.applications or {}
-    if application in entries or not layers.charts:
-        return
-    if layers.environment.targets_of(application):
-        # It runs without them already.
+    release, here, application = layers.release, layers.effective, layers.release.spec.application
+    if not layers.charts or layers.environment.targets_of(application):
+        # It takes none, or runs without them already.
         return
     service = service_of(layers.environment, release)
-    for former in (name for name in service.names if name in service.ran_as and name in entries):
-        if entries[former].values or entries[former].values_from:
-            what = (
-                f"copy spec.applications.{former} to {application} or, if {application} needs no values of its own, "
-                f"add the empty entry {application}: {{values: {{}}}}"
-            )
-            yield LostValues(
-                reason=reasons.VALUES_FOR_UNKNOWN_APPLICATION,
-                problem=f"{here.name} has values for {former}, and none for its new name {application}",
-                step=_edit_environment(layers, what),
-            )
+    for path, entries in _application_entries(layers).items():
+        for former in (name for name in service.names if name in service.ran_as and name in entries):
+            if application not in entries and (entries[former].values or entries[former].values_from):
+                what = (
+                    f"copy {path}.{former} to {application} or, if {application} needs no values of its own, "
+                    f"add the empty entry {application}: {{values: {{}}}}"
+                )
+                yield LostValues(
+                    reason=reasons.VALUES_FOR_UNKNOWN_APPLICATION,
+                    problem=f"{here.name} has values for {former}, and none for its new name {application}",
+                    step=_edit_environment(layers, what),
+                )
 
 
-def _unknown_applications(layers: Layers) -> list[str]:
+def _unknown_applications(layers: Layers, path: str, entries: Mapping[str, ApplicationValues | OwnValues]) -> list[str]:
     """A baseline is for all stacks, so a mistake there only stops the application that it resembles."""
-    application, own = layers.release.spec.application, layers.environment.spec.applications or {}
-    baseline = layers.effective.baseline
+    application = layers.release.spec.application
+    own = layers.environment.spec.applications or {} if path == "spec.applications" else entries
+    baseline = layers.effective.baseline if path == "spec.applications" else None
     inherited = (baseline.spec.applications if baseline else None) or {}
-    candidates = {name: each for name, each in inherited.items() if nearest_name(name, [application])} | own
+    candidates = {**{name: each for name, each in inherited.items() if nearest_name(name, [application])}, **own}
     return [
         name
         for name, each in sorted(candidates.items())
@@ -253,10 +255,11 @@ def _for_manifests(layers: Layers) -> Iterator[LostValues]:
     release, here = layers.release, layers.effective
     application = release.spec.application
     runs_that_way = _is_repair(layers) and all(part.manifests for each in layers.running for part in each.spec.parts())
-    own = (here.spec.applications or {}).get(application)
-    if own is not None and (own.values or own.values_from):
-        place = f"spec.applications.{application} of {here.name}"
-        is_inherited = application not in (layers.environment.spec.applications or {})
+    for path, entries in _application_entries(layers).items():
+        if (own := entries.get(application)) is None or not (own.values or own.values_from):
+            continue
+        place = f"{path}.{application} of {here.name}"
+        is_inherited = path == "spec.applications" and application not in (layers.environment.spec.applications or {})
         yield LostValues(
             reason=reasons.VALUES_FOR_MANIFESTS,
             problem=f"{release.metadata.name} consists of manifests, which take none of the values in {place}",
@@ -283,8 +286,8 @@ def _in_baseline(layers: Layers) -> Iterator[LostValues]:
     here, application = layers.effective, layers.release.spec.application
     if here.baseline is None or not layers.charts:
         return
-    own = here.spec.sources(application)
-    if missing := [each.title for each in here.baseline.spec.sources(application) if each not in own]:
+    own = here.spec.all_sources(application)
+    if missing := [each.title for each in here.baseline.spec.all_sources(application) if each not in own]:
         meta = here.baseline.metadata
         what = (
             f"list that in the valuesFrom of {here.name}, or remove it from the baseline with "
@@ -301,39 +304,54 @@ def _in_baseline(layers: Layers) -> Iterator[LostValues]:
 # Secrets that were each meant for one application
 
 
-def _shared_secrets(spec: EnvironmentSpec) -> list[ValuesSource]:
-    return [each for each in spec.values_from if each.kind == "Secret"]
+def _rival_secrets(entry: ValuesEntry) -> list[ValuesSource]:
+    """The Secrets of a list for all applications, if it has several. A cluster's list is meant to override others."""
+    secrets = [each for each in entry.sources if each.kind == "Secret"]
+    return secrets if entry.is_shared and len({each.title for each in secrets}) > 1 else []
 
 
 def _sharing_secrets(layers: Layers) -> list[str]:
     """The other services, if they and this one get several Secrets."""
-    if len({each.title for each in _shared_secrets(layers.effective.spec)}) <= 1:
+    if not any(_rival_secrets(entry) for spec in layers.effective.spec.by_cluster() for entry in spec.entries("")):
         return []
     return sorted(set(layers.names.services()).difference(layers.effective.names_of(layers.release)))
 
 
 def _overlapping(layers: Layers) -> Iterator[LostValues]:
-    application, spec = layers.release.spec.application, layers.effective.spec
     if not layers.charts or not (others := _sharing_secrets(layers)):
         return
+    for spec in layers.effective.spec.by_cluster():
+        entries = list(spec.entries(layers.release.spec.application))
+        for index, entry in enumerate(entries):
+            later = [source for each in entries[index + 1 :] for source in each.sources]
+            yield from _overlapping_in(layers, entry, later, others)
+
+
+def _overlapping_in(
+    layers: Layers, entry: ValuesEntry, later: Sequence[ValuesSource], others: Sequence[str]
+) -> Iterator[LostValues]:
+    """A value that several Secrets of one list set, and that none of the ``later`` sources overrides."""
     setters: dict[ValuePath, dict[str, None]] = {}
-    for source in _shared_secrets(spec):
+    for source in _rival_secrets(entry):
         for path in by_path(_content(source, layers.sources) or {}):
             setters.setdefault(path, {})[source.title] = None
-    own = [path for each in spec.own_sources(application) for path in by_path(_content(each, layers.sources) or {})]
+    own = [path for each in later for path in by_path(_content(each, layers.sources) or {})]
     overlaps = {path: list(titles) for path, titles in setters.items() if len(titles) > 1 and not _touches(path, own)}
     if not overlaps:
         return
     path, (overridden, *_, winner) = min(overlaps.items())
     more = f" ({len(overlaps)} values overlap)" if len(overlaps) > 1 else ""
-    what = "move each Secret from spec.valuesFrom to spec.applications.NAME.valuesFrom of the applications it is for"
+    what = (
+        f"move each Secret from {entry.path}.valuesFrom to {entry.path}.applications.NAME.valuesFrom of the "
+        "applications it is for"
+    )
     yield LostValues(
         reason=reasons.SECRETS_OVERLAP,
-        problem=f"{join_names([application, *others], _MAX_NAMED)} all get {_paths([path])} from {winner}, which "
-        f"overrides {overridden}{more}",
+        problem=f"{join_names([layers.release.spec.application, *others], _MAX_NAMED)} all get {_paths([path])} from "
+        f"{winner}, which overrides {overridden}{more}",
         step=_edit_environment(layers, what),
         waits=not (_is_repair(layers) and all(_had_source(layers, titles[-1]) for titles in overlaps.values())),
-        unless=_unread(spec.own_sources(application), layers.sources),
+        unless=_unread(later, layers.sources),
     )
 
 
@@ -368,6 +386,10 @@ class _Place:
     effective: EffectiveEnvironment
     read: Mapping[ValuesSource, Values]
 
+    def by_cluster(self) -> list[_Place]:
+        """What ``gets`` and ``source_of`` have to be asked about."""
+        return [_Place(each, self.read) for each in self.effective.by_cluster()]
+
     def _external(self, release: Release) -> list[tuple[str, Values]]:
         sources = self.effective.spec.sources(release.spec.application)
         return [(each.title, values) for each in sources if (values := _content(each, self.read)) is not None]
@@ -385,7 +407,7 @@ class _Place:
 
     def unread(self, release: Release) -> str:
         """The sources whose content is unknown."""
-        return _unread(self.effective.spec.sources(release.spec.application), self.read)
+        return _unread(self.effective.spec.all_sources(release.spec.application), self.read)
 
 
 def _predecessors(layers: Layers) -> list[Release]:
@@ -463,8 +485,9 @@ def dropped_values(
 
     A value that a new chart gets under another name is not dropped.
     """
-    place, before, lost = _Place(effective, read), counterparts(release.spec, old.spec, effective.name), {}
-    for part in (each for each in release.spec.parts() if each.name in before and not each.manifests):
+    before, lost = counterparts(release.spec, old.spec, effective.name), dict[str, set[ValuePath]]()
+    parts = (each for each in release.spec.parts() if each.name in before and not each.manifests)
+    for part, place in product(parts, _Place(effective, read).by_cluster()):
         earlier = before[part.name]
         had, gets = by_path(values_in(old.spec, earlier, effective.name)), place.gets(release, part)
         # An adopted release has the values of one environment where others have those for all.
@@ -481,7 +504,7 @@ def dropped_values(
         if not _has_same_chart(release, part, old, earlier):
             paths -= _renamed({path: had[path] for path in paths}, [gets[each] for each in gets if each not in had])
         if paths:
-            lost[part.name] = paths
+            lost.setdefault(part.name, set()).update(paths)
     return lost
 
 
@@ -529,10 +552,11 @@ class _Effect:
     """With the source that wins."""
 
 
-def _effect(fix: Release, old: Release, place: _Place) -> _Effect:
-    name, reaches_chart, overridden = place.effective.name, False, {}
+def _effect(fix: Release, old: Release, environment: _Place) -> _Effect:
+    """A fix has an effect if it has one in any cluster."""
+    name, reaches_chart, overridden = environment.effective.name, False, {}
     before = counterparts(fix.spec, old.spec, name)
-    for part in (each for each in fix.spec.parts() if each.name in before):
+    for part, place in product((each for each in fix.spec.parts() if each.name in before), environment.by_cluster()):
         had, has = by_path(values_in(old.spec, before[part.name], name)), by_path(values_in(fix.spec, part, name))
         gets, got = place.gets(fix, part), place.gets(old, before[part.name])
         outranked = _tags_under_old_digests(got, gets)
@@ -631,7 +655,7 @@ def _edit_source(layers: Layers, title: str) -> NextStep:
     if title == _OLD_DIGEST:
         return _new_version(layers, "create a version that also has the new image's digest, or an empty one")
     what = "change the value there, or remove it there"
-    sources = layers.effective.spec.sources(layers.release.spec.application)
+    sources = layers.effective.spec.all_sources(layers.release.spec.application)
     source = next((each for each in sources if each.title == title), None)
     if source is None:
         return _edit_environment(layers, what)

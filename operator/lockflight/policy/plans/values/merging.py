@@ -52,8 +52,8 @@ def value_layers(
 ) -> Sequence[tuple[str, Mapping[str, Any]]]:
     """The non-empty layers of Helm values with their sources, lowest precedence first.
 
-    The order is: component, the Release's values for the environment, Environment, the Environment's values for the
-    application, then ``external`` (valuesFrom) in order. Helm itself adds the chart's defaults below them.
+    The order is: component, the Release's values for the environment, the Environment's ``entries`` (with those of the
+    cluster that is selected in ``spec``), then ``external`` (valuesFrom). Helm adds the chart's defaults below them.
 
     A component with manifests gets none of these, so that nobody can select the overlay of another environment. An
     adopted release gets only its own, because it was deployed without the Environment.
@@ -64,7 +64,6 @@ def value_layers(
         return [(source, {OVERLAYS_KEY: {environment: True}})] if component.manifests.environments else []
     own = (release.spec.environments or {}).get(environment)
     component_values = (own.components or {}).get(component.name) if own else None
-    application = (spec.applications or {}).get(release.spec.application)
     layers: list[tuple[str, Mapping[str, Any] | None]] = [
         (f"{name} {release.spec.values_field(component.name)}", component.values),
         (f"{name} spec.environments.{environment}.values", own.values if own else None),
@@ -73,16 +72,9 @@ def value_layers(
             component_values.values if component_values else None,
         ),
     ]
-    of_environment = [
-        (f"Environment {environment} spec.values", spec.values),
-        (
-            f"Environment {environment} spec.applications.{release.spec.application}.values",
-            application.values if application else None,
-        ),
-        *external,
-    ]
     if release.spec.adopts is None:
-        layers += of_environment
+        entries = spec.entries(release.spec.application)
+        layers += [*((f"Environment {environment} {each.path}.values", each.values) for each in entries), *external]
     return [(source, values) for source, values in layers if values]
 
 

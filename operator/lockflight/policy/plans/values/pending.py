@@ -21,6 +21,7 @@ from lockflight.api.environment import TargetStatus
 from lockflight.api.promotion import Action, Promotion
 from lockflight.api.release import Release
 from lockflight.policy.common.digests import canonical_digest
+from lockflight.policy.plans.clusters import once_for_clusters
 from lockflight.policy.plans.footprint import build_footprint
 from lockflight.policy.plans.model import Footprint
 from lockflight.policy.promotions.gate_input import EffectiveEnvironment
@@ -118,13 +119,25 @@ def returning_values(release: Release, components: Iterable[ValuesOverTime]) -> 
             if earlier.get(pointer) != current.get(pointer):
                 (plain if current.get(pointer) == masked.get(pointer) else secret).add(pointer)
                 is_pending |= current.get(pointer) != each.latest.values.get(pointer)
+    return _named(release.metadata.name, secret, plain, is_pending=is_pending) if secret or plain else None
+
+
+def _named(release: str, secret: set[str], plain: set[str], *, is_pending: bool) -> ReturningValues:
     pointers = [*sorted(secret), *sorted(plain - secret)]
-    if not pointers:
-        return None
     named = tuple(pointer[:MAX_POINTER] for pointer in pointers[:MAX_NAMED_VALUES])
     return ReturningValues(
-        release=release.metadata.name, pointers=named, count=len(pointers), from_secrets=len(secret), pending=is_pending
+        release=release, pointers=named, count=len(pointers), from_secrets=len(secret), pending=is_pending
     )
+
+
+def join_returning(one: ReturningValues | None, other: ReturningValues | None) -> ReturningValues | None:
+    """Those of two clusters. The values that neither of them names are taken to be the same ones."""
+    if one is None or other is None or one == other:
+        return one or other
+    secret = {pointer for each in (one, other) for pointer in each.pointers[: each.from_secrets]}
+    both = _named(one.release, secret, {*one.pointers, *other.pointers}, is_pending=one.pending or other.pending)
+    counts = {name: max(getattr(each, name) for each in (one, other, both)) for name in ("count", "from_secrets")}
+    return both.with_fields(**counts)
 
 
 def _digests(values: Values) -> Mapping[str, str]:
@@ -141,13 +154,14 @@ def _as_stored(value: Any) -> Any:
 
 
 def configuration_status(
-    application: str, outcomes: Sequence[ValuesOutcome], request: str
+    application: str, outcomes: Mapping[str, ValuesOutcome], request: str
 ) -> ConfigurationStatus | None:
-    """The status of an application, from the outcomes in its clusters; None if there is nothing to report."""
-    state = _overall(outcome.state for outcome in outcomes)
+    """The status of an application, from the outcomes by cluster; None if there is nothing to report."""
+    state = _overall(outcome.state for outcome in outcomes.values())
     if state is ConfigurationState.CURRENT and not request:
         return None
-    message = "; ".join(dict.fromkeys(outcome.message for outcome in outcomes if outcome.state is state))
+    found = once_for_clusters({name: [each.message] if each.state is state else [] for name, each in outcomes.items()})
+    message = "; ".join(f"in {', '.join(clusters)}: {text}" if clusters else text for clusters, text in found)
     if len(message) > MAX_MESSAGE:
         message = f"{message[: MAX_MESSAGE - 1]}…"
     return ConfigurationStatus(application=application, state=state, message=message or None, request=request or None)

@@ -150,8 +150,8 @@ def allowed_images(promotion: Promotion, others: Iterable[Promotion], spec: Envi
     if previous is None and not noted:
         return None
     started = (p for p in (*others, promotion) if p.status.execution is not None)
-    plans = (p.status.plan for p in started if start_order(p) >= start_order(previous or promotion))
-    planned = (image for plan in plans if plan for component in plan.components for image in component.images)
+    recent = (p.status for p in started if start_order(p) >= start_order(previous or promotion))
+    planned = (image for status in recent for component in status.planned_components for image in component.images)
     return frozenset(planned).union(*noted, spec.entry.images.local if spec.entry and spec.entry.images else ())
 
 

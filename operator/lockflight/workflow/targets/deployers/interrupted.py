@@ -61,7 +61,7 @@ async def find_interrupted(run: Run, helm_release: str, returns_to: Revision | N
     if not is_own or last.promotion_uid != labeled_by:
         return None
     recorded = await run.deps.helm.recorded(run.namespace, helm_release, last.revision)
-    if recorded is None or not (deployment_hooks(recorded.objects) or keys_of_revision(run.deps, last)):
+    if recorded is None or not (deployment_hooks(recorded.objects) or keys_of_revision(run.deps, run.namespace, last)):
         return None
     return Interrupted(last, recorded)
 

@@ -12,6 +12,7 @@ from datetime import datetime, timedelta
 from typing import Final
 
 from lockflight.api import reasons
+from lockflight.api.address import cluster_of
 from lockflight.api.common import find, merge
 from lockflight.api.configuration import (
     CHECK_CONFIGURATION_ANNOTATION,
@@ -47,7 +48,7 @@ from lockflight.ports.errors import PortError
 from lockflight.ports.operator import Severity
 from lockflight.workflow.plans.definitions import running_with_definitions
 from lockflight.workflow.plans.planning import plan_for
-from lockflight.workflow.plans.rendering import Source, read_own_sources, read_sources
+from lockflight.workflow.plans.rendering import Source, read_list
 from lockflight.workflow.plans.returning_values import by_component, current_values, read_values_over_time
 from lockflight.workflow.runtime.caches import Planned
 from lockflight.workflow.runtime.deps import Deps
@@ -77,14 +78,16 @@ class _Check:
 class _Sources:
     """The values from ConfigMaps and Secrets. A list that cannot be read has the outcome for those who need it."""
 
-    shared: Sequence[Source] | ValuesOutcome
-    own: Mapping[str, Sequence[Source] | ValuesOutcome]
+    by_path: Mapping[str, Sequence[Source] | ValuesOutcome]
 
-    def of(self, application: str) -> Sequence[Source] | ValuesOutcome:
-        if isinstance(self.shared, ValuesOutcome):
-            return self.shared
-        own = self.own.get(application, ())
-        return own if isinstance(own, ValuesOutcome) else (*self.shared, *own)
+    def of(self, effective: EffectiveEnvironment, application: str) -> Sequence[Source] | ValuesOutcome:
+        """What an application gets in the selected cluster."""
+        sources: list[Source] = []
+        for read in (self.by_path.get(entry.path, ()) for entry in effective.spec.entries(application)):
+            if isinstance(read, ValuesOutcome):
+                return read
+            sources += read
+        return sources
 
 
 async def check_configuration(
@@ -116,12 +119,14 @@ async def check_configuration(
     digest = hashlib.blake2b(ascii(sources).encode(), key=deps.process_key).digest()
     if last is not None and last.sources == digest and last.is_complete:
         return last.statuses
-    outcomes: dict[str, list[ValuesOutcome]] = defaultdict(list)
+    outcomes: dict[str, dict[str, ValuesOutcome]] = defaultdict(dict)
     for target in targets:
-        outcome = sources.of(target.application)
+        there = environment.in_cluster_of(target)
+        selected = effective.in_cluster(there.cluster)
+        outcome = sources.of(selected, target.application)
         if not isinstance(outcome, ValuesOutcome):
-            outcome = await _compare(deps, environment.in_cluster_of(target), effective, target, outcome)
-        outcomes[target.application].append(outcome)
+            outcome = await _compare(deps, there, selected, target, outcome)
+        outcomes[target.application][cluster_of(target.namespace)] = outcome
     found = (configuration_status(name, outcomes[name], requests[name]) for name in sorted(outcomes))
     statuses = tuple(status for status in found if status is not None)
     returning, is_complete = await _find_returning(deps, environment, effective, targets, sources)
@@ -140,7 +145,7 @@ def next_configuration_check(deps: Deps, environment: Environment, effective: Ef
     """When to check again although no event arrives; None if that is not needed."""
     status, last = environment.status, deps.checked.configuration(environment.metadata.uid)
     has_failed = _has_unknown(status.configuration) or (isinstance(last, _Check) and not last.is_complete)
-    is_needed = status.targets and (effective.spec.sources() or has_failed)
+    is_needed = status.targets and (effective.spec.all_sources() or has_failed)
     return deps.checked.sources_due(environment.metadata.uid, SOURCES_INTERVAL) if is_needed else None
 
 
@@ -151,7 +156,7 @@ async def refresh_configuration_pending(
 
     Returns the environment as it was written. Raises PortError.
     """
-    if not effective.spec.sources():
+    if not effective.spec.all_sources():
         return environment
     statuses = await check_configuration(deps, environment, effective, environment.status.targets)
     returning = last_returning_values(deps, environment)
@@ -191,10 +196,17 @@ async def _read_sources(
 ) -> _Sources:
     """Read the ConfigMaps and Secrets. That is allowed, because only releases that already run get them."""
     # A rollback can return to a release with a former name.
-    names = sorted({name for target in targets for name in effective.names_of(target.application)})
+    entries = {
+        entry.path: entry.sources
+        for target in targets
+        for name in effective.names_of(target.application)
+        for entry in effective.spec.in_cluster(cluster_of(target.namespace)).entries(name)
+    }
     return _Sources(
-        await _or_outcome(read_sources(deps, stack, effective)),
-        {name: await _or_outcome(read_own_sources(deps, stack, effective, name)) for name in names},
+        {
+            path: await _or_outcome(read_list(deps, stack, effective.name, path, entries[path]))
+            for path in sorted(entries)
+        }
     )
 
 
@@ -316,14 +328,14 @@ async def _earlier_values(
 
     A release whose sources cannot be read has None.
     """
-    meta, application = environment.metadata, target.application
+    meta, application, effective = environment.metadata, target.application, effective.in_cluster(environment.cluster)
     with deps.store.without_tracking():
         place = target_value(application, meta.name)
         promotions = deps.store.by_index(Promotion, Index.PROMOTIONS_INTO_TARGET, meta.namespace, place)
         releases = deps.store.siblings(meta.namespace, application)
     history = HelmHistory(environment, TargetPromotions(promotions_at(target.namespace, promotions)), releases)
     for release in history.recent_releases(target):
-        if isinstance(todays := sources.of(release.spec.application), ValuesOutcome):
+        if isinstance(todays := sources.of(effective, release.spec.application), ValuesOutcome):
             yield release, None
             continue
         real, public = current = current_values(release, effective, todays)
