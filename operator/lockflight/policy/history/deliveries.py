@@ -1,7 +1,7 @@
-"""What the delivery figures are computed from: the audit trail, so that deleting an object changes none of them.
+"""Collects the deployments from which the delivery (DORA) figures are computed.
 
-An object in the cluster counts only where the trail does not tell: it has not ended, or its records are archived or
-may not be read.
+They come from the audit trail, so deleting an object changes no figure. An object in the cluster is only used where the
+trail does not tell: it has not ended, or its records are archived or may not be read.
 """
 
 from collections import defaultdict
@@ -25,7 +25,7 @@ from lockflight.policy.history.trail import ABOUT_DEPLOYMENTS, after_record
 _LINKS: Final = (AuditAction.ARCHIVED, AuditAction.IMPORTED)
 _OF_PROMOTIONS: Final = (*ABOUT_DEPLOYMENTS, AuditAction.MEASURED)
 DELIVERY_ACTIONS: Final = (*_OF_PROMOTIONS, *_LINKS)
-"""Other records need not be read."""
+"""The actions of the audit records that the figures need."""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -148,7 +148,7 @@ class DeliveryRecords:
     def _completed(
         self, each: Deployment, releases: Mapping[str, Release], changes: Mapping[str, ChangeRequest]
     ) -> Deployment:
-        """With what its release tells, and the UID of its change, because a later change may have taken the name."""
+        """Add what the release tells, and the UID of the change, because a later change may reuse the name."""
         release, origin = releases.get(each.release), self._origins.get(each.release)
         if release is not None and (origin is None or origin.created_at in (None, release.metadata.creation_timestamp)):
             origin = origin_of(release)
@@ -178,7 +178,7 @@ def _origin(start: Applied) -> Origin:
 
 
 def _with_figures(deployment: Deployment, event: PromotionEvent) -> Deployment:
-    """With what only the figures need."""
+    """Add the facts of the record that only the figures need."""
     if isinstance(event, Applied):
         # The operator keeps the deployments of all stacks in memory, and messages are long.
         route = event.route and event.route.with_fields(message="", warnings=None)

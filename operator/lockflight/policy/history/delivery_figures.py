@@ -85,7 +85,7 @@ def deliveries(history: DeliveryHistory, environments: Collection[str]) -> list[
 
 
 def rollbacks(history: DeliveryHistory, environments: Collection[str]) -> list[Deployment]:
-    """The rollbacks in these environments, the earliest first. What a failed deployment takes back itself is none."""
+    """Return the rollbacks in these environments, the earliest first. A back-out does not count as one."""
     return [each for each in _started(history, environments) if each.rolls_back]
 
 
@@ -95,7 +95,7 @@ def per_deployment(count: int, deployments: int) -> float | None:
 
 
 def _started(history: DeliveryHistory, environments: Collection[str]) -> list[Deployment]:
-    """An adoption delivers nothing."""
+    """Return what has started in these environments, without adoptions, which deliver nothing."""
     return [each for each in history.started_in(environments) if not each.is_adoption]
 
 
@@ -176,7 +176,7 @@ class _Outages:
         self._resolved_incidents: set[tuple[str, str, str]] = set()
 
     def note_back_out(self, each: Deployment) -> None:
-        """It returns to the last verified release, which only helps if that one is good."""
+        """Count a back-out as a recovery, unless the release that it returned to is known to be bad."""
         if _target(each) not in self._verified_but_bad and each.finished_at is not None:
             last_start = max([each.started_at, *(wave.started_at for wave in each.waves if wave.started_at)])
             self._recover(each, self._broken_since.pop(_target(each), last_start), each.finished_at)

@@ -1,4 +1,7 @@
-"""One entry of a target's history, in the same form whichever source tells of it."""
+"""Defines ``Deployment``, one entry in the history of a target.
+
+It has the same form whether it was read from a Promotion, from the audit trail, or from a Release's status.
+"""
 
 from datetime import datetime
 from typing import NamedTuple
@@ -62,7 +65,7 @@ class Deployment(NamedTuple):
     """False once it has taken everything back, or has failed before it had changed anything."""
     waves: tuple[WaveStatus, ...] = ()
     left: tuple[RunningComponent, ...] = ()
-    """What it found running when it had failed, and had backed out if it could."""
+    """The components that were running after it had failed, and had backed out if it could."""
     is_checked: bool = False
     """Whether one of its verifications has passed."""
     unhealthy_at: datetime | None = None

@@ -1,4 +1,7 @@
-"""The history of a target with the revisions in Helm's storage: which one runs, and which were verified."""
+"""Extends a target's history with the revisions in Helm's storage: which one runs, and which were verified.
+
+Rollbacks need this to find the revision to return to, and whether an irreversible release has come since.
+"""
 
 from collections.abc import Collection, Iterable, Iterator, Mapping, Sequence
 from dataclasses import KW_ONLY, dataclass, field
@@ -42,7 +45,7 @@ class HelmHistory(History):
 
     @cached_property
     def known(self) -> Sequence[Deployment]:
-        """Of the records, only those that have reached the selected cluster, or may have."""
+        """The deployments, without those in the audit trail that cannot have reached the selected cluster."""
         cluster = self.place.cluster if isinstance(self.place, Environment) else ""
         here = (each for each in self.recorded if not cluster or cluster in each.clusters or each.unreadable)
         return started(self.promotions, self.releases, here)
@@ -149,9 +152,9 @@ class HelmHistory(History):
     # What cannot be undone.
 
     def obstacles_since(self, builds: Mapping[BuildId, str]) -> list[Deployment]:
-        """What may be irreversible among the other builds that came after the first of these, each with its version.
+        """Return the deployments of other builds since the first of ``builds`` that may be irreversible.
 
-        What was deployed counts even if it was backed out.
+        One that was deployed counts even if it was backed out.
         """
         is_whole = all(each.spec.release_ref.name in self.releases for each in self.promotions)
         if is_whole and not (self.releases.irreversible or self.promotions.irreversible or self._only_on_record):
@@ -189,7 +192,7 @@ class HelmHistory(History):
         return False not in answers and answers != {True}
 
     def _release_of(self, revision: Revision) -> Release | None:
-        """Its own or, if that was deleted, another one of the same build."""
+        """Return the revision's release or, if that was deleted, another one of the same build."""
         own = self.releases.by_labels.get((revision.version, revision.release_digest))
         return own[-1] if own else self.releases.by_build.get(self.build_of(revision))
 
@@ -231,7 +234,7 @@ def target_history(s: PartialInput) -> HelmHistory:
 
 
 def _came_after(deployment: Deployment, at: datetime, version: str) -> bool:
-    """Older operators started several promotions in one second (ADR 0389). Only a lower version is earlier then."""
+    """Whether the deployment arrived after ``at``. Within the same second, the versions decide (ADR 0389)."""
     if deployment.arrived_at != at or not is_version(version):
         return deployment.arrived_at > at
     return not is_version(deployment.version) or version_order(deployment.version) >= version_order(version)

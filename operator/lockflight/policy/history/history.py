@@ -1,4 +1,8 @@
-"""The history of one target, and the questions that need no revisions of Helm."""
+"""Answers questions about the history of one target: what ran when, what ran before, and what became of it.
+
+It joins promotions, the audit trail, and each release's "deployment record", the entry in its status that says when it
+passed an environment. Any of them may have been deleted. ``helm.py`` adds the questions about Helm's revisions.
+"""
 
 from collections import defaultdict
 from collections.abc import Iterable, Iterator, Mapping, Sequence
@@ -56,7 +60,7 @@ class History:
 
     @cached_property
     def deployments(self) -> Sequence[Deployment]:
-        """The same with those of which only a release still tells."""
+        """The ``known`` deployments, plus those of which only a release's deployment record is left."""
         deployment_records = [
             (release, each) for release in self.releases.values() for each in self.deployment_records(release)
         ]
@@ -127,11 +131,11 @@ class History:
     # When releases ran.
 
     def deployment_records(self, release: Release) -> Iterator[DeploymentRecord]:
-        """The proofs of a release for this environment, not for a deleted one of the same name."""
+        """Yield the release's records for this environment, not for a deleted one of the same name."""
         return filter(self._is_here, release.status.environments)
 
     def verified_deployment_records(self, release: Release) -> Iterator[DeploymentRecord]:
-        """The proofs that its content was verified here: its own, then that of a deleted release of its version."""
+        """Yield the records that show its content as verified here, also those of a deleted Release."""
         earlier = (each.as_deployment_record() for each in release.status.earlier_passages or ())
         deployment_records = filter(self._is_here, chain(release.status.environments, earlier))
         return (each for each in deployment_records if each.verified_at and each.digest == release.status.digest)
@@ -181,8 +185,7 @@ class History:
         return periods if since is None else [*periods, RunningPeriod(since)]
 
     def _uncounted(self, stored: DeploymentRecord | None) -> Sequence[Deployment]:
-        """Without what the deployment record has counted already. Some of that may be deleted, so the rest would
-        mislead."""
+        """Return the deployments that ``stored`` has not counted yet. Earlier ones may be incomplete by now."""
         deployments = [each for each in self.known if not each.removes_old_copy]
         if stored is None or (counted_until := stored.running_since or stored.replaced_at) is None:
             return deployments

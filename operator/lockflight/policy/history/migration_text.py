@@ -1,10 +1,13 @@
-"""What people read after a failed migration, in every channel."""
+"""Words the messages about a failed migration: an irreversible release has failed, so there is no way back.
+
+Commands, pages, and notifications all use these texts.
+"""
 
 from lockflight.api.migrations import FailedMigration
 
 
 def describe_failure(failed: FailedMigration, environment: str) -> str:
-    """One sentence, without a period."""
+    """Return the sentence that says so, without a period."""
     return f"there is no way back in {environment}: {failed.release} is irreversible, and did not get through"
 
 

@@ -1,7 +1,7 @@
-"""Failed migrations, and what a fix starts from. See docs/migrations.md.
+"""Tracks failed migrations, and decides which release a fix has to start from. See docs/migrations.md.
 
-An irreversible release that has failed may have changed the data in any way, although the release before it still runs.
-Until something later has arrived, it is what the data belongs to.
+A "failed migration" is an irreversible release whose deployment has failed. It may have changed the data in any way,
+although the release before it still runs. So only a higher version that contains its code may follow it.
 """
 
 from collections.abc import Iterable, Iterator, Mapping, Sequence
@@ -58,7 +58,7 @@ def failed_migration(
     releases: Mapping[str, Release],
     recorded: Sequence[RecordedPromotion] = (),
 ) -> FailedMigration | None:
-    """The one that stands: that of the environment's status, updated with the application's promotions into it.
+    """Return the failed migration that still stands, from the environment's status and the promotions since.
 
     ``recorded`` is what the audit trail says of those promotions, including the deleted ones.
     """

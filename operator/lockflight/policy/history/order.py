@@ -1,4 +1,7 @@
-"""Orders the promotions that older operators have started in the same second (ADR 0389)."""
+"""Sorts promotions by their start, even if an older operator has started several in the same second (ADR 0389).
+
+Times have only whole seconds. Within one, a promotion follows the one that left the Helm revision that it found.
+"""
 
 from collections import defaultdict
 from collections.abc import Iterable, Iterator, Mapping, Sequence

@@ -1,6 +1,6 @@
-"""What became of a deployment: it runs, or it was replaced, rolled back, or removed. And the words for that.
+"""Defines what became of a deployment (it runs, or was replaced, rolled back, or removed), and puts that into words.
 
-A promotion's phase stays Succeeded whatever happens later. So pages, commands, and reports ask for this.
+A promotion's phase stays Succeeded whatever happens later, so pages, commands, and reports show its ``Outcome``.
 """
 
 from dataclasses import dataclass, field
@@ -133,7 +133,7 @@ class Outcome:
         return f"{text}; still runs in {', '.join(self.still_runs_in)}" if self.still_runs_in else text
 
     def explain(self, zone: tzinfo | None = UTC, now: datetime | None = None) -> str:
-        """The same with the reason, if there is one."""
+        """Like ``describe``, followed by the reason if there is one."""
         return f"{self.describe(zone, now)}: {self.reason}" if self.reason else self.describe(zone, now)
 
     def _event(self) -> str:

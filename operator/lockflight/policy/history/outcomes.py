@@ -1,4 +1,7 @@
-"""The histories of all targets among some objects, for pages, commands, and reports."""
+"""Tells pages, commands, and reports what became of each deployment among the objects that they have read.
+
+It groups the objects by target, and builds a ``History`` for each. A "setback" is a rollback, back-out, or removal.
+"""
 
 from collections import defaultdict
 from collections.abc import Iterable
@@ -51,7 +54,7 @@ class Outcomes:
         self._histories: dict[_Target, History] = {}
 
     def with_release(self, release: Release) -> Self:
-        """The same with all that this release knows, if it was given without its deployment records."""
+        """Return a copy that knows this release in full, if it was first given without its deployment records."""
         key, name = (release.metadata.namespace, release.spec.application), release.metadata.name
         ended = (each for each in release.status.environments if each.replaced_at or each.rolled_back_at)
         if self._releases[key].get(name) is release or all(each.promotion_uid in self._by_uid for each in ended):
@@ -104,7 +107,7 @@ class Outcomes:
         return self.history(*self._target(promotion)).outcomes_by_uid.get(promotion.metadata.uid)
 
     def of_change(self, change: ChangeRequest) -> tuple[Outcome, ...]:
-        """Of what was brought under a change, without rollbacks to what ran before it. The earliest first."""
+        """Return the outcomes of the change's deployments, the earliest first, without its own rollbacks."""
         used = filter(None, map(self._by_uid.get, {use.promotion_uid for use in change.status.used_by}))
         brought = filter(None, map(self.of_promotion, in_start_order(used)))
         return tuple(each for each in brought if not (each.deployment and each.deployment.is_covered))
@@ -118,7 +121,7 @@ class Outcomes:
         return tuple(_setbacks(self._of_each(stack, release, environment)))
 
     def setbacks_in(self, stack: str, environment: str) -> list[Outcome]:
-        """The same for all releases."""
+        """Like ``setbacks``, for all releases in the environment."""
         applications = sorted({name for (namespace, _), name in self._applications.items() if namespace == stack})
         return _setbacks(each for name in applications for each in self.of_application(stack, name, environment))
 
@@ -143,6 +146,6 @@ class Outcomes:
 
 
 def _setbacks(outcomes: Iterable[Outcome]) -> list[Outcome]:
-    """A rollback that goes back beyond several deployments of a release counts once."""
+    """Return the outcomes that were taken back. One rollback past several deployments of a release counts once."""
     once = {(each.release, each.cause and each.cause.uid): each for each in outcomes if each.is_taken_back}
     return sorted(once.values(), key=lambda each: (each.at, each.release))

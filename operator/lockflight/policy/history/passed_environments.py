@@ -1,4 +1,9 @@
-"""Which upstream environments a release has passed, and the proofs of it in the Release's status."""
+"""Decides whether a release has passed the upstream environments, and keeps the record of that up to date.
+
+The "proof" is the release's ``DeploymentRecord`` for an environment, in ``status.environments``. It says when the
+release was deployed, verified, and signed off there, and outlasts the promotion. A result stops counting if a sign-off
+is withdrawn or rejected, or if required evidence fails.
+"""
 
 from collections.abc import Collection, Iterator, Mapping, Sequence
 from dataclasses import dataclass, replace
@@ -373,7 +378,7 @@ def _replacing_evidence(inputs: GateInput, spec: EnvironmentSpec) -> Iterator[Ne
 
 
 def _rejection(inputs: GateInput, row: DeploymentRecord) -> Verdict | None:
-    """A rejected test is not passed until a later one is signed off, also if its promotion is deleted or repeated."""
+    """Return the verdict for a rejected sign-off, which stands until a later test is signed off."""
     message = f"the sign-off of {inputs.release.metadata.name} in {row.name} was rejected"
     ends = [each.end for each in inputs.release.status.rejections or () if each.environment == row.name]
     if _is_rejected(row) and ends and all(ends):

@@ -1,4 +1,4 @@
-"""Whether what a promotion has deployed is still there, after later promotions or a person have changed the target."""
+"""Decides whether what a promotion has deployed is still there, after later promotions or an edit by hand."""
 
 from collections.abc import Iterator
 

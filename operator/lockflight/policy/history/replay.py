@@ -1,4 +1,9 @@
-"""Plays the deployments of one target in their order, to find out what became of each."""
+"""Replays the deployments of one target in their order, to find out what became of each.
+
+For example, 1.1 is deployed, then 1.2, then a rollback to 1.1: now 1.2 counts as rolled back, and 1.1 runs again. A
+"stay" is the time of one release in the target, from its arrival on. Deleted promotions leave gaps, which are filled
+from the statuses of the releases and of the environment.
+"""
 
 from collections import defaultdict
 from collections.abc import Iterator, Mapping, Sequence
@@ -259,7 +264,7 @@ class Replay:
                 self._end_unseen(stay, cluster, State.REPLACED, left_at, version)
 
     def _end_unseen(self, stay: _Stay, cluster: str, state: State, at: datetime, successor: str | None = None) -> None:
-        """A deployment record knows whether its last deployment was ended by a rollback."""
+        """End a stay whose successor's promotion is deleted. Its deployment record tells if that was a rollback."""
         deployment_record = self._deployment_records.get(stay.release)
         if (
             deployment_record is not None
@@ -351,12 +356,12 @@ def _is_unverified(stay: _Stay) -> bool:
 
 
 def _versions_in(row: TargetStatus) -> Mapping[str, str]:
-    """By release."""
+    """Return the version of each release that the row shows."""
     return {each.release: each.version for each in row.components or (row,) if each.release}
 
 
 def _has_removed(end: _Since, row: TargetStatus) -> bool:
-    """The rollback of a move removes only the new copy."""
+    """Whether ``end`` has removed what the row shows. The rollback of a move removes only the new copy."""
     plan = end.cause.promotion.status.plan if end.cause and end.cause.promotion else None
     return end.state.is_removed or bool(plan and plan.removes and plan.namespace == row.namespace)
 

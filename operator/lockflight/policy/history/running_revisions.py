@@ -1,6 +1,6 @@
-"""What runs according to Helm's revisions. Those that Lockflight records for Argo CD and Flux are read the same way.
+"""Finds the Helm revision that runs. Revisions that Lockflight records for Argo CD and Flux are read the same way.
 
-The status ``deployed`` alone does not tell: a rollback that cannot be applied marks the revision before it as
+Helm's status ``deployed`` alone does not tell: a rollback that cannot be applied marks the revision before it as
 superseded, although that one goes on running.
 """
 

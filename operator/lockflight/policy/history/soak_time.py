@@ -1,7 +1,7 @@
-"""How long a release has soaked: the time that it ran, without that in which it did not serve.
+"""Computes how long a release has soaked: the time that it ran in an environment, without its outages.
 
-An outage pauses the soak, because a restart would cost days for an hour without the test database. Each workload has to
-serve, or a ready database could hide a dead API.
+An outage pauses the soak instead of restarting it, or one hour without the test database would cost days. Each workload
+has to serve, or a ready database could hide a dead API. The times are kept in the release's deployment record.
 """
 
 from collections.abc import Iterable, Iterator, Sequence
@@ -42,7 +42,7 @@ def current_interruption(deployment_record: DeploymentRecord) -> Interruption | 
 
 
 def resumed(deployment_record: DeploymentRecord, at: datetime) -> DeploymentRecord:
-    """The proof if the release is healthy from ``at`` on, and was so where that is not known yet."""
+    """Return the deployment record as it would be if all interruptions that still last had ended at ``at``."""
     return deployment_record.with_fields(
         interruptions=merge_interruptions(_ended(deployment_record.interruptions or (), at)) or None
     )
@@ -69,7 +69,7 @@ def crashing_since(health: TargetHealth) -> datetime | None:
 
 
 def crashing_until_gone(interruptions: Iterable[Interruption], gone_at: datetime) -> datetime | None:
-    """Scaling down or deleting what keeps crashing does not show that it would have stopped."""
+    """Return when the crashes began if they lasted until the workload was removed, which is no recovery."""
     series = (each for each in interruptions if each.cause is InterruptionCause.CRASHING)
     return max((each.since for each in series if each.until and gone_at - each.until < _MAX_PAUSE), default=None)
 
@@ -77,7 +77,7 @@ def crashing_until_gone(interruptions: Iterable[Interruption], gone_at: datetime
 def with_soak(
     deployment_record: DeploymentRecord, periods: Sequence[RunningPeriod], environment: Environment | None
 ) -> DeploymentRecord:
-    """The proof with the periods in which the release ran, and with its health in all clusters."""
+    """Return the deployment record with the periods in which the release ran, and its health in all clusters."""
     health = [
         each for each in (environment and environment.status.health) or () if each.digest == deployment_record.digest
     ]
@@ -110,7 +110,7 @@ def with_soak(
 
 
 def _of_what_runs(health: Sequence[TargetHealth], environment: Environment) -> Iterator[TargetHealth]:
-    """Without the rows that are about an earlier deployment of the release."""
+    """Yield the rows of health that are about the release's current deployment, and not an earlier one."""
     promotions = {each.promotion_uid for each in health}
     targets = (each for each in environment.status.targets if each.promotion_uid in promotions)
     return (row for row in map(environment.health_of, targets) if row is not None and row in health)

@@ -1,8 +1,7 @@
-"""Reads deployments from the objects, and puts them into one order.
+"""Builds the ordered list of a target's deployments from three sources, each of which has gaps.
 
-Each source has gaps. A promotion tells most, but can be deleted. The operator's summary of the audit trail keeps the
-last few, but people may not read it. A release's deployment record tells when it last arrived, for as long as the
-release exists.
+A Promotion tells most, but can be deleted. The operator's summary of the audit trail keeps the last few, but people may
+not read it. The deployment record in a Release's status tells when that last arrived, while the Release exists.
 """
 
 from bisect import bisect_left, bisect_right
@@ -73,7 +72,7 @@ def _order_of_deployment_records(deployment: Deployment) -> tuple[object, ...]:
 
 
 def _place_among(known: Sequence[Deployment], deleted: Deployment) -> int:
-    """A deleted deployment counts as the last of its second, unless it was replaced in that second (ADR 0389)."""
+    """Return the index of a deleted deployment: last in its second, unless it was replaced then (ADR 0389)."""
     second = deleted.started_at
     first, end = bisect_left(known, second, key=_STARTED_AT), bisect_right(known, second, key=_STARTED_AT)
     was_replaced = deleted.deployment_record is not None and deleted.deployment_record.replaced_at == second
@@ -164,7 +163,10 @@ class _PromotionReader:
 
 
 def _is_reversible(promotion: Promotion, release: Release | None, summary: RecordedPromotion | None) -> bool | None:
-    """Any source can say no. A Release that was created again with other content says nothing of a verified one."""
+    """Whether a rollback may undo the promotion; None if that is unknown. A no from any source counts.
+
+    A Release that was created again with other content says nothing about a verified deployment.
+    """
     status, action = promotion.status, promotion.spec.action
     if status.irreversible or (summary is not None and summary.reversible is False):
         return False

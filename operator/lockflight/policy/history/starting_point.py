@@ -1,4 +1,8 @@
-"""Where a release may become the starting point, and when a target can return to it. See docs/adopt.md."""
+"""Decides whether a release may be adopted, and whether a rollback can return to an adopted one. See docs/adopt.md.
+
+Adopting records what already runs as the "starting point" of a target, without tests. So it is only allowed where
+Lockflight has never deployed. Its chart is never applied, so only its Helm revision can bring it back.
+"""
 
 from collections.abc import Mapping, Sequence
 

@@ -1,4 +1,7 @@
-"""Which Helm revisions and releases are Lockflight's own, and which of them live objects are compared with."""
+"""Decides which Helm revisions are Lockflight's own, and which of them the drift check compares live objects with.
+
+The "ledger" lists the revisions that promotions have recorded. A "baseline" here is the revision to compare with.
+"""
 
 import hashlib
 from collections.abc import Collection, Iterable, Mapping, Sequence
@@ -129,7 +132,7 @@ def _made_by_lockflight(revision: Revision, ledger: RevisionLedger, first: Mappi
 
 
 def _with_known_failure(revision: Revision, ledger: RevisionLedger) -> Revision:
-    """A removal overwrites Helm's record of whether a revision was complete. Its promotion still knows."""
+    """Mark the revision as failed if its promotion says so, because an uninstall overwrites Helm's status."""
     has_failed = (revision.helm_release, revision.revision) in ledger.failed
     is_mistaken = has_failed and revision.earlier_status is not None and is_complete(revision)
     return replace(revision, earlier_status=HelmStatus.FAILED) if is_mistaken else revision

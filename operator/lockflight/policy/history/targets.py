@@ -1,6 +1,6 @@
-"""The rows of an environment's ``status.targets``: where the history of each application in a namespace has arrived.
+"""Computes an Environment's ``status.targets``: one row for each application, which says what runs of it.
 
-A row outlasts its promotion and its release. So it is continued with the deployments since, not worked out anew.
+A row outlasts its promotion and its release. So it is updated with the deployments since, and not worked out anew.
 """
 
 from collections import defaultdict
@@ -124,7 +124,7 @@ def is_mixed(components: Iterable[RunningComponent]) -> bool:
 
 
 def _was_backed_out(deployment: Deployment) -> bool:
-    """After an abort, what was deployed stays, unless the promotion has backed out."""
+    """Whether the deployment was taken back. After an abort, it may have been left in place instead."""
     stays = deployment.phase is Phase.ABORTED and deployment.remediation in (None, "Hold")
     return deployment.phase in _REVERTED_PHASES and deployment.verified_at is None and not stays
 

@@ -1,4 +1,7 @@
-"""Reads deployments from the audit trail, which still tells of them when all objects are deleted."""
+"""Reads deployments and their outcomes from audit records, for reports that must work after all objects are deleted.
+
+A "start" is the record Applied, which a promotion seals before it changes a cluster.
+"""
 
 from collections import defaultdict
 from collections.abc import Iterable, Iterator, Sequence
@@ -68,7 +71,7 @@ def _begun(event: PromotionEvent) -> Deployment:
 
 
 def _after_start(deployment: Deployment, start: Applied) -> Deployment:
-    """There is one such record for each cluster."""
+    """Return the deployment after a record Applied, of which there is one for each cluster."""
     waves, change = deployment.waves, start.under
     if start.cluster:
         plan, at = start.plan_digest or "", start.record.instant
@@ -213,7 +216,7 @@ def _place(spec: AuditRecordSpec) -> tuple[str, ...]:
 
 
 def _may_have_changed(deployment: Deployment) -> bool:
-    """This and the next take a deployment in one cluster."""
+    """Whether a deployment in one cluster may have left a change in what runs there."""
     is_backed_out = deployment.is_undone or any(each.state == "RolledBack" for each in deployment.waves)
     return not (is_backed_out or deployment.removes_old_copy)
 

@@ -1,10 +1,8 @@
-"""Where a target may return to.
+"""Finds the verified revisions to which a target can be rolled back, and what forbids that.
 
-The gates RollbackPlan and Hold, the cover of a change for its rollback, the back-out after a failure, the rollback
-after a failed watch period, and the commands all ask ``way_back``.
-
-A rollback never leads to a higher version: it skips evidence, soak, and sign-offs, so it could bring back what was just
-rolled back. Treating that as a deployment would need an exception wherever the action is asked for.
+Gates, back-outs, automatic rollbacks, and commands all ask ``way_back``. The usual obstacle is an irreversible release,
+such as a database migration, that was applied since. A rollback never leads to a higher version: it skips evidence,
+soak, and sign-offs, so it could bring back what was just rolled back.
 """
 
 from collections.abc import Collection, Iterable, Mapping
@@ -120,7 +118,7 @@ def way_back(
 
 
 def _release_of_last(history: HelmHistory, builds: Collection[BuildId]) -> Release | None:
-    """Components can return to different builds. The one that arrived last stands for all."""
+    """Return the release of the build that arrived last, because components can return to different builds."""
     in_order = sorted(builds, key=lambda each: each.digest)
     if len(in_order) > 1:
         in_order.sort(key=lambda each: history.last_arrival(each) or _LONG_AGO, reverse=True)
@@ -140,7 +138,7 @@ def _unreadable(history: HelmHistory, crossed: Iterable[Deployment], *, is_in_he
 
 
 def _lost(to: Release, revisions: Mapping[str, Revision | None], installed: Collection[str]) -> tuple[str, ...]:
-    """Any release that was not adopted is applied again from its chart. Only the operator has ``revisions``."""
+    """Return the Helm releases of an adopted release whose revisions are gone. Other releases have their charts."""
     needed = to.spec.helm_releases(to.spec.adopts) if to.spec.adopts else frozenset()
     kept = {name for name in installed if not revisions or revisions.get(name)}
     return tuple(sorted(needed - kept))

@@ -1,4 +1,4 @@
-"""What has to happen next so that a release goes on. ``walk.next_steps`` is the one answer, for all channels.
+"""Works out who has to do what next, so that a release goes on. All commands and pages ask ``walk.next_steps``.
 
-It reads the verdicts that the gates have stored. It never decides: no gate may import it.
+It only reads the verdicts that the gates have stored, and never decides anything: no gate may import it.
 """

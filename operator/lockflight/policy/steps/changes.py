@@ -1,4 +1,7 @@
-"""The steps that are taken on a change, according to its status."""
+"""Builds the next steps that people take on a change, from its status.
+
+For example, the requester has to add a rollback plan, the CAB has to approve, or a failed rollback has to be repeated.
+"""
 
 from collections.abc import Iterator, Sequence
 from datetime import datetime
@@ -74,7 +77,7 @@ def steps_to_authorize(
 
 
 def unused_twins(in_stack: ReleaseInStack, unused: Sequence[ChangeRequest]) -> list[NextStep]:
-    """The end of the ``unused`` changes whose work another change has done since, such as an emergency."""
+    """Return steps to cancel the ``unused`` changes whose release went live under another, such as an emergency."""
     why = f"{in_stack.release.metadata.name} has gone live under another change, so this one has nothing left to do"
     twins = (each for each in unused if each.spec.releases is None)
     return [
@@ -85,7 +88,10 @@ def unused_twins(in_stack: ReleaseInStack, unused: Sequence[ChangeRequest]) -> l
 
 
 def _was_forestalled(change: ChangeRequest, environment: str, in_stack: ReleaseInStack) -> bool:
-    """A change that is younger than the deployment, or has another plan, is for new values."""
+    """Whether another change has already deployed this change's plan to the environment.
+
+    A change that is younger than the deployment, or has another plan, is for new values, and still has work to do.
+    """
     deployment_record = next((each for each in in_stack.release.status.environments if each.name == environment), None)
     created = change.metadata.creation_timestamp
     if (
@@ -105,7 +111,7 @@ def _was_forestalled(change: ChangeRequest, environment: str, in_stack: ReleaseI
 
 
 def _pauses(change: ChangeRequest) -> Iterator[NextStep]:
-    """An emergency or a rollback waits for no answer, so its deferral only matters while it lacks approvals."""
+    """Yield the steps that end holds and answer deferrals. An emergency only needs those while it lacks approvals."""
     if is_planned_work(change):
         yield from inherited_hold_steps(change)
     if is_planned_work(change) or change.status.roles_asked:
@@ -158,7 +164,7 @@ def _decisions(change: ChangeRequest, release: Release | None) -> Iterator[NextS
 
 
 def _why_again(change: ChangeRequest, request: DecisionRequest) -> str | None:
-    """What has given the change another plan, if that is why all approvals that do not count are void."""
+    """Return why the role has to approve again, if a new plan has voided all the approvals that do not count."""
     status = change.status
     void = [status.approvals[each.index] for each in status.uncounted_approvals or ()]
     plans = {each.former_plan: each.causes for each in revisions_of(change) if each.causes}
@@ -173,7 +179,7 @@ def _why_again(change: ChangeRequest, request: DecisionRequest) -> str | None:
 
 
 def with_news(why: str, release: Release | None) -> str:
-    """The reason for a step after a deployment, with what speaks against the release while it is still live."""
+    """Return ``why`` with the rejections and failed evidence of a release that is still live."""
     if release is None or any(each.rolled_back_at for each in release.status.environments):
         return why
     news = [each.with_reason for each in standing_rejections(release)]
@@ -183,7 +189,7 @@ def with_news(why: str, release: Release | None) -> str:
 
 
 def _rollbacks_after_refusal(change: ChangeRequest, release: Release | None) -> Iterator[NextStep]:
-    """The command uses the assessment only if the change no longer covers the rollback."""
+    """Yield the steps to roll back an emergency whose later approval was refused."""
     if release is None or (person := ratification_refused_by(change)) is None:
         return
     stack, application = release.metadata.namespace, release.spec.application
@@ -199,7 +205,7 @@ def _rollbacks_after_refusal(change: ChangeRequest, release: Release | None) -> 
 
 
 def rollbacks_to_repeat(change: ChangeRequest, release: Release, objects: Objects, now: datetime) -> Iterator[NextStep]:
-    """For a change in Review that still covers a rollback: where nothing has followed one that has not succeeded."""
+    """Yield a step to repeat each failed rollback, while the change in Review still covers one."""
     until = review_waits_until(change)
     if until is None or now >= until:
         return
@@ -222,7 +228,7 @@ def rollbacks_to_repeat(change: ChangeRequest, release: Release, objects: Object
 
 
 def rollbacks_elsewhere(change: ChangeRequest, now: datetime) -> list[NextStep]:
-    """While the change covers its rollback: where it has left a release that another region has rolled back."""
+    """Return steps to roll back where the release still runs, after it was rolled back in another region."""
     until = review_waits_until(change)
     if until is None or now >= until:
         return []
@@ -242,14 +248,14 @@ def rollbacks_elsewhere(change: ChangeRequest, now: datetime) -> list[NextStep]:
 
 
 def unless_harmful(review: NextStep, rollbacks: Sequence[NextStep]) -> list[NextStep]:
-    """A review would end the cover of the ``rollbacks_elsewhere``, so it is only named if it is overdue earlier."""
+    """Return the review step, postponed or dropped if a review would end the cover for pending ``rollbacks``."""
     if not rollbacks:
         return [review]
     return [review.with_fields(later=True)] if review.at is None else []
 
 
 def _command_to_repeat(rollback: Promotion, release: Release, change: ChangeRequest) -> str:
-    """It names the release and the change, because a part of the target may have gone back already."""
+    """Return the command that repeats a rollback. It names the release, because a part may be back already."""
     spec, stack, application = rollback.spec, release.metadata.namespace, release.spec.application
     command = f"lockflight -n {stack} rollback {application} --env {spec.environment_ref.name} --reason WHY"
     if spec.action is Action.ROLLBACK:

@@ -1,4 +1,8 @@
-"""Which closed gates of a waiting promotion count, and in which order. It knows gates only by their traits."""
+"""Selects the closed gates of a waiting promotion that people need to act on, and combines their waits.
+
+For example, a place in the queue says nothing if the promotion waits for next week's train. No gate is named here: each
+declares its own properties, such as the "bearing" of its reasons, which is what they mean for other steps.
+"""
 
 from collections.abc import Callable, Iterable, Iterator, Sequence
 from datetime import datetime
@@ -112,7 +116,7 @@ def own_steps(gate: GateStatus) -> Iterator[NextStep]:
 def last_wait(
     waits: Sequence[NextStep], start: datetime | None, release: Release | None, changes: Sequence[ChangeRequest]
 ) -> NextStep:
-    """All waits as one, which lasts until the forecast ``start``, if something else follows the last of them."""
+    """Return one step for all waits. It lasts until the forecast ``start`` if that is later than all of them."""
     last = max(waits, key=lambda each: (each.at is not None, each.at))
     if start is None or (last.at is not None and start <= last.at):
         return last

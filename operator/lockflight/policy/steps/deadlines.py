@@ -1,4 +1,7 @@
-"""By when the steps of a release have to be taken, so that those after them still fit before its train."""
+"""Computes the deadlines of a release's steps, counted back from its train or from the schedule of its change.
+
+For example, to leave on Thursday, the change must be approved at Tuesday's CAB meeting, and UAT passed before that.
+"""
 
 from collections.abc import Sequence
 from contextlib import suppress
@@ -20,12 +23,12 @@ from lockflight.policy.releases.routes.replacement import current_train
 from lockflight.policy.releases.routes.status import has_own_route, takes_train, train_gone_by
 
 _MARGIN: Final = timedelta(hours=1)
-"""At the end of a train's time or of a schedule, nothing starts anymore."""
+"""How long before the end of a train's time or of a schedule a deployment has to start."""
 
 
 @dataclass(frozen=True, slots=True)
 class Deadlines:
-    """Those of one release. Without a train or a schedule, it has none."""
+    """The deadlines of one release. Without a train or a schedule, it has none."""
 
     start: datetime | None = None
     """For all that production's gates wait for."""
@@ -42,7 +45,7 @@ class Deadlines:
     train: Boarded | None = None
 
     def to_pass(self, tier: Tier) -> datetime | None:
-        """For the results and sign-offs in an environment of this tier."""
+        """Return the deadline for the results and sign-offs in an environment of this tier."""
         return None if tier is Tier.PRODUCTION else self.acceptance if tier is Tier.UAT else self.tests
 
 
@@ -53,7 +56,7 @@ def train_to_take(
     freezes: Sequence[FreezeWindow],
     now: datetime,
 ) -> Boarded | None:
-    """The train with which the release is meant to go live; None on another route, after a drop, or once it has."""
+    """Return the train that the release is meant to take; None on another route, if dropped, or once it is live."""
     route = release.status.route
     asks_for_another_route = route is not None and route.requested not in (None, RouteKind.TRAIN)
     there = (each for each in release.status.environments if each.name == production.name)

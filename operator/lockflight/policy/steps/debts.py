@@ -1,4 +1,7 @@
-"""The steps that make up for the gates that an emergency has skipped."""
+"""Builds the steps with which an emergency makes up for the gates that it has skipped.
+
+For example, a hotfix that went straight to production still has to be promoted to UAT, and signed off there.
+"""
 
 from collections.abc import Callable, Sequence
 from datetime import datetime
@@ -33,12 +36,12 @@ _Passing = Callable[[ReleaseInStack, str, str], Sequence[NextStep]]
 
 
 def _as_owed(found: NextStep, why: str) -> NextStep:
-    """The debt is the reason for the step, but a failed attempt to make up for it has to be named, too."""
+    """Return the step with the debt as its reason, followed by a failed earlier attempt if there was one."""
     return found.with_fields(why=f"{why}; {found.why}" if found.instead_of else why)
 
 
 class DebtSteps:
-    """``passing`` gives the steps with which a release passes an environment on its way to a destination."""
+    """Builds those steps. ``passing`` returns the steps with which a release passes one environment."""
 
     def __init__(self, objects: Objects, now: datetime, dates: DueDates, passing: _Passing) -> None:
         self._objects, self._now, self._dates, self._pass = objects, now, dates, passing
@@ -105,7 +108,7 @@ class DebtSteps:
         return lowest if version_order(lowest.spec.version) > version_order(release.spec.version) else None
 
     def _owed_by(self, successor: Release, debt: Debt) -> Sequence[NextStep]:
-        """Tests are owed for what runs, so those of the successor settle the debt."""
+        """Return the steps for the same debt of the higher version that runs now, which settle this one too."""
         return [
             found
             for change in self._objects.in_stack(successor).changes

@@ -1,4 +1,7 @@
-"""Where a release is headed, and how far it has got."""
+"""Finds out to which environments a release is headed (its destinations), and how far it has got.
+
+A destination is an environment that one of its open changes names, or else the next production environment.
+"""
 
 from datetime import datetime
 
@@ -41,7 +44,7 @@ def destinations_of(in_stack: ReleaseInStack) -> list[str]:
 
 
 def is_candidate(in_stack: ReleaseInStack) -> bool:
-    """Whether it has got beyond Integration, which takes every build."""
+    """Whether the release has got beyond the tier Integration, which takes every build."""
     reached = {each.name for each in in_stack.release.status.environments}
     return any(
         each.spec.tier.rank > Tier.INTEGRATION.rank for name, each in in_stack.environments.items() if name in reached

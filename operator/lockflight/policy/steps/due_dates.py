@@ -1,4 +1,7 @@
-"""Which of the deadlines of a release applies to each of its steps."""
+"""Gives each next step the deadline that applies to it, from those that ``deadlines.py`` computes for its release.
+
+For example, a sign-off in UAT is due before the CAB meets, and an approval at that meeting.
+"""
 
 from collections.abc import Callable
 from datetime import datetime
@@ -79,7 +82,7 @@ class DueDates:
         return self._deadlines_of(release)[0].train
 
     def dated_for_change(self, found: NextStep, change: ChangeRequest, release: Release | None) -> NextStep:
-        """The same for a step on a change. An activity and a bulk change have no release, and so only one deadline."""
+        """Like ``dated``, for a step on a change. An activity or a bulk change has only one deadline."""
         if release is not None:
             return self.dated(found, release)
         calendars = (self._objects.calendar(*each) for each in environments_of(self._objects, change))

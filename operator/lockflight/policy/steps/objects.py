@@ -1,4 +1,7 @@
-"""The objects that next steps are read from."""
+"""Defines how the code for next steps looks up releases, changes, and rules, without knowing where they are kept.
+
+The operator implements ``Objects`` with its store, and commands with what their user has read.
+"""
 
 from collections.abc import Iterable, Iterator, Mapping, Sequence
 from typing import Protocol

@@ -9,7 +9,7 @@ from lockflight.policy.gates.gate import Bearing
 from lockflight.policy.steps.closed_gates import bearing_of
 
 _STOPS = (StepAction.END, StepAction.UNHOLD)
-"""Everybody has to read of these first, and then of other setbacks, because their own step may be in vain."""
+"""The steps that come first, before other setbacks, because they may make everybody else's step pointless."""
 _MAX_WHAT, _MAX_WHY, _MAX_COMMAND, _MAX_KUBECTL, _MAX_NAME = 512, 1024, 2048, 4096, 253
 
 
@@ -65,7 +65,7 @@ def _voided_by(action: StepAction) -> tuple[StepAction, ...]:
 
 
 def for_status(steps: Iterable[NextStep]) -> tuple[NextStep, ...] | None:
-    """The first steps, cut to the sizes of their fields. A command is left out instead, because half of it is none."""
+    """Return the first steps, cut to the sizes of their fields. A command that is too long is left out whole."""
     rows = list(steps)
     if more := len(rows[MAX_STEPS:]):
         last, note = rows[MAX_STEPS - 1], f"(later steps that are not listed: {more})"

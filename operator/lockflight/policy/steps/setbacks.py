@@ -1,4 +1,8 @@
-"""What follows when a step asks for another version than a release, whichever gate or event has caused that."""
+"""Adjusts the next steps after a "setback": a step that asks for another version, for example after a failed test.
+
+Until that fix is built, nobody should be asked to approve the failed release. Afterward, the steps of the fix take the
+place of the failed release's, so that people see how to go on.
+"""
 
 from collections.abc import Callable, Iterator, Sequence
 from datetime import datetime
@@ -45,7 +49,7 @@ _OUTLAST_A_FIX = (StepAction.UNHOLD, StepAction.RATIFY, StepAction.REVIEW)
 
 
 class Setbacks:
-    """``steps_of`` gives the steps of a release that somebody waits for, without following its setbacks."""
+    """Follows setbacks to their fixes. ``steps_of`` returns a release's steps without doing that."""
 
     def __init__(self, objects: Objects, now: datetime, steps_of: Callable[[Release], Sequence[NextStep]]) -> None:
         self._objects, self._now, self._steps_of = objects, now, steps_of
@@ -88,7 +92,7 @@ class Setbacks:
         return max(fixes, key=lambda each: (bool(each.status.late_for), version_order(each.spec.version)), default=None)
 
     def _steps_of_fix(self, fix: Release, setback: NextStep) -> list[NextStep]:
-        """Those that are due on its way. If its change is for a later train, it first asks for the place."""
+        """Return the fix's steps that are due. If it is headed for a later train, it first asks for the earlier one."""
         in_stack = self._objects.in_stack(fix)
         if not (destinations := destinations_of(in_stack)):
             return []
@@ -103,7 +107,7 @@ class Setbacks:
         return steps if setback.action is StepAction.END else without_ends(steps)
 
     def place_for(self, release: Release) -> Replacement | None:
-        """The place of a candidate that the release may fix, or that an earlier change of it had asked for."""
+        """Return the place on a train that the release should ask for, as the fix of the release that has it."""
         name, now = release.metadata.name, self._now
         if name not in self._places:
             self._places[name] = None
@@ -171,7 +175,7 @@ def _keeping_its_route(setback: NextStep, failed: ReleaseInStack, train: Boarded
 
 
 def _going_on(setback: NextStep, fix: Release, steps: list[NextStep]) -> list[NextStep]:
-    """The ``steps`` of the fix in place of the one that has asked for it. An end stays one, but says how to go on."""
+    """Return the ``steps`` of the fix in place of the setback. If that was an end, the first step stays one."""
     name, meta = fix.metadata.name, fix.metadata
     link = f"{name} can take the place of {setback.instead_of} after this setback: {setback.why}"
     linked = [each.with_fields(why=f"{each.why}; {link}" if each.why else link) for each in steps]
@@ -204,7 +208,7 @@ def after_rollback(in_stack: ReleaseInStack) -> Iterator[NextStep]:
 
 
 def without_ends(steps: Sequence[NextStep]) -> list[NextStep]:
-    """The end of a release is not the end of those that require it, and another version may be on its way."""
+    """Return the steps of a required release without its ends, which do not end the release that requires it."""
     others = [each for each in steps if each.action is not StepAction.END or each.instead_of]
     return [
         each.with_fields(action=StepAction.REPAIR) if each.action is StepAction.END else each

@@ -1,4 +1,7 @@
-"""Picks the steps without which a release gets no promotion, so that waiting for one would be in vain."""
+"""Finds the "standstills" of a release: steps that people must take before it gets any promotion to an environment.
+
+An example is an environment without automatic promotions. A command that waits for the release can then stop at once.
+"""
 
 from collections.abc import Iterable, Iterator
 from datetime import datetime
@@ -22,7 +25,7 @@ from lockflight.policy.steps.walk import steps_to_pass
 
 
 def standstills(release: Release, destination: str, objects: Objects, now: datetime) -> list[NextStep]:
-    """The first step at each environment up to ``destination`` where it stops, with that name. An end comes first."""
+    """Return the first step for each environment up to ``destination`` where the release stops, ends first."""
     in_stack = objects.in_stack(release)
     if destination not in in_stack.environments:
         why = f"environment {destination} does not exist: the stack has {', '.join(sorted(in_stack.environments))}"
@@ -37,7 +40,7 @@ def standstills(release: Release, destination: str, objects: Objects, now: datet
 
 
 def all_standstills(release: Release, objects: Objects, now: datetime) -> list[NextStep]:
-    """The first one on the way to each environment to which it has to go or, without a route, would go by itself."""
+    """Return the first standstill toward each environment that the release must reach, or would by itself."""
     in_stack = objects.in_stack(release)
     owed = (debt.upstream for change in in_stack.changes for debt in open_debts(change))
     wanted = {*destinations_of(in_stack), *owed}
@@ -50,7 +53,7 @@ def all_standstills(release: Release, objects: Objects, now: datetime) -> list[N
 
 
 def _without_advice_on_versions(found: NextStep) -> NextStep:
-    """A fix is lower than the latest builds on purpose, and its route may not lead through that environment at all."""
+    """Replace the advice about a lower version with a pointer to ``why``: a fix is lower on purpose."""
     if found.reason != reasons.LOWER_VERSION or found.object.kind != "Release":
         return found
     command = f"lockflight -n {found.object.namespace} why {found.object.name}"
@@ -60,7 +63,7 @@ def _without_advice_on_versions(found: NextStep) -> NextStep:
 def _on_the_way(
     in_stack: ReleaseInStack, destination: str, objects: Objects, now: datetime, visited: frozenset[str] = frozenset()
 ) -> Iterator[NextStep]:
-    """Where any one of several environments will do, the release only stops if it stops on the way to each of them."""
+    """Yield the standstills before ``destination``. Among alternative paths, only if all of them have one."""
     release, environments = in_stack.release, in_stack.environments
     inputs = None if destination in visited else objects.planned(release, destination)
     if inputs is None or _has_passed(in_stack, destination):
@@ -88,7 +91,7 @@ def _on_the_way(
 
 
 def _overtaken_result(in_stack: ReleaseInStack, name: str) -> list[NextStep]:
-    """A release that is live needs no other version, and repeating its test would end that of a higher one."""
+    """Return a step for a withdrawn result of a live release, where a higher version is being tested by now."""
     release, environment = in_stack.release, in_stack.environments[name].environment
     cause = next((each.withdrawn or each.unhealthy for each in release.status.environments if each.name == name), None)
     if not cause or environment is None or destinations_of(in_stack) or not runs_higher_version(environment, release):
@@ -100,7 +103,7 @@ def _overtaken_result(in_stack: ReleaseInStack, name: str) -> list[NextStep]:
 
 
 def _has_passed(in_stack: ReleaseInStack, name: str) -> bool:
-    """Also if the status of the release is only about to say so."""
+    """Whether the release has passed the environment, even if its status does not say so yet."""
     release, environment = in_stack.release, in_stack.environments[name].environment
     if environment is not None and was_deployed_to(release, name, {name: environment.metadata.uid}):
         is_signed = any(each.name == name and each.signed for each in release.status.environments)
@@ -110,7 +113,7 @@ def _has_passed(in_stack: ReleaseInStack, name: str) -> bool:
 
 
 def _first_if_nothing_moves(steps: Iterable[NextStep]) -> list[NextStep]:
-    """The operator also creates a promotion that will wait for its change, but none for a release on hold."""
+    """Return the first step if the release is on hold, or if all steps need people; otherwise none."""
     found = list(steps)
     is_held = any(each.action is StepAction.UNHOLD for each in found)
     return found[:1] if is_held or all(each.action.needs_people for each in found) else []

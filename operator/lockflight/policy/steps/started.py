@@ -1,4 +1,4 @@
-"""The steps of a promotion that has started: results, canaries, and sign-offs."""
+"""Builds the next steps of a promotion that has started: report a result, decide on a canary, or sign off."""
 
 from lockflight.api.next_steps import NextStep, StepAction
 from lockflight.api.promotion import Action, Promotion
