@@ -143,7 +143,7 @@ class StackPreview:
                 release = self._after.store.get(Release, stack, running)
                 if release is None or release.spec.application in renewed:
                     continue
-                sources = (each for each in effective.spec.sources() if each.kind == "ConfigMap")
+                sources = (each for each in effective.spec.all_sources() if each.kind == "ConfigMap")
                 has_new_source = any((stack, each.name) in self._inputs.config_maps for each in sources)
                 if has_new_source or _inputs_of(release, effective) != _inputs_of(
                     release, self._before.effective_environments[name]
