@@ -1,7 +1,7 @@
-"""The objects with which a cluster add-on reaches beyond its namespace: those in further namespaces, roles with
-wildcards, and bindings for others.
+"""Checks the objects with which a chart reaches beyond its namespace, as cluster add-ons such as cert-manager do.
 
-The policies of admission/deployer.py would refuse them only in the middle of a deployment.
+Those are objects in "further" namespaces, roles with wildcards, and bindings for other accounts. The Environment has to
+allow them. The policies of ``admission/deployer.py`` would refuse them too, but only in the middle of a deployment.
 """
 
 import re

@@ -1,7 +1,8 @@
 """Compares the chart of an adopted release with what already runs. See docs/adopt.md.
 
-An adoption applies nothing: even an upgrade with equal manifests would run hooks and generate passwords again. It has a
-Release of its own, so that no digest is adopted in one environment and tested in another.
+An adoption brings a running application under Lockflight, and applies nothing: even an upgrade with equal manifests
+would run hooks and generate passwords again. It has a Release of its own, so that no digest is adopted in one
+environment and tested in another. That Release has placeholders for secrets, which are "withheld".
 """
 
 import glob
@@ -48,7 +49,7 @@ class Mismatch:
     """How Helm's record differs from what a chart renders."""
 
     summary: str
-    """It has no values."""
+    """A description of the difference that quotes no values."""
     obj: Manifest | None = None
     """The recorded object, if one of its fields differs."""
     rendered: Any = None
@@ -62,7 +63,7 @@ class Mismatch:
         return self.summary
 
     def with_values(self, rendered: str, running: str) -> str:
-        """For a reader who may see them."""
+        """Return the description with both values, for a reader who may see them."""
         return f"{self.summary}: the chart renders {rendered}, but {running} runs"
 
 
@@ -164,7 +165,7 @@ def _mismatch(
 
 
 def _other_replicas(planned: Sequence[Manifest], recorded: Sequence[Manifest]) -> Iterator[Mismatch]:
-    """An upgrade may keep the number that runs. Without an autoscaler, the next release would change it."""
+    """Yield the workloads that run other replicas than the chart's, unless there is an autoscaler."""
     if any(obj["kind"] in _AUTOSCALERS for obj in recorded):
         return
     workloads = (obj for obj in planned if obj["kind"] in ("Deployment", "StatefulSet"))

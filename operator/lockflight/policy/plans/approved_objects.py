@@ -31,7 +31,7 @@ _KEPT_FIELDS: Final[Mapping[str, frozenset[str]]] = {
 _MAX_RENAMED: Final = 300
 """How many objects may have another name than in the plan, because each is compared with those that are missing."""
 _MAX_MISSING: Final = 1000
-"""With how many."""
+"""With how many missing objects each of those is compared."""
 _MAX_SAME: Final = 16
 """How many objects may have the same name, such as hooks, because each is compared with all of them."""
 
@@ -153,7 +153,7 @@ class ApprovedObjects:
         return DifferenceFromPlan(_describe(obj), f"differs from the plan in {field}", field)
 
     def _unplanned_images(self, pairs: Sequence[Pair], obj: Manifest) -> list[str]:
-        """No gate has seen an image that only the second rendering has."""
+        """Return the object's images that the plan lacks. One that only the second rendering has is unplanned."""
         images = set(images_of(obj)).difference(*(images_of(planned) for planned, _ in pairs))
         if random_images := images & {image for _, again in pairs for image in images_of(again)}:
             images -= random_images & {image for each in self.planned for image in images_of(each)}

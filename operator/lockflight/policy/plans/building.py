@@ -217,7 +217,7 @@ def _named(objects: Iterable[Mapping[str, Any]]) -> str:
 
 
 def _helm_record_problem(objects: Sequence[Mapping[str, Any]], component: str) -> PlanProblem | None:
-    """What ran and was verified, and so what may be gone back to, is read from Helm's records."""
+    """Refuse Secrets that look like Helm's own records, with which a chart could fake its history."""
     records = _named(obj for obj in objects if obj.get("kind") == "Secret" and _helm_record(obj))
     if not records:
         return None

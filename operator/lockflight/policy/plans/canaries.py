@@ -1,4 +1,4 @@
-"""The canaries among rendered objects, what each checks, and how long it takes if all goes well."""
+"""Finds the canaries (of Argo Rollouts and Flagger) among a chart's objects, and estimates how long each takes."""
 
 import math
 import re

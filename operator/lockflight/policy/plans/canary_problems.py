@@ -1,4 +1,7 @@
-"""How a plan would get around its canaries: Lockflight cannot follow one, or the manifests drop its analysis."""
+"""Finds the ways in which a plan would bypass its canaries, so that a gate can refuse it.
+
+Either Lockflight cannot follow a canary, or the new manifests drop the analysis that protects a running workload.
+"""
 
 from collections.abc import Collection, Iterator, Sequence
 from fnmatch import fnmatchcase

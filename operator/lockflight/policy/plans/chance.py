@@ -1,4 +1,7 @@
-"""Tells the random parts of what a chart renders from the rest, by two renderings of it."""
+"""Tells the random parts of a rendered text from the fixed ones, by comparing two renderings of the chart.
+
+For example, a URL with a generated password differs each time, but a new host name in it is still a real change.
+"""
 
 import difflib
 import re

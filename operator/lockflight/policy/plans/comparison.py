@@ -1,6 +1,7 @@
-"""The one comparison of rendered objects. The risk, standard patterns, and approvers all get its result.
+"""Compares the objects that run with those of a plan, field by field.
 
-A chart is rendered twice. Where the two renderings differ, a field is random, which hides nothing else.
+The risk of a change, standard changes, and the diff for approvers all use this result. A chart is rendered twice: a
+field in which the two renderings differ is random, such as a generated password, and hides no other difference.
 """
 
 import json
@@ -117,7 +118,7 @@ def changed_objects(old: Iterable[Footprint], new: Iterable[Footprint]) -> list[
 
 
 def compare_objects(old: Iterable[Footprint], new: Iterable[Footprint]) -> Iterator[ObjectChange]:
-    """The same, and those in which only random fields differ."""
+    """Yield the objects that ``changed_objects`` returns, and also those in which only random fields differ."""
     before, after = ({part.name: part.objects for part in parts} for parts in (old, new))
     sources, destinations = _owners(before), _owners(after)
     moved = {key for key in sources.keys() & destinations.keys() if sources[key] != destinations[key]}

@@ -1,7 +1,7 @@
-"""Which objects hold data, and which of them a promotion may delete.
+"""Decides which objects hold data, such as a PersistentVolumeClaim, and which of them a promotion may delete.
 
-The Release names them, and not the change, so that a deletion is rehearsed and every environment is protected.
-Rollbacks keep all data, because a permission would take a new release in the middle of an incident.
+The permission is ``spec.deleteData`` of the Release, not of the change, so that a deletion is tested upstream and every
+environment is protected. Rollbacks keep all data, because a permission would take a new release in an incident.
 """
 
 from collections.abc import Collection, Mapping

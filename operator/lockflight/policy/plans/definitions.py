@@ -1,4 +1,4 @@
-"""CustomResourceDefinitions from a chart's folder ``crds``.
+"""Compares the CustomResourceDefinitions in a chart's folder ``crds`` with those in the cluster.
 
 Helm's record does not have them, so the live objects tell what runs. Each has the digest of its manifest in a label.
 """
@@ -18,12 +18,10 @@ _API_VERSION: Final = "apiextensions.k8s.io/v1"
 
 
 def is_definition(obj: Manifest) -> bool:
-    """Whether the object is a CustomResourceDefinition."""
     return obj.get("kind") == KIND
 
 
 def definition_ref(name: str) -> Ref:
-    """The reference to a definition."""
     return Ref(_API_VERSION, KIND, name)
 
 

@@ -1,4 +1,7 @@
-"""The footprint of a Helm release: digests of its values, its objects, access to nodes, and the data that it uses."""
+"""Builds the "footprint" of a Helm release: a compact form of its values and objects, for comparing two releases.
+
+It also finds the access of pods to their nodes, and the ConfigMaps, Secrets, and volumes whose data the release uses.
+"""
 
 import base64
 import binascii

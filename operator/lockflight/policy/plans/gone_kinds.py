@@ -1,8 +1,7 @@
-"""Objects of an earlier release whose kind the cluster no longer has, as after an add-on was retired.
+"""Decides whether a rollback can leave out objects whose kind the cluster no longer has, as after an add-on's removal.
 
-They do not exist today, so a rollback loses nothing by leaving them out. A workload is different: the rollback would
-delete its successor, and nothing would run. The Helm engine does not decide this, because it would also skip an API
-that is only down.
+They do not exist today, so nothing is lost by leaving them out. A workload is different: the rollback would delete its
+successor, and nothing would run. The Helm engine does not decide this, because it would also skip an API that is down.
 """
 
 from collections.abc import Collection, Iterable, Sequence
@@ -24,7 +23,7 @@ def kinds_of_add_ons(objects: Sequence[Manifest]) -> set[GroupKind]:
 
 
 def kinds_to_leave_out(gone: Sequence[Manifest]) -> frozenset[GroupKind]:
-    """Those of the objects whose kind is gone. There are none if the rollback has to fail for a workload."""
+    """Return the kinds of the ``gone`` objects; none if one is a workload, for which the rollback has to fail."""
     return frozenset(() if any(map(has_pods, gone)) else (identity_of(obj)[:2] for obj in gone))
 
 

@@ -99,7 +99,7 @@ def with_helm_hooks(objects: Iterable[Manifest]) -> tuple[Manifest, ...]:
 
 
 def as_helm_hook(obj: Manifest) -> Manifest:
-    """The same for one object."""
+    """Return the object with Helm's annotations, if it is a hook of Argo CD that Helm can run."""
     phases = argo_phases(obj)
     if not phases or is_hook(obj) or not set(phases) <= _EVENTS.keys():
         return obj

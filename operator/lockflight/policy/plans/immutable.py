@@ -1,4 +1,8 @@
-"""Which objects of a plan are worth a dry run for immutable fields, and which of them may be replaced."""
+"""Selects the objects of a plan that may change an immutable field, and decides which of them may be replaced.
+
+An example is a Deployment with a new selector. Only these candidates get a dry run on the API server. An object that it
+refuses has to be deleted and created again, which the Release must allow in ``spec.replace``.
+"""
 
 from collections.abc import Collection, Iterable, Iterator, Mapping, Sequence
 from dataclasses import dataclass

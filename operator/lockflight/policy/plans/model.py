@@ -1,4 +1,8 @@
-"""The plan of a promotion, by digest, the Helm revisions that it is compared with, and the labels that connect both."""
+"""Defines ``Plan``, exactly what a promotion would apply, and ``Revision``, what Helm's storage says was applied.
+
+Approvals refer to the plan's digest. Labels on each revision name the release, plan, and promotion that made it. A
+``Footprint`` is the compact form in which the two are compared. A "tool" is Argo CD or Flux.
+"""
 
 import json
 import zlib
@@ -311,7 +315,7 @@ class Plan:
 
     @property
     def helm_releases(self) -> frozenset[str]:
-        """Those that it applies."""
+        """The names of the Helm releases that it applies."""
         return frozenset(component.helm_release for component in self.components)
 
     @property
@@ -337,7 +341,7 @@ class Plan:
 
     @property
     def other_images(self) -> tuple[str, ...]:
-        """The same for those in further fields of custom resources."""
+        """All images in other fields of custom resources, sorted, without duplicates."""
         return tuple(sorted({image for component in self.components for image in component.other_images}))
 
 

@@ -1,7 +1,7 @@
-"""Fields that can change in one direction only, and which of them a rollback may leave as they are.
+"""Decides which fields a rollback may leave as they are, because Kubernetes only lets them change in one direction.
 
-The API server decides whether a field can return. This module decides whether the application is the earlier one
-without it.
+For example, a volume cannot shrink. The API server says whether a field can go back. This module decides whether the
+rollback still restores the earlier application without it: a larger volume does, but a newer image does not.
 """
 
 import copy
@@ -54,7 +54,7 @@ class KeptValue:
 
     @property
     def status(self) -> KeptField:
-        """As it is recorded. Only sizes are quoted, because other values may be secret."""
+        """The value as the promotion's status shows it. Only sizes are quoted, because others may be secret."""
         _, kind, name = self.identity
         is_size = isinstance(self.value, str) and _QUANTITY.fullmatch(self.value)
         field = ".".join(self.path)[:MAX_FIELD_LENGTH]
@@ -162,7 +162,7 @@ def _changed(wanted: Manifest, present: Manifest, live: Manifest, path: FieldPat
 
 
 def _may_stay(obj: Manifest, live: Manifest, path: FieldPath, refused: Sequence[str]) -> bool:
-    """Whether the application is the earlier one although this field is not."""
+    """Whether the rollback still restores the earlier application if this field keeps its live value."""
     old, new = at(obj, *path), at(live, *path)
     match identity_of(obj)[:2]:
         case ("", "PersistentVolumeClaim" | "PersistentVolume"):
@@ -236,7 +236,7 @@ def versions_with_later_fields(earlier: Manifest, live: Manifest) -> list[Any] |
 
 
 def _with_fields_of(schema: Any, later: Any) -> Any:
-    """The added fields are optional, because ``required`` stays as it was."""
+    """Return the schema with the fields that ``later`` has added, which stay optional."""
     if not isinstance(schema, Mapping) or not isinstance(later, Mapping) or schema.get("type") != later.get("type"):
         return schema
     for nested in ("items", "additionalProperties"):

@@ -1,4 +1,8 @@
-"""Which changed fields a standard pattern covers: what its values do to the chart that runs, and versions of images."""
+"""Finds the changed fields that the pattern of a StandardChange does not cover.
+
+A pattern lists the Helm values that may change, such as ``/image``. It covers what those values do to the running
+chart, and new versions of those images. It does not cover what a new chart changes by itself.
+"""
 
 import re
 from collections.abc import Iterable, Iterator, Sequence
@@ -30,7 +34,7 @@ class ChartEffects:
 
 
 def chart_effects(running: Sequence[Footprint], plan: Plan) -> ChartEffects:
-    """``running`` has to have ``with_new_values`` for each component whose chart changes."""
+    """Return what the plan's new charts change. Each such part of ``running`` must have ``with_new_values``."""
     new, objects, unknown = parts_to_apply(running, plan), list[ObjectChange](), list[str]()
     for old in (each for each in running if each.name in new):
         if isinstance(old.with_new_values, Footprint):
@@ -77,7 +81,10 @@ def _describe(change: ObjectChange, field: FieldDifference, *, is_image: bool) -
 
 
 def _is_allowed_version(may_change: Iterable[str], image: FieldDifference) -> bool:
-    """``/image`` allows all images. ``/metrics/image`` allows those with metrics in their name or their container's."""
+    """Whether the pattern allows this new version of an image.
+
+    ``/image`` allows all images. ``/metrics/image`` allows those with "metrics" in their name or their container's.
+    """
     repository = repository_of(image.values.new)
     container = image.path.rpartition("[")[2].partition("]")[0]
     names = _words(f"{container} {repository.rpartition('/')[2]}")
@@ -99,6 +106,6 @@ def _words(text: str) -> frozenset[str]:
 
 
 def _is_time_of_rendering(field: FieldDifference) -> bool:
-    """Two renderings in the same second do not show that a label or an annotation has the time."""
+    """Whether a label or annotation differs only in a time, which two quick renderings do not reveal."""
     old, _, new, _ = field.values
     return _METADATA.search(field.path) is not None and without_times(old) == without_times(new) != new

@@ -1,4 +1,4 @@
-"""Where a chart puts an object: into the target namespace, or into a further one."""
+"""Tells whether a chart puts an object into its target namespace, or into another one (a "further" namespace)."""
 
 from collections.abc import Mapping
 from typing import Any

@@ -1,6 +1,7 @@
-"""Finds what a promotion and its rollback remove, and what that does to data.
+"""Finds the objects that a promotion and its rollback would delete, and whether data is lost with them.
 
-First the manifests are compared, which gives the objects to look at. Then the live ones decide.
+An example is a PersistentVolumeClaim that the new chart no longer has. First the manifests are compared, which gives
+the "suspects" that may hold data. The caller reads those from the cluster, and their live state decides.
 """
 
 from collections.abc import Collection, Iterable, Iterator, Mapping, Sequence
@@ -111,7 +112,7 @@ class Transition:
         return self.action is Action.REMOVE and bool(self._dropped_hooks)
 
     def hooks_to_delete(self, live: LiveData) -> list[Manifest]:
-        """Those that a removal deletes. Helm leaves all of them."""
+        """Return the hooks that a removal deletes, because Helm's uninstall leaves all of them."""
         judged = ((hook, self._of_dropped_hook(hook, live)) for hook in self._dropped_hooks)
         return [hook for hook, removal in judged if removal is not None and not staying_objects([removal])]
 
@@ -146,19 +147,19 @@ class Transition:
 
     @cached_property
     def _after(self) -> Mapping[_Identity, Manifest]:
-        """Of all components together: an object that moves to another one is handed over."""
+        """The planned objects of all components together, because one that moves between them is not deleted."""
         return {self._identity(obj): obj for part in self.planned for obj in part.objects if not is_hook(obj)}
 
     @cached_property
     def _dropped(self) -> Sequence[tuple[Manifest, InPlace]]:
-        """Only the engine lets an object stay that becomes a hook."""
+        """The running objects that the plan lacks. With the Helm engine, one that becomes a hook stays."""
         hooks = (obj for part in self.planned for obj in part.objects if self.has_engine and is_lasting_hook(obj))
         staying = {*self._after, *map(self._identity, hooks)}
         return [each for identity, each in self._before.items() if identity not in staying]
 
     @cached_property
     def _dropped_hooks(self) -> Sequence[Manifest]:
-        """All in a removal. Otherwise those that go on running or being used, which a finished Job does not."""
+        """The hooks that the plan lacks: all in a removal, and otherwise those that outlast their run."""
         others = {*self._before, *(self._identity(obj) for part in self.planned for obj in part.objects)}
         hooks: dict[_Identity, Manifest] = {}
         for obj in (obj for source in self.running for obj in source.objects if is_hook(obj)):
@@ -289,7 +290,7 @@ class Transition:
         return self._deletion(name, f"a hook that Helm deletes{data and f'; {data}'}")
 
     def _of_generated_keys(self, live: LiveData) -> Iterator[Removal]:
-        """Of the Secrets that stay in the release."""
+        """Yield what happens to the generated keys of the Secrets that stay in the release."""
         for name, secret in secrets_in((obj for part in self.planned for obj in part.objects), self.target).items():
             if name in live.lost:
                 yield self._deletion(name, f"it replaces or drops {_describe_generated(live.lost[name])}")
@@ -313,7 +314,7 @@ class Transition:
             yield _removal(name, Effect.KEPT_BY_ROLLBACK if self.has_engine else Effect.DELETED_BY_ROLLBACK, detail)
 
     def _of_rollback(self) -> Iterator[Removal]:
-        """What the release adds. Helm's record lacks the CRDs of a chart's folder crds, and all CRDs stay anyway."""
+        """Yield what a rollback would do to the objects that the release adds. CRDs always stay."""
         deployed = {identity for identity, (_, source) in self._before.items() if not source.is_leftover}
         generated = {name: keys for part in self.planned for name, keys in part.generated.items()}
         for identity, obj in self._after.items():
@@ -330,7 +331,7 @@ class Transition:
 
 
 def worst_first(removals: Iterable[Removal]) -> tuple[Removal, ...]:
-    """Without duplicates."""
+    """Return the removals without duplicates, with those that delete data first."""
     ordered = sorted(set(removals), key=lambda each: (list(Effect).index(each.effect), each.object, each.detail or ""))
     deleting = [each for each in ordered if each.deletes_data]
     deleted = {each.object for each in deleting}

@@ -1,4 +1,7 @@
-"""What a correction of drift applies: the objects that have drifted, without their fields that are no drift."""
+"""Limits what a correction of drift applies: only the objects that have drifted, and not what others may change.
+
+For example, it restores an image that somebody has edited, but keeps the replicas that the on-call team has scaled.
+"""
 
 from collections.abc import Iterator, Mapping, Sequence
 from dataclasses import dataclass
@@ -27,7 +30,7 @@ class DriftRepair:
 
 
 def spared_values(recorded: Manifest, live: Manifest, ignored: IgnoredFields, writers: Writers) -> Iterator[KeptValue]:
-    """For the fields of the manifest that others have changed as the rules permit. A list is given as a whole."""
+    """Yield the live values of the fields that others have changed with permission. A list counts as one field."""
     is_scaled = writers.permitted_replicas(recorded, live) is not None
     spared, fields = recorded, dict[tuple[str, ...], None]()
     for pair in all_differences(recorded, live):
@@ -53,6 +56,6 @@ def _with_live_value(recorded: Any, live: Any, path: Path) -> Any:
 
 
 def _position(recorded: Sequence[Any], live_item: Any, live_position: int) -> int:
-    """An injected container can change the place of the others."""
+    """Return the index of a live list item in the manifest, by name, because an injected container shifts it."""
     name = live_item.get("name") if isinstance(live_item, Mapping) else None
     return next((i for i, item in enumerate(recorded) if name and at(item, "name") == name), live_position)

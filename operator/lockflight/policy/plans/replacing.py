@@ -1,4 +1,7 @@
-"""How an object is deleted so that its volumes stay, and its pods where they can."""
+"""Decides how to delete an object that has to be recreated, so that its volumes stay, and its pods where possible.
+
+For example, a StatefulSet with a changed immutable field is deleted without its pods, which its successor adopts.
+"""
 
 import re
 from collections.abc import Iterable, Mapping

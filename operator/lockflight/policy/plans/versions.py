@@ -1,4 +1,7 @@
-"""Which version the live objects of a component have, after an action that stopped halfway."""
+"""Guesses which version a component's live objects have, after a deployment or a rollback has stopped halfway.
+
+Each live object is compared with the manifests of the revisions that may have left it, and the closest one wins.
+"""
 
 from collections import defaultdict
 from collections.abc import Mapping, Sequence

@@ -1,4 +1,7 @@
-"""The changed fields of a plan as approvers see them: masked, and cut or compressed to fit into a status."""
+"""Turns a plan's changed fields into the list that approvers see, with secrets masked.
+
+A change's status has a short list with excerpts. The whole list is compressed into one field beside it.
+"""
 
 import base64
 import binascii
@@ -107,7 +110,7 @@ def _texts(field: FieldDifference, hide: Callable[[str], str]) -> tuple[str, str
 
 
 def _without_random_lines(old: str, new: str, again: str) -> str:
-    """Any line of ``old`` that the new text lacks may contain a generated password."""
+    """Mask the lines of ``old`` that the new text lacks, because they may contain a generated password."""
     lines, lines_again = new.split("\n"), again.split("\n")
     fixed = set(lines).intersection(lines_again)
     random = [pair for pair in zip(lines, lines_again, strict=False) if pair[0] != pair[1]][:_EACH]
@@ -182,7 +185,7 @@ def _from_most_to_least_detail(changes: Sequence[WholeChange]) -> Iterator[Whole
 
 
 def _packed(difference: WholeDifference) -> str | None:
-    """None if it is too large to be read again. The same difference always gives the same text."""
+    """Return the difference compressed, always in the same way; None if it is too large to be read again."""
     changes = [change.dump() for change in difference.changes]
     data = json.dumps({"detail": difference.detail, "more": difference.more, "changes": changes}).encode()
     return base64.b64encode(gzip.compress(data, mtime=0)).decode() if len(data) < _MAX_UNPACKED else None

@@ -1,10 +1,9 @@
-"""What others have written into a release's Secrets, ConfigMaps, and CA bundles: whether it stays, and is drift.
+"""Decides whether what others have written into a release's Secrets, ConfigMaps, and CA bundles stays, and is drift.
 
-Anybody can choose the name of a field manager, so it only tells that the deployer did not write a field. Who else
-could have written it follows from the guard.
-
-Where that cannot be proven, a key is reported, and stays. A mark of emergency access on the whole object would not do:
-reverting a person's key would delete the application's.
+For example, an application may store a key in its own Secret, but a person may not. Anybody can choose the name of a
+field manager, so that only shows that the deployer did not write a field. Who else could have written it follows from
+the guard's "lines", each of which allows one subject some operations. If that proves nothing, the key is reported, and
+stays.
 """
 
 import copy

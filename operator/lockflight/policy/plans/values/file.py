@@ -26,7 +26,7 @@ def read_values_file(content: str | bytes, budget: Budget | None = None) -> dict
 
 
 def values_in(documents: Iterable[Document]) -> dict[str, Any]:
-    """The same for a file that was read already. Raises NotAMappingError."""
+    """Return the merged values of documents that were already read. Raises NotAMappingError."""
     values: dict[str, Any] = {}
     for document in documents:
         if isinstance(document.value, dict):

@@ -1,6 +1,7 @@
-"""Which values of Secrets a chart generates. They are data: no rendering brings them back.
+"""Finds the values in Secrets that a chart generates at random, such as a database password.
 
-A plan names their keys, and its promotion keeps those names for as long as the revision runs. Values are only compared.
+They count as data, because no rendering brings them back. They are recognized by differing between two renderings. Only
+their keys are stored, in the plan and in its promotion; the values are only compared.
 """
 
 import base64
@@ -109,11 +110,11 @@ class Generated:
 
     known: Keys = field(default_factory=dict)
     possible: Keys = field(default_factory=dict)
-    """All keys of the Secrets that only revisions have of which it is not known. They are kept, but close no gate."""
+    """All keys of the Secrets whose revisions do not say what was generated. They are kept, but close no gate."""
 
     @classmethod
     def of(cls, records: Iterable[tuple[Iterable[Manifest], Keys | None]], target: str) -> Generated:
-        """``records``: the objects of each revision, with the result of ``generated_by``."""
+        """Collect the keys from ``records``: the objects of each revision, with the result of ``generated_by``."""
         known, possible, judged = list[Keys](), list[Keys](), set[str]()
         for objects, keys in records:
             secrets = secrets_in(objects, target)
@@ -126,7 +127,7 @@ class Generated:
         return cls(known=merged(*known), possible=unjudged)
 
     def keys(self, name: str) -> frozenset[str]:
-        """Those of one Secret that have to be kept."""
+        """Return the keys of this Secret that have to be kept."""
         return self.known.get(name) or self.possible.get(name) or frozenset()
 
 

@@ -1,7 +1,7 @@
-"""Which of the values that people wrote would not reach the chart? The one answer, from all layers.
+"""Finds the Helm values that people wrote, but that would not reach the chart. See docs/values.md.
 
-Gate Binding, changes, releases, the commands that create a release, and ``upgrade check`` all ask ``lost_values``.
-See docs/values.md.
+For example, they are listed under a misspelled environment, or a hotfix drops a value that production runs with. Gate
+Binding, changes, releases, and commands all ask ``lost_values``. A "fix" is a Hotfix or a Config release.
 """
 
 from collections.abc import Callable, Collection, Iterator, Mapping, Sequence
@@ -123,7 +123,7 @@ def _edit_environment(layers: Layers, what: str) -> NextStep:
 
 
 def _new_version(layers: Layers, what: str) -> NextStep:
-    """It is no end, because an approver or a new environment can still let this version through."""
+    """Return the step to build another version. It is not an end: an approver may still accept this one."""
     release = layers.release
     stack, application, base = release.metadata.namespace, release.spec.application, release.spec.based_on
     command = create_release_command(stack, application)
@@ -146,7 +146,7 @@ def _paths(paths: Collection[ValuePath]) -> str:
 
 
 def _unknown_environment(layers: Layers) -> Iterator[LostValues]:
-    """A name from another stack is harmless in another tier. In this one, it may have been copied from there."""
+    """Yield values for an environment that the stack lacks, unless the name is from another tier elsewhere."""
     entries, here = layers.release.spec.environments or {}, layers.effective
     if here.name in entries or not layers.charts:
         return
@@ -204,7 +204,7 @@ def _unknown_application(layers: Layers) -> Iterator[LostValues]:
 
 
 def _former_name(layers: Layers) -> Iterator[LostValues]:
-    """Values and Secrets are for the name that they stand under, so they do not follow a rename."""
+    """Yield values that the environment has only under the former name of a renamed application."""
     release, here, application = layers.release, layers.effective, layers.release.spec.application
     if not layers.charts or layers.environment.targets_of(application):
         # It takes none, or runs without them already.
@@ -225,7 +225,7 @@ def _former_name(layers: Layers) -> Iterator[LostValues]:
 
 
 def _unknown_applications(layers: Layers, path: str, entries: Mapping[str, ApplicationValues | OwnValues]) -> list[str]:
-    """A baseline is for all stacks, so a mistake there only stops the application that it resembles."""
+    """Return the unknown applications that have values. In a baseline, only names like this one's count."""
     application = layers.release.spec.application
     own = layers.environment.spec.applications or {} if path == "spec.applications" else entries
     baseline = layers.effective.baseline if path == "spec.applications" else None
@@ -249,7 +249,7 @@ def _ran_with_them(layers: Layers) -> bool:
 
 
 def _for_manifests(layers: Layers) -> Iterator[LostValues]:
-    """The shared values of an environment are for the applications that can use them."""
+    """Yield values that are meant for an application without a chart, which cannot use any."""
     if layers.charts:
         return
     release, here = layers.release, layers.effective
@@ -282,7 +282,7 @@ def _for_manifests(layers: Layers) -> Iterator[LostValues]:
 
 
 def _in_baseline(layers: Layers) -> Iterator[LostValues]:
-    """Nobody has asked whether the author of a baseline may read the Secrets of a stack, so none are read for it."""
+    """Yield the ``valuesFrom`` of the baseline, which are never read: its author may not read the stack's Secrets."""
     here, application = layers.effective, layers.release.spec.application
     if here.baseline is None or not layers.charts:
         return
@@ -429,7 +429,7 @@ def _loss_name(what: str, release: Release) -> str:
 
 
 def _of_predecessors(layers: Layers) -> Iterator[LostValues]:
-    """The fix of a failed migration meets the data of that release, so it needs the values of that one."""
+    """Yield the values lost from the releases that this one replaces, or from a failed migration that it fixes."""
     place, spec = _Place(layers.effective, layers.sources), layers.release.spec
     failed = layers.environment.failed_migration(spec.application)
     base = spec.based_on.name if spec.based_on else ""
@@ -440,7 +440,7 @@ def _of_predecessors(layers: Layers) -> Iterator[LostValues]:
 
 
 def _dropped(layers: Layers, old: Release, place: _Place) -> Iterator[LostValues]:
-    """A fix of a later release does not answer for what that release was free to drop."""
+    """Yield the values of ``old`` that the release drops, unless its base was free to drop them."""
     fix, name = layers.release, layers.effective.name
     lost = dropped_values(fix, old, layers.effective, layers.sources)
     origin = Build(fix, layers.releases).bases[-1]
@@ -526,12 +526,12 @@ def _renamed(lost: _Flat, new_values: list[Any]) -> set[ValuePath]:
 
 
 def _is_same(one: Any, other: Any) -> bool:
-    """To Python, true is 1."""
+    """Whether both are equal, without taking true for 1."""
     return bool(one == other) and isinstance(one, bool) == isinstance(other, bool)
 
 
 def _has_same_chart(release: Release, part: ChartComponent, old: Release, earlier: ChartComponent) -> bool:
-    """Before the operator has resolved a chart without a digest, only its name and version tell."""
+    """Whether both have the same chart: by digest, or by name and version until the digests are known."""
 
     def digest(of: Release, component: ChartComponent) -> str | None:
         resolved = (each.chart_digest for each in of.status.components if each.name == component.name)
@@ -593,7 +593,7 @@ def _has_other_content(fix: Release, old: Release, environment: str) -> bool:
 
 
 def _without_effect(layers: Layers, old: Release, place: _Place) -> Iterator[LostValues]:
-    """A fix has to pass UAT even if it is only for production, so only production stops one without an effect."""
+    """Yield a fix's values that have no effect there. Only production stops a fix that changes nothing."""
     fix, here = layers.release, layers.effective
     effect = _effect(fix, old, place)
     changes_nothing = (

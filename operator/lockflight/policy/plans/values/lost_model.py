@@ -1,4 +1,7 @@
-"""Values that people wrote, and that a chart would not get."""
+"""Defines ``LostValues``, which describes Helm values that people wrote, but that a chart would not get.
+
+``lost.py`` finds them. An example is values that are listed under a misspelled environment.
+"""
 
 from dataclasses import dataclass
 

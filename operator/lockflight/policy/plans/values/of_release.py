@@ -1,4 +1,4 @@
-"""The values that a Release itself gives its components, and edits of single ones among them."""
+"""Reads and edits the Helm values that a Release itself gives its components, in general and for each environment."""
 
 from collections.abc import Collection, Mapping
 from functools import reduce

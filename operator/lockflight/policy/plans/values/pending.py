@@ -1,4 +1,8 @@
-"""Compares the values that an application runs with and those that a new promotion of its release would deploy."""
+"""Compares the Helm values that an application runs with and those that it would get if it were promoted again.
+
+They differ when somebody has edited the Environment or its ConfigMaps since, which the condition ConfigurationPending
+shows. A similar comparison finds the old values that a rollback would bring back.
+"""
 
 from collections.abc import Iterable, Mapping, Sequence
 from dataclasses import dataclass

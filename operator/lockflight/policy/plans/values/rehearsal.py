@@ -1,7 +1,8 @@
-"""Finds out which generated values a deployment keeps, by rendering it twice with a ``lookup`` that finds stand-ins.
+"""Finds out whether a deployment keeps or replaces the values that a chart has generated, such as a password.
 
-The stand-ins have the keys of the live Secrets, but none of their values: nobody has approved the chart yet, and it
-could spell a value out in what it keeps.
+Charts keep such a value by reading the live Secret with Helm's ``lookup``. So the chart is rendered twice with
+"stand-ins", made-up Secrets with the same keys. They have none of the real values: nobody has approved the chart yet,
+and it could leak one. The result for each value is its "fate".
 """
 
 import hashlib
@@ -57,7 +58,7 @@ class Fates:
 
 @dataclass(frozen=True, kw_only=True)
 class Rehearsal:
-    """All mappings are Secrets by name."""
+    """The input of one rehearsal. All its mappings are Secrets by name."""
 
     target: str
     planned: Mapping[str, Manifest]
@@ -65,7 +66,7 @@ class Rehearsal:
     running: Mapping[str, Manifest]
     live: Mapping[str, Manifest]
     generated: Keys
-    """By the running revisions, or by the plan."""
+    """The keys that the running revisions, or the plan, generate."""
 
     @cached_property
     def random(self) -> frozenset[Place]:
@@ -76,7 +77,7 @@ class Rehearsal:
 
     @cached_property
     def guarded(self) -> frozenset[Place]:
-        """The live keys that are data."""
+        """The keys of live Secrets whose generated values must not be lost."""
         found = set[Place]()
         for name, live in self.live.items():
             # Once a revision has such a key again, its promotion says whether it is still generated.

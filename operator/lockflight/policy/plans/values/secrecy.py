@@ -1,7 +1,7 @@
-"""What looks like a secret among values that people wrote, and the masks that stand for it wherever values are copied.
+"""Guesses which Helm values are secrets, such as a password written into a Release, and masks them in copies.
 
-Helm does not mark secrets, so this is a guess from a value's name and text. Every mask that is stored in place of a
-value begins with ``WITHHELD``, and values that contain one are never deployed.
+Helm does not mark secrets, so the guess is from a value's name and text. Every mask that is stored in place of a value,
+as in an audit record, begins with ``WITHHELD``, and values that contain one are never deployed.
 """
 
 import hmac
@@ -69,7 +69,10 @@ def can_be_secret(value: object) -> bool:
 
 
 def looks_secret(meaning: str, value: object, *, names_object: bool = False) -> bool:
-    """Whether a single value does; see ``map_values``. ``names_object``: it is known to be the name of an object."""
+    """Whether a single value looks like a secret. ``map_values`` explains ``meaning``.
+
+    ``names_object`` says that the value is known to be the name of an object.
+    """
     if not can_be_secret(value):
         return False
     text = str(value).strip()
@@ -94,7 +97,7 @@ def map_values(value: Any, change: Callable[[str, str, Any], Any], path: str = "
 
 
 def _option_before(arguments: Sequence[Any], index: int) -> str:
-    """Such as ``--password``, if this is its value."""
+    """Return the option, such as ``--password``, whose value the argument at ``index`` is; empty if none."""
     is_value = index > 0 and not str(arguments[index]).startswith(("-", "$("))
     return arguments[index - 1] if is_value and re.fullmatch(r"--?[a-z][-\w.]*", str(arguments[index - 1])) else ""
 
@@ -190,7 +193,7 @@ def hide_secrets(text: str, secrets: Iterable[str]) -> str:
 
 
 def _forms(secret: str) -> Iterator[str]:
-    """Also each line, because a file is indented on its way into another, and the secrets in the rest of a line."""
+    """Yield the forms in which a text may contain the secret: encoded, escaped, and line by line."""
     for text in {secret, *_FIRST_WORDS.findall(secret.lstrip())}:
         data = text.encode(errors="replace")
         yield from (quote(data, safe=""), quote_plus(data), b64encode(data).decode())
