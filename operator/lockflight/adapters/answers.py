@@ -83,7 +83,7 @@ class Service:
         return answer
 
     async def exchange(self, session: aiohttp.ClientSession, method: str, url: StrOrURL, **options: Any) -> Answer:
-        """The same, but it cuts a body off soon after ``max_bytes``, and raises what ``no_answer`` takes."""
+        """Like ``ask``, but cut the body off after ``max_bytes``, and raise aiohttp's own errors."""
         body = bytearray()
         async with session.request(method, url, allow_redirects=False, **options) as response:
             while self.max_bytes and len(body) <= self.max_bytes and (part := await response.content.read(65_536)):

@@ -520,7 +520,7 @@ def _error(failure: Failure, status: int, request: str) -> PortError:
 
 
 def _is_of_long_list(target: str) -> bool:
-    """If a later page fails, the list begins again. To select audit records, the server may decode all of them."""
+    """Whether the request needs a longer timeout: a later page of a list, or audit records by label."""
     path, _, query = target.partition("?")
     return "continue=" in query or (path.endswith("/auditrecords") and "labelSelector=" in query)
 

@@ -1,4 +1,7 @@
-"""Where the API server serves a kind. A manifest can be older than the cluster and name a version that is gone."""
+"""Finds the URL path under which the API server serves a kind, by discovery.
+
+A manifest can be older than the cluster, and name an API version that is gone. Another version is used then.
+"""
 
 from collections.abc import Awaitable, Callable
 from dataclasses import dataclass

@@ -1,7 +1,7 @@
 """Copies an archive on a volume to a bucket or to another volume, while the operator goes on using it.
 
-A Job would miss what is archived after it has ended, and an init container would prevent rollbacks for hours. The price
-is that a failing copy stops archiving.
+The operator does this itself: a Job would miss what is archived after it has ended, and an init container would prevent
+rollbacks for hours. The price is that a failing copy stops archiving.
 """
 
 import asyncio
@@ -117,7 +117,7 @@ class CopiedArchive(FolderArchive):
                 await _report_and_wait(error, clock)
 
     def _read_with_time(self, name: str) -> tuple[bytes, datetime] | None:
-        """None for a backup that has expired since its folder was listed."""
+        """Return a file's content and time; None for a backup that has expired since it was listed."""
         content = self._read(name)
         return None if content is None else (content, datetime.fromtimestamp(self._path(name).stat().st_mtime, UTC))
 

@@ -1,4 +1,4 @@
-"""Pushes artifacts to OCI registries, with the operator's logins."""
+"""Pushes the rendered objects that Argo CD or Flux will deploy to an OCI registry, with the operator's logins."""
 
 from http import HTTPStatus
 from typing import Final
@@ -51,7 +51,7 @@ class _Upload:
         )
 
     async def manifest(self, artifact: Artifact) -> None:
-        """Registries clean up what has no tag. This one names its content, so it can replace nothing else."""
+        """Upload the manifest under a tag made from its digest, because registries clean up what has no tag."""
         if not await self._exists(f"manifests/{artifact.digest}"):
             tag = f"lockflight-{artifact.digest.removeprefix('sha256:')}"
             await self._write("PUT", URL(f"{self._api}{self._path}/manifests/{tag}"), artifact.manifest, MANIFEST_TYPE)

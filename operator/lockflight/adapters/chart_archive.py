@@ -106,7 +106,7 @@ class ChartContents:
 
 
 def read_contents(archive: bytes, chart_name: str) -> ChartContents:
-    """Raises ChartError if the chart has no name and version, and UNREADABLE."""
+    """Read the archive. Raises ChartError if the chart has no name and version, and one of UNREADABLE."""
     metadata: dict[str, Any] | None = None
     stored, packer = 0, zlib.compressobj()
     for _, path, file in _Unpacking(chart_name).files(archive):

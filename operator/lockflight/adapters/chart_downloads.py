@@ -70,7 +70,7 @@ def _disk_error(folder: Path, reason: str) -> str:
 
 
 class ChartDownloads:
-    """Logins reach Helm in a private file that exists for one download."""
+    """Downloads charts. A login reaches Helm in a private file that exists only for that download."""
 
     def __init__(self, helm: str, environment: HelmEnvironment, client: RegistryClient, max_bytes: int) -> None:
         self._helm = helm
@@ -267,7 +267,7 @@ def _verdict(chart: Chart, login: Login, status: int | None, error: str, words: 
 
 
 def _content(answer: Answer, chart: Chart, login: Login) -> bytes:
-    """Raises PortError unless the answer is a success."""
+    """Return the body of a successful answer. Raises PortError for any other."""
     if answer.status == HTTPStatus.OK:
         return answer.body
     said = f"HTTP {answer.status}"

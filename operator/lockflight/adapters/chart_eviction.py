@@ -24,7 +24,7 @@ class ChartArchives:
         self._in_use: WeakValueDictionary[tuple[Path, str], PulledChart] = WeakValueDictionary()
 
     def hand_out(self, chart: PulledChart) -> PulledChart:
-        """The archive stays for as long as anything refers to the result."""
+        """Return the chart, and keep its archive for as long as anything refers to the returned object."""
         return self._in_use.setdefault((chart.path, chart.archive), chart)
 
     def make_room(self, size: int, being_pulled: Collection[Path]) -> None:

@@ -1,6 +1,7 @@
-"""Finds the documents that Helm would download, or read from disk, to check values against a chart's schema.
+"""Finds the external documents that a chart's ``values.schema.json`` refers to, so that such a chart can be refused.
 
-It follows Helm's library, github.com/santhosh-tekuri/jsonschema. Whatever is in doubt counts as external.
+Helm would download them, or read them from the operator's disk, to check values. This file follows Helm's library,
+github.com/santhosh-tekuri/jsonschema. Whatever is in doubt counts as external.
 """
 
 import re
@@ -89,7 +90,7 @@ def _references(schema: dict[str, Any]) -> Iterator[tuple[str, str]]:
 
 
 def _is_built_in(address: str) -> bool:
-    """Helm has the dialects, and takes a URN for a schema that allows everything."""
+    """Whether Helm resolves the address without I/O: it has the dialects, and a URN allows everything."""
     return not address or address in _DIALECTS or address.startswith("urn:") or bool(_VOCABULARY.fullmatch(address))
 
 
@@ -110,7 +111,7 @@ def _subschemas(schema: Any, resource: _Resource) -> Iterator[tuple[dict[str, An
 
 
 def _resource_of(schema: dict[str, Any], parent: _Resource) -> _Resource:
-    """A dialect counts only at the root and next to an ID."""
+    """Return the resource that the schema belongs to. ``$schema`` counts only at the root and next to an ID."""
     dialect = schema.get("$schema")
     draft = parent.draft
     if isinstance(dialect, str):

@@ -31,7 +31,7 @@ _HOW_TO_GET_ONE: Final = {
 
 @dataclass(frozen=True, slots=True)
 class JobToken:
-    """Only the API server verifies it."""
+    """The job's OIDC token. It is not verified here, only by the API server."""
 
     text: str = field(repr=False)
     expires: datetime

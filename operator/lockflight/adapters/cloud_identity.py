@@ -270,7 +270,7 @@ def entra_token(scope: str) -> Token[str]:
 
 
 def _acr_login(host: str, scheme: str) -> Token[tuple[str, str]]:
-    """See docs/AAD-OAuth.md in github.com/Azure/acr."""
+    """Exchange a token of Entra for a login to Azure's registry, as in docs/AAD-OAuth.md of github.com/Azure/acr."""
     entra = entra_token(_ACR_SCOPE)
     with _token_service("azure", f"give the role AcrPull to the identity that {_AZURE_CLIENT} names") as session:
         form = {
@@ -284,7 +284,7 @@ def _acr_login(host: str, scheme: str) -> Token[tuple[str, str]]:
 
 
 def _acr_lifetime(token: str) -> timedelta:
-    """The answer names no expiry, but the token is a JWT. It lasts three hours today."""
+    """Return the token's lifetime from its JWT claims, because the answer names no expiry."""
     try:
         claims = json.loads(base64.urlsafe_b64decode(token.split(".")[1] + "=="))
         return _until(datetime.fromtimestamp(claims["exp"], UTC))
@@ -380,7 +380,7 @@ class _Transport(HTTPAdapter):
         return super().proxy_manager_for(proxy, **options, ssl_context=self._context, proxy_ssl_context=self._context)
 
     def cert_verify(self, *_: Any, **__: Any) -> None:
-        """The context verifies. This would add the CAs of certifi to it."""
+        """Do nothing: the TLS context verifies, and the default would add the CAs of certifi to it."""
 
     def send(self, request: requests.PreparedRequest, *_: Any, **__: Any) -> requests.Response:
         url = request.url or ""

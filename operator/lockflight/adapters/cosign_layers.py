@@ -1,4 +1,7 @@
-"""Converts a layer in the layout of cosign 2, whose annotations hold the proof, into a self-contained document."""
+"""Converts a signature in the registry layout of cosign 2 into a Sigstore bundle that can be archived.
+
+Cosign 2 keeps the certificate and the log entry in the annotations of a layer; the bundle has everything in one file.
+"""
 
 import base64
 import hashlib
@@ -16,7 +19,7 @@ _BUNDLE_V01: Final = "application/vnd.dev.sigstore.bundle+json;version=0.1"
 
 
 def layer_document(media_type: str, annotations: Mapping[str, str], content: bytes) -> bytes:
-    """The same layer always gives the same bytes: their digest is recorded. Raises one of MALFORMED."""
+    """Return the bundle, always as the same bytes, because its digest is recorded. Raises one of MALFORMED."""
     bundle = {"mediaType": _BUNDLE_V01, "verificationMaterial": _material(annotations)}
     if media_type == SIGNATURE_LAYER:
         signature = {

@@ -19,7 +19,7 @@ _SERVERS: Final[Mapping[str, type[Server]]] = {server.product: server for server
 
 
 def default_api_url(server_type: str, host: str) -> str:
-    """GitHub's own clouds have the API on another host."""
+    """Return the URL of the server's API. GitHub's own clouds have it on another host."""
     if server_type == GitHub.product and (host == "github.com" or host.endswith(".ghe.com")):
         return f"https://api.{host}"
     return f"https://{host}{_SERVERS[server_type].api_path}"

@@ -1,9 +1,10 @@
-"""Compares the files of commits by their hashes, folder by folder. Only what differs is read.
+"""Checks through a Git server's API whether a merge commit has exactly the changes of its parents.
 
-Several merge bases are merged first, as Git does. A merge that is clean from only one of them could bring back what the
-other side has removed. Running Git would need a clone of each repository.
+Otherwise, somebody could hide unreviewed code in a merge. Running Git would need a clone of each repository, so files
+are compared by their hashes, folder by folder, and only what differs is read.
 
-Renames are not followed. If one side renames a file that the other edits, the merge counts as having its own changes.
+Several merge bases are merged first, as Git does: a merge that is clean from only one of them could bring back what the
+other side has removed. Renames are not followed, so a rename on one side and an edit on the other is not clean.
 """
 
 import asyncio
@@ -16,9 +17,9 @@ from typing import Final, NamedTuple
 FOLDER: Final = "040000"
 _PLAIN_FILES: Final = ("100644", "100755")
 _MAX_READS: Final = 400
-"""For one comparison."""
+"""How many folders and files one comparison may read."""
 _MAX_BYTES: Final = 2 << 20
-"""Of a file that both sides have changed."""
+"""The largest file that is merged line by line when both sides have changed it."""
 _CONFLICT: Final = b"\0\n"
 """Stands for the lines in which two merge bases disagree. No text has this line."""
 
@@ -54,7 +55,7 @@ _IN_CONFLICT: Final = Entry("conflict", "")
 
 
 class Contents:
-    """Answers one question. Its methods raise NotComparableError, and what the two functions raise."""
+    """Makes one comparison. Its methods raise NotComparableError, and the errors of the functions that read."""
 
     def __init__(
         self,
@@ -210,7 +211,7 @@ class Contents:
         return [(name, [each.get(name) for each in versions]) for name in names]
 
     async def _folder(self, tree: str) -> Mapping[str, Entry]:
-        """``tree`` is a commit, or a folder in one that was read before."""
+        """Return the entries of ``tree``, which is a commit, or a folder in one that was read before."""
         if tree not in self._folders:
             self._count_read()
             place = self._places.get(tree, Folder(tree))

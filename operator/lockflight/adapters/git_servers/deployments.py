@@ -1,4 +1,7 @@
-"""Deployments in GitHub and GitLab. The server is the only memory, so each report first looks what it has."""
+"""Shows promotions as deployments in GitHub and GitLab.
+
+The connector remembers nothing, so each report first reads what the server already shows.
+"""
 
 from typing import Final
 

@@ -1,4 +1,7 @@
-"""Whether two unified diffs make the same changes in the same places, whatever else has changed in their files."""
+"""Decides whether two unified diffs make the same changes in the same places, whatever else differs in their files.
+
+That shows whether a squashed or rebased commit has exactly what the reviewers of its pull request saw.
+"""
 
 import json
 import re
@@ -21,10 +24,10 @@ class _Change(NamedTuple):
 
 
 def are_same_changes(one: bytes, other: bytes) -> bool:
-    """White space counts, unlike for ``git patch-id``.
+    """Whether both diffs make the same changes. White space counts, unlike for ``git patch-id``.
 
     Git merges cleanly only if the lines next to a change are untouched. So those must be equal, and on one side all
-    three. Otherwise, a reviewed line could be moved to another place in its file.
+    three lines of context. Otherwise, a reviewed line could be moved to another place in its file.
     """
     first, second = list(_changes(one)), list(_changes(other))
     return len(first) == len(second) and all(

@@ -1,4 +1,7 @@
-"""Gitea. Anybody who may merge can have any commit shown as the merge, so its content is compared with the review's."""
+"""Implements the GitServer port for Gitea.
+
+There, anybody who may merge can have any commit shown as the merge. So its content is compared with what was reviewed.
+"""
 
 import json
 from collections.abc import AsyncIterator, Mapping, Sequence
@@ -133,7 +136,7 @@ class Gitea(Server):
         return content_of(await self._http.get(f"/repos/{repository.path}/git/blobs/{blob}"))
 
     async def _may_be_listed_later(self, repository: Repository, commit: Commit) -> bool:
-        """Gitea records a merge as part of its push."""
+        """Return False: Gitea records a merge as part of its push, so there is nothing to wait for."""
         del repository, commit
         return False
 
@@ -158,7 +161,7 @@ class Gitea(Server):
         return Merged(tuple(added), commit.parents[0])
 
     async def _last_push_of(self, repository: Repository, branch: str, merged: Merged) -> Merged:
-        """What looks like the beginning of a rebase may have come earlier, as with the lower part of a stack."""
+        """Limit ``merged`` to its last push. Earlier commits may be from the pull request below it in a stack."""
         heads = await self.heads(repository, branch, {*merged.commits, merged.onto})
         onto = next((commit for commit in merged.commits[1:] if commit in heads.commits), None)
         return Merged(merged.commits[: merged.commits.index(onto)], onto) if onto else merged
@@ -192,7 +195,7 @@ class Gitea(Server):
     async def _pushes(
         self, repository: Repository, pull: Json, head: str, own: Mapping[str, Commit], merged_at: datetime
     ) -> list[Push] | None:
-        """Not from the timeline: it credits the first pushes to the opener, and a force push erases them."""
+        """Return the pushes to the pull request's branch from the activity feed. A force push erases the timeline's."""
         source = pull["head"]["repo"]
         if source is None:
             return None
@@ -218,7 +221,7 @@ class Gitea(Server):
 
 
 def _push_of(entry: Json) -> Push:
-    """Gitea logs a new branch twice: without content, and as a push that starts at some earlier commit."""
+    """Parse an entry of the feed. Gitea logs a new branch twice: without content, and as a push."""
     content = json.loads(entry["content"] or "{}")
     before = content.get("CompareURL", "").rpartition("/compare/")[2].partition("...")[0]
     return Push(

@@ -1,4 +1,7 @@
-"""GitHub and GitHub Enterprise Server. A pull request takes four requests; a rebase may take more."""
+"""Implements the GitServer port for GitHub and GitHub Enterprise Server.
+
+A pull request takes four requests; a rebase may take more. A "stack" here is a series of dependent pull requests.
+"""
 
 from collections.abc import AsyncIterator, Callable, Mapping, Sequence
 from dataclasses import dataclass, replace
@@ -150,7 +153,7 @@ class GitHub(Server):
         return await self._has_changes_of(repository, sha_of(below["head"]["sha"]), proposal.head, before, commit.sha)
 
     async def _stack_changes(self, repository: Repository, proposal: Proposal) -> list[datetime]:
-        """What reviewers see depends on the branch below, so a push to either is like another base branch."""
+        """Return the times of pushes to this branch or the one below it, which change what reviewers see."""
         log = PushLog(partial(self._activity, repository, repository.path), _ref_query(proposal.base_branch))
         below = await log.since(min((review.at for review in proposal.reviews), default=proposal.until))
         # A deletion ends in zeros.
@@ -202,7 +205,7 @@ class GitHub(Server):
         return self._cache(repository).logs.setdefault("", log)
 
     async def _merged_as(self, repository: Repository, sha: str, merged_heads: Sequence[str] = ()) -> Json | None:
-        """The list also has open pull requests, and those whose commits came along with another one."""
+        """Return the pull request that was merged as this commit, among all those that GitHub lists for it."""
         key = f"/repos/{repository.path}/commits/{sha}/pulls"
         if self._last_lookup and self._last_lookup[0] == key and not merged_heads:
             return self._last_lookup[1]
@@ -260,7 +263,7 @@ class GitHub(Server):
         return None
 
     async def _is_copy(self, repository: Repository, added: Sequence[str], before: str, own: _Comparison) -> bool:
-        """For a squash or a rebase that GitHub has made."""
+        """Whether the commits that GitHub added by a squash or a rebase have the pull request's changes."""
         if len(added) in (1, len(own.commits)) and all(len(each.parents) == 1 for each in own.commits.values()):
             return True
         # A rebase leaves out merge commits, and so brings back whatever one of them has hidden from the reviewers.
@@ -332,7 +335,7 @@ def _ref_query(branch: str) -> Query:
 
 
 def _diff_of(file: Json) -> bytes:
-    """Binary and large files have no patch."""
+    """Return the diff of one file. Binary and large files have no patch, so their hash stands for it."""
     patch = file.get("patch") or ""
     return file_diff(
         [file["filename"], file.get("previous_filename"), file["status"], None if patch else file["sha"]], patch

@@ -1,4 +1,7 @@
-"""GitLab, of any tier. It does not tell who made a merge commit, so its content is compared with what was reviewed."""
+"""Implements the GitServer port for GitLab, of any tier.
+
+GitLab does not tell who made a merge commit, so its content is compared with what was reviewed.
+"""
 
 from collections.abc import AsyncIterator, Mapping, Sequence
 from dataclasses import replace
@@ -95,7 +98,7 @@ class GitLab(Server):
         return (await self._proposal(repository, request, self._clock.now()))[0]
 
     async def _proposal(self, repository: Repository, request: Json, until: datetime) -> tuple[Proposal, bool]:
-        """Also whether the last version that reviewers could see is that of its head."""
+        """Return the merge request's facts, and whether the last version that reviewers could see is its head."""
         path, head = f"/projects/{repository.id}/merge_requests/{int(request['iid'])}", sha_of(request["sha"])
         versions = [version async for version in self._http.items(f"{path}/versions", PAGE)]
         last = max(versions, key=lambda version: version["id"])
@@ -136,7 +139,7 @@ class GitLab(Server):
         return proposal, last["head_commit_sha"] == head
 
     async def _rewrites(self, repository: Repository, proposal: Proposal) -> list[datetime]:
-        """A force push to the target branch makes a new version, too, so the log adds nothing."""
+        """Return nothing: a force push to the target branch already makes a new version of the merge request."""
         del repository, proposal
         return []
 
@@ -149,7 +152,7 @@ class GitLab(Server):
         return content_of(await self._http.get(f"/projects/{repository.id}/repository/blobs/{blob}"))
 
     async def _merged_as(self, repository: Repository, commit: Commit) -> Json | None:
-        """The list also has open merge requests, and all later ones that contain the commit."""
+        """Return the merge request that brought the commit, among all those that GitLab lists for it."""
         path = f"/projects/{repository.id}/repository/commits/{commit.sha}/merge_requests"
         listed = [request async for request in self._http.items(path, PAGE)]
         requests = [
@@ -187,7 +190,7 @@ class GitLab(Server):
         return True
 
     async def _files(self, repository: Repository, old: str, new: str) -> list[Json] | None:
-        """Those that differ. None if there are too many."""
+        """Return the files that differ between two commits; None if there are too many."""
         query = {"from": old, "to": new, "straight": "true"}
         try:
             answer = await self._http.get(f"/projects/{repository.id}/repository/compare", query)
@@ -203,7 +206,7 @@ class GitLab(Server):
             return f"missing in {commit}"
 
     async def _notes(self, path: str) -> AsyncIterator[tuple[Json, str, datetime]]:
-        """Only what GitLab itself has written: anybody can comment with the same words."""
+        """Yield only the notes that GitLab itself has written, because anybody can comment with the same words."""
         # The total includes mentions in projects that the login may not see.
         async for note in self._http.items(f"{path}/notes", {**PAGE, "sort": "asc"}, counts_hidden=True):
             if note["system"] is True:
