@@ -1,4 +1,8 @@
-"""Implements the Helm port with helm 4 commands, as the namespace's virtual deployer."""
+"""Implements the Helm port for one cluster: builds Helm 4 commands, and interprets their results.
+
+Each command impersonates the target namespace's "deployer", a user that only exists in RBAC. ``helm_engine.py`` runs
+the commands, normally in a long-running Go process (the engine), or else with the helm program.
+"""
 
 import asyncio
 import json
@@ -53,14 +57,14 @@ _CAPABILITIES_ARE_FRESH_FOR = timedelta(seconds=2)
 # Helm's own timeouts are shorter, because their messages name what was not ready.
 _AFTER_HELMS_TIMEOUT = 15.0
 _WAITS_FOR_A_HOOK = 3
-"""Until the object of its last run is gone, until it has ended, and until it is gone itself."""
+"""Helm waits three times for a hook: for its old object to go, for it to end, and for it to be deleted."""
 _HOOKS_STOP_WITHIN = timedelta(minutes=5)
 _TESTS = re.compile(r"^TEST SUITE:\s+([-.a-z0-9]{1,253})\s*$", re.MULTILINE)
 _MAX_TESTS = 8
 
 
 class HelmCli:
-    """Only renderings wait for a place here. ``DeploymentSlots`` limits tests, and actions that change a release."""
+    """Helm for one cluster. It only limits renderings: ``DeploymentSlots`` limits tests and deployments."""
 
     def __init__(  # noqa: PLR0913
         self,
@@ -465,7 +469,7 @@ class HelmCli:
     async def _recorded_objects(
         self, namespace: str, helm_release: str, revision: Revision | None
     ) -> Sequence[Mapping[str, Any]]:
-        """Nothing if Helm cannot read the revision either. Raises PortError."""
+        """Return the objects of the revision; none if Helm cannot read it either. Raises PortError."""
         recorded = await self._storage.recorded(namespace, helm_release, revision.revision) if revision else None
         return recorded.objects if recorded else ()
 

@@ -1,6 +1,7 @@
-"""Runs helm commands in one long-running process, ``helm-engine``, or with the helm program.
+"""Runs Helm commands in one long-running Go process, the "engine" (tools/helm-engine), or with the helm program.
 
-The program ignores parts of a plan, so it never stands in for an engine that fails. See tools/helm-engine.
+The engine is faster, and asks the operator before it applies anything. Requests and answers are lines of JSON on its
+standard input and output. The program ignores parts of a plan, so it never stands in for an engine that fails.
 """
 
 import asyncio
@@ -62,7 +63,7 @@ def find_engine(name: str) -> str | None:
 
 
 class HelmCommands:
-    """Charts are rendered by processes without credentials, without a network, and with limited memory."""
+    """Runs Helm's commands. Charts are rendered in processes without credentials or network, and with little memory."""
 
     def __init__(self, helm: str, environment: HelmEnvironment, engine: str) -> None:
         """``engine``: name or path of the engine; empty for the program only. Raises FileNotFoundError without

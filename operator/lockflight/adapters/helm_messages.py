@@ -63,12 +63,12 @@ def failure_message(result: Finished, timeout: timedelta) -> str:
 
 
 def refused_result(message: str) -> HelmResult:
-    """Helm was not started; the message is from Lockflight."""
+    """Return the result of an action that Lockflight has refused before Helm started."""
     return HelmResult(HelmOutcome.FAILED, message, summary=message)
 
 
 def refused_definitions_result(error: str) -> HelmResult:
-    """Helm was not started. A chart's folder crds has no templates, so the error cannot contain values."""
+    """Return the result for a refused CRD. The folder crds has no templates, so the error has no values."""
     advice = f": {_HOW_TO_GRANT}" if _FORBIDDEN in error else ""
     return refused_result(f"{_shortened(error)}{advice}; CRDs of the folder crds that were applied before stay")
 
@@ -82,7 +82,7 @@ def with_kept_definitions(result: HelmResult) -> HelmResult:
 
 
 def unapproved_result(difference: DifferenceFromPlan) -> HelmResult:
-    """Nothing was applied. The difference may contain secret values, but its explanation does not."""
+    """Return the result for a chart that rendered something else than the plan. Its summary has no secrets."""
     advice = (
         "nothing was applied, because the chart renders this depending on what it finds in the cluster (lookup) or on "
         "the number of the revision. Set the chart's value for it in the release or the environment, so that it is in "

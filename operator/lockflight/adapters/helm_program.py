@@ -1,4 +1,7 @@
-"""The environment of the helm program: its own home, few variables, and credentials that support impersonation."""
+"""Sets up what Helm runs with: its own home folder, few variables, a kubeconfig for impersonation, and limited memory.
+
+This file also reads the cluster's capabilities that charts see, and splits the output of ``helm template``.
+"""
 
 import asyncio
 import os
@@ -84,7 +87,7 @@ class HelmEnvironment:
         return {**self.offline(), **only, "KUBECONFIG": self._kubeconfig}
 
     def _for_deployers(self, files: str) -> str:
-        """Helm replaces only the field ``as``, so it would give the operator's groups to every deployer."""
+        """Return a kubeconfig without the operator's impersonated groups, which Helm would give every deployer."""
         try:
             kubeconfig = load_kubeconfig(files)
         except KubeconfigFileError:
@@ -176,7 +179,7 @@ class Capabilities:
 
 
 async def discover(client: KubeClient) -> Capabilities:
-    """Three requests. Raises PortError."""
+    """Read the cluster's version and APIs, with three requests. Raises PortError."""
     version = await client.get("/version")
     return capabilities_of(version, [await client.get(root, accept=DISCOVERY) for root in ("/api", "/apis")])
 

@@ -124,9 +124,9 @@ class HelmRenderer:
         return replace(rendered, missed_secrets=tuple(_MISSED_SECRET.findall(manifests.text())))
 
     async def _manifests(self, job: HelmJob, capabilities: Capabilities, apis: frozenset[str]) -> Manifests:
-        """They are parsed afterwards, so that a large chart that waits for memory leaves its place to others.
+        """Render the chart to text. Charts that are known to be large are rendered one at a time.
 
-        Charts that are known to be large are rendered one at a time.
+        The text is parsed afterward, so that a large chart that waits for memory leaves its place to others.
         """
         is_large = job.chart.archive in self._large_charts
         async with self._large_place.taken() if is_large else nullcontext():

@@ -1,4 +1,7 @@
-"""Helm's storage: one Secret per revision with labels from Helm (name, version, status) and from Lockflight."""
+"""Reads and repairs Helm's storage directly, which is much faster than running ``helm history``.
+
+It has one Secret for each revision, with labels from Helm (name, version, status) and from Lockflight.
+"""
 
 import asyncio
 import base64
@@ -165,7 +168,7 @@ class HelmStorage:
         await self._set_status(namespace, helm_release, revision, HelmStatus.FAILED, _ABANDONED)
 
     async def status_before_uninstall(self, namespace: str, revision: Revision) -> HelmStatus | None:
-        """For ``end_uninstall``. None if an earlier attempt has overwritten it. Raises PortError."""
+        """Return the status that ``end_uninstall`` may restore; None if it was overwritten. Raises PortError."""
         earlier = None if revision.status is HelmStatus.DEPLOYED else await self._earlier_status(namespace, revision)
         return None if earlier is HelmStatus.DEPLOYED else earlier or revision.status
 
@@ -355,7 +358,7 @@ def _recorded(text: str, uid: str) -> Recorded:
 
 
 def _uncertain(hook: Mapping[str, Any]) -> bool:
-    """Whether the object of an earlier run may have been in its way. Without a policy, Helm deletes that first."""
+    """Whether the hook's live object may still be that of an earlier run, because it did not replace that."""
     policies = hook.get("delete_policies") or ("before-hook-creation",)
     return hook["last_run"].get("phase") != "Succeeded" and "before-hook-creation" not in policies
 
@@ -367,7 +370,7 @@ def _ran_since(hook: Mapping[str, Any], began: str | None) -> bool:
 
 
 def _contents(release: Mapping[str, Any], uid: str, hooks: Sequence[Mapping[str, Any]]) -> str:
-    """Covers what a rollback applies. Helm changes the rest when the next revision is deployed."""
+    """Return a digest of what a rollback applies, which stays the same when later revisions are deployed."""
     fields = [[str(hook.get(key)) for key in _HOOK] for hook in hooks]
     identity = [release.get("namespace"), release.get("name"), release.get("version")]
     return canonical_digest([uid, identity, release.get("manifest") or "", fields])
@@ -379,7 +382,7 @@ def _may_run_in_deployment(hook: Mapping[str, Any]) -> bool:
 
 
 def _before_first_run(hook: Mapping[str, Any]) -> Mapping[str, Any]:
-    """When Helm runs a hook without a delete policy, it stores its default as the policy."""
+    """Return the hook without the default delete policy that Helm stores when it first runs it."""
     has_default = hook.get("delete_policies") == ["before-hook-creation"]
     is_stated = "helm.sh/hook-delete-policy" in (hook.get("manifest") or "")
     return {**hook, "delete_policies": None} if has_default and not is_stated else hook

@@ -1,4 +1,7 @@
-"""Thousands of long responses from one server over HTTP/2. With aiohttp, each would take a connection of its own."""
+"""Implements a small HTTP/2 client for thousands of long watches on one API server.
+
+With aiohttp, which has only HTTP/1.1, each watch would take a connection of its own.
+"""
 
 import asyncio
 import ssl
@@ -60,7 +63,7 @@ class Http2Connection(asyncio.Protocol):
 
     @property
     def is_closed(self) -> bool:
-        """It closes itself after its last response."""
+        """Whether the connection has ended. It closes itself after its last response."""
         return self._transport is None
 
     @property

@@ -35,7 +35,7 @@ _ASK_AGAIN_WITH_GET: Final = (HTTPStatus.NOT_FOUND, HTTPStatus.METHOD_NOT_ALLOWE
 
 
 class ImageRegistries:
-    """Answers are kept for a minute, so that many releases with the same images ask only once."""
+    """Resolves tags to digests. Answers are kept for a minute, so releases with the same images ask only once."""
 
     def __init__(
         self,
@@ -134,7 +134,7 @@ def _announced_digest(answer: Answer) -> str | None:
 
 
 def _digest_in(answer: Answer, name: ImageName, login: Login) -> str:
-    """Raises ImageError."""
+    """Return the digest in the registry's answer. Raises ImageError."""
     if answer.status == HTTPStatus.OK:
         if digest := _announced_digest(answer):
             return digest

@@ -77,7 +77,7 @@ class KubeCluster:
         return await read_versions(self._client, _object_path(kind, namespace), query)
 
     async def stream(self, kind: str, namespace: str | None = None, selector: str = "") -> AsyncIterator[AnyObject]:
-        """The same objects, as their pages arrive."""
+        """Yield the objects that ``list`` returns, as their pages arrive."""
         query = {"labelSelector": selector} if selector else {}
         async for item in self._client.all_items(_object_path(kind, namespace), query):
             try:

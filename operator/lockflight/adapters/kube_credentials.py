@@ -1,4 +1,4 @@
-"""The current credentials of a kubeconfig's context, for any HTTP library."""
+"""Provides the current credentials of a kubeconfig's context, for any HTTP library, and renews them."""
 
 import ssl
 import threading
@@ -20,11 +20,11 @@ from lockflight.ports.errors import PortError
 
 @dataclass(frozen=True, slots=True, kw_only=True, repr=False)
 class Proof:
-    """What one request shows to the server."""
+    """The credentials of one request: its header Authorization, and its client certificate."""
 
     authorization: str
     certificate: bytes
-    """With its key. A new one needs new connections."""
+    """The client certificate with its key. A new one needs new connections."""
     tls: ssl.SSLContext = field(compare=False)
 
 

@@ -87,7 +87,7 @@ def kubeconfig_of_pod(namespace: str = "default") -> Kubeconfig:
 
 
 def document_of_pod() -> dict[str, Any]:
-    """It has the address from the kubelet, which needs no cluster DNS, and the path of the token, which is rotated."""
+    """Return a kubeconfig for this pod. It needs no cluster DNS, and names the token's file, which is rotated."""
     host, port = os.environ.get("KUBERNETES_SERVICE_HOST", ""), os.environ.get("KUBERNETES_SERVICE_PORT", "")
     server = f"https://[{host}]:{port}" if ":" in host else f"https://{host}:{port}"
     cluster = {"server": server, "certificate-authority": str(SERVICE_ACCOUNT / "ca.crt")}

@@ -263,14 +263,14 @@ class Election:
 
 
 def _unwatched_since(lease: dict[str, Any]) -> datetime | None:
-    """The last renewal. A leader that has not lasted may have seen nothing, so then the outage before it goes on."""
+    """Return since when no operator has led: the last renewal, or earlier if that leader did not last."""
     acquired, renewed = (_time(lease["spec"].get(name)) for name in ("acquireTime", "renewTime"))
     earlier = _time((lease["metadata"].get("annotations") or {}).get(_OUTAGE))
     return earlier if earlier and acquired and renewed and renewed - acquired < CATCHING_UP else renewed
 
 
 def _time(text: str | None) -> datetime | None:
-    """Nothing that somebody has written into the Lease may keep the operator from leading."""
+    """Parse a time; None if it is invalid, so that nothing in the Lease can keep the operator from leading."""
     try:
         return datetime.fromisoformat(text or "").astimezone(UTC)
     except ValueError, OverflowError:

@@ -104,7 +104,7 @@ class StoredLogins:
         return max(matches, key=lambda entry: len(entry.path)).login if matches else self._no_login(host)
 
     def for_registry(self, host: str, path: str, *, any_port: bool = False) -> Login:
-        """The same, but if no path matches, any entry of the host will do: Docker ignores paths.
+        """Like ``for_repository``, but if no path matches, any entry of the host will do, as in Docker.
 
         With ``any_port``, so will an entry without a port. Installations rely on that for images, but not for charts.
         """
@@ -190,7 +190,7 @@ def _entry(key: str, entry: Any) -> _Entry:
 
 
 class Logins:
-    """Only the platform team's settings decide which host gets which login. A release merely names a host."""
+    """Chooses logins. Only the platform team's settings decide which host gets which; a release only names a host."""
 
     def __init__(
         self, clock: Clock, file: Path, identities: Collection[RegistryIdentity] = (), plain_http: Collection[str] = ()

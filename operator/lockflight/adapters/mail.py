@@ -123,7 +123,7 @@ async def _log_in(server: aiosmtplib.SMTP, address: Address, login: MailLogin) -
 
 
 def _port_error(error: Exception, address: Address, login: MailLogin) -> PortError:
-    """Without the text of a reply, which may quote what was sent."""
+    """Translate the error, without the text of the server's reply, which may quote what was sent."""
     server = f"mail server {address.host}"
     match error:
         case AddressError():

@@ -1,4 +1,4 @@
-"""Implements the port Manifests with a Kubernetes API server."""
+"""Implements the port Manifests, with which backups read and write Lockflight's objects as raw JSON."""
 
 from collections.abc import Mapping, Sequence
 from contextlib import suppress

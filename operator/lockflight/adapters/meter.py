@@ -1,4 +1,7 @@
-"""Implements the Meter port. The measurements are an annotation of a Lease that nobody holds."""
+"""Implements the Meter port, which measures the operator's memory and its archive's volume for the forecast of limits.
+
+The measurements are kept across restarts in an annotation of a Lease that nobody holds.
+"""
 
 import asyncio
 import os
@@ -48,7 +51,7 @@ class PodMeter:
         return str((lease["metadata"].get("annotations") or {}).get(ANNOTATION, ""))
 
     async def save(self, text: str) -> None:
-        """Raises PortError."""
+        """Write the measurements to the Lease. Raises PortError."""
         metadata = {"name": LEASE, "annotations": {ANNOTATION: text}}
         try:
             await self.client.write("PATCH", self._path(LEASE), {"metadata": metadata}, content_type=MERGE_PATCH)

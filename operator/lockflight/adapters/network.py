@@ -387,7 +387,7 @@ def explain(error: BaseException, url: str, *, add_ca: str = ADD_CA) -> str | No
 
 
 def explain_answer(url: str, status: int, content_type: str) -> str | None:
-    """The same for an answer that a program cannot have been meant to get: a proxy's demand for a login, or a web page.
+    """Like ``explain``, for an answer that is a proxy's demand for a login, or a web page.
 
     Call it once an answer has turned out to be an error or unreadable.
     """
@@ -403,7 +403,7 @@ def explain_answer(url: str, status: int, content_type: str) -> str | None:
 
 
 def explain_go(output: str, url: str, *, add_ca: str = ADD_CA) -> str | None:
-    """The same for the error output of a Go program, such as Helm."""
+    """Like ``explain``, for the error output of a Go program, such as Helm."""
     host, proxy = _host_and_port(urlsplit(url)), _proxy_in_use(url)
     untrusted = "x509: certificate signed by unknown authority" in output
     try:

@@ -26,7 +26,7 @@ _TOKEN_SETTINGS: Final = {"invalid_scope": "key scope", "invalid_request": "the 
 
 
 class Messenger:
-    """Each message is one connection."""
+    """Sends notifications, with a new connection for each message."""
 
     def __init__(self) -> None:
         self._tokens: dict[MailOAuth, tuple[str, float]] = {}
@@ -91,7 +91,7 @@ class Messenger:
 
 
 def _checked_resolver(address: Address, url: str = "") -> outside.Resolver:
-    """It raises RefusedError for an IP address to which nothing may be sent. Mail has no ``url``, and no proxy."""
+    """Return a resolver that raises RefusedError for forbidden IP addresses. Mail has no ``url``, and no proxy."""
 
     def check(_host: str, ip: str) -> None:
         try:

@@ -1,4 +1,4 @@
-"""Threads for what waits for servers that people of a stack choose, such as mail servers and name servers.
+"""Provides separate threads for resolving the names of servers that a stack's people choose, such as mail servers.
 
 ``asyncio.to_thread`` has only a few threads, in which the charts of all stacks are planned. A server that answers
 slowly, or never, must not hold them.

@@ -49,7 +49,7 @@ class PageError(PortError):
 
 
 class RegistryClient:
-    """Charts and images share one, so that they share tokens, and both wait for a rate limit."""
+    """The client that charts and images share, so that they share tokens, and both wait for a rate limit."""
 
     def __init__(self, clock: Clock, logins: Logins, plain_http: Collection[str]) -> None:
         """``plain_http``: the hosts (host:port) without TLS."""

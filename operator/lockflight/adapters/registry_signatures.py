@@ -58,7 +58,7 @@ _NO_REFERRERS_API: Final = (
 
 
 class RegistrySignatures:
-    """Keeps nothing: signatures may be added at any time."""
+    """Finds and verifies signatures. It caches nothing, because signatures may be added at any time."""
 
     def __init__(self, client: RegistryClient) -> None:
         self._client = client
@@ -195,7 +195,7 @@ class _Search:
 
     @contextmanager
     def _place(self) -> Iterator[None]:
-        """Some registries refuse one of the places, which must not discard what the others have."""
+        """Note an error in the block and go on, because some registries refuse one of the layouts."""
         try:
             yield
         except PortError as error:
@@ -290,7 +290,7 @@ class _Search:
 
 
 def _claims_other_type(descriptor: Mapping[str, Any]) -> bool:
-    """These are read last, so that nightly scans do not use up the limits. Annotations are not signed."""
+    """Whether it claims to be no signature, provenance, or SBOM. Such documents, like scans, are read last."""
     annotations = _annotations(descriptor)
     claimed = str(annotations.get("dev.sigstore.bundle.predicateType") or annotations.get("predicateType") or SIGNATURE)
     return claimed not in (SIGNATURE, *PROVENANCE_TYPES) and not is_sbom(claimed)

@@ -1,4 +1,7 @@
-"""The Target and Helm ports for all clusters: each call goes to the cluster in the address of its namespace."""
+"""Implements the Target and Helm ports for all clusters, by passing each call on to the right one.
+
+A namespace is given as an "address": ``namespace`` on the hub, or ``cluster/namespace`` elsewhere.
+"""
 
 from collections.abc import Collection, Mapping, Sequence
 from dataclasses import replace

@@ -1,4 +1,7 @@
-"""Verifies signatures on evidence offline, based only on the trust of the environment."""
+"""Verifies signatures on evidence offline, and signs the audit trail's checkpoints and backups.
+
+Evidence, such as a test result, counts as signed only by the keys and identities that the environment trusts.
+"""
 
 import asyncio
 import json
@@ -60,7 +63,7 @@ def _not_checked(error: VerifierError) -> UntrustedSignature:
 
 
 def _judge(attestation: str, trust: Trust, roots: Mapping[str, str]) -> Signature:
-    """Raises VerifierError."""
+    """Verify the attestation, and return who has signed it. Raises VerifierError."""
     try:
         document = json.loads(attestation)
         if not isinstance(document, dict):

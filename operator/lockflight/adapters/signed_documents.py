@@ -74,7 +74,7 @@ def _verify_message(bundle: Mapping[str, Any], message: bytes, anchors: Anchors,
 def _by_root_or_key(
     bundle: Mapping[str, Any], anchors: Anchors, message_digest: bytes, by_key: Callable[[], Signed]
 ) -> Signed:
-    """A signature by a trusted key also counts if it comes with a certificate that no root vouches for."""
+    """Verify the bundle by a trusted root or else by a trusted key, whatever certificate comes with it."""
     refusal: Exception = InvalidDocumentError("was modified, or is not signed by a trusted key")
     if is_keyless(bundle):
         try:

@@ -38,7 +38,7 @@ class Signed:
 
 
 def verify_keyless(bundle: Mapping[str, Any], anchors: Anchors, message_digest: bytes = b"") -> Signed:
-    """Raises InvalidDocumentError, or VerifierError if a root that might vouch for the bundle cannot be asked."""
+    """Return who has signed the bundle. Raises InvalidDocumentError, or VerifierError if it cannot be judged."""
     request = {"bundle": bundle, "digest": base64.b64encode(message_digest).decode(), "roots": dict(anchors.roots)}
     answer = _ask(request) if anchors.roots else {}
     if signers := answer.get("signers"):
@@ -74,7 +74,7 @@ def _ask(request: Mapping[str, Any]) -> dict[str, Any]:
 
 
 def _program() -> str:
-    """On PATH, in a checkout, or next to Python, where the advice below puts it."""
+    """Return the verifier's path: on PATH, in a checkout, or next to Python. Raises VerifierError."""
     folder = Path(sys.executable).parent
     if path := shutil.which(PROGRAM) or shutil.which(PROGRAM, path=folder):
         return path

@@ -1,4 +1,7 @@
-"""Objects, Jobs and logs in a target namespace, with the permissions of its virtual deployer."""
+"""Reads and patches objects, runs Jobs, and reads logs in a target namespace.
+
+Every request impersonates the namespace's "deployer", a user that only exists in RBAC and has rights only there.
+"""
 
 import asyncio
 import re

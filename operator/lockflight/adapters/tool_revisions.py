@@ -1,4 +1,7 @@
-"""Writes the revisions that Argo CD or Flux applies into Helm's storage, as Helm would."""
+"""Writes a revision into Helm's storage for each deployment by Argo CD or Flux, as Helm would.
+
+So history, drift checks, and rollbacks work in the same way for all deployers.
+"""
 
 import asyncio
 import base64
@@ -86,7 +89,7 @@ def _secret_name(helm_release: str, revision: int) -> str:
 
 
 def _packed(namespace: str, new: NewRevision, now: datetime) -> str:
-    """Without the chart's files, which Helm does not need for a test, a rollback, an upgrade, or a removal."""
+    """Encode the revision as Helm stores it, without the chart's files, which no later Helm action needs."""
     time = now.isoformat().replace("+00:00", "Z")
     release = {
         "name": new.helm_release,

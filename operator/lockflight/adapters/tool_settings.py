@@ -1,4 +1,4 @@
-"""Implements the ToolSettings port for the hub and all connected clusters."""
+"""Implements the ToolSettings port: reads Argo CD's configuration, RBAC, and projects, in any connected cluster."""
 
 import asyncio
 from dataclasses import dataclass
@@ -37,7 +37,7 @@ class _Shared:
 
 
 class KubeToolSettings:
-    """Reads in the cluster of the tool, as the user that pins."""
+    """Reads in Argo CD's cluster, as the virtual user that tells Argo CD what to deploy."""
 
     def __init__(self, hub: KubeClient, connections: Connections | None, clock: Clock) -> None:
         self._hub = hub

@@ -1,4 +1,7 @@
-"""Implements the Tools port for the hub and all connected clusters."""
+"""Implements the Tools port, with which Lockflight deploys through Argo CD or Flux, in any connected cluster.
+
+A "site" is one component in one target, as the tool deploys it.
+"""
 
 import asyncio
 from collections.abc import Sequence
@@ -51,7 +54,7 @@ class AnyTools:
         """By cluster: when its Argo CD was last seen to be recent enough."""
 
     async def observe(self, site: Site) -> ToolObjects | PlanProblem:
-        """Usually one request for each kind. Raises PortError."""
+        """Read the tool's objects for the site, usually with one request for each kind. Raises PortError."""
         client, (kinds, find) = self._tool_client(site), _TOOLS[site.tool.type]
         if site.name:
             # A list waits for the API server's cache, which takes up to 100 ms after any write to etcd.
@@ -156,7 +159,7 @@ class AnyTools:
         return self._helm(address_of(site.tool_cluster, site.tool.namespace)).client
 
     def _leading(self, address: str) -> HelmCli:
-        """The same, for a write. Raises NotLeaderError."""
+        """Like ``_helm``, for a write. Raises NotLeaderError unless this operator holds that cluster's Lease."""
         helm = self._helm(address)
         helm.check_lease()
         return helm
@@ -188,7 +191,7 @@ class AnyTools:
         return PlanProblem.advising(reasons.TOOL_UNREADABLE, str(refusal), Advice(PLATFORM_TEAM, what))
 
     async def _argocd_is_recent(self, client: KubeClient, site: Site) -> bool:
-        """Nothing that the operator may read names the version, but the schema of an Application shows it."""
+        """Whether Argo CD is new enough, judged by an Application's schema, because its version is unreadable."""
         cluster, now = site.tool_cluster, self._clock.now()
         if cluster in self._recent_argocd and now - self._recent_argocd[cluster] < _VERSION_KNOWN_FOR:
             return True

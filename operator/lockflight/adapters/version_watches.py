@@ -1,8 +1,8 @@
-"""Tells without a request whether a deployer would read the same again, by watching the versions of what it has read.
+"""Tells the drift check, without a request, whether the objects that it last read are still unchanged.
 
-A watch supplies no objects, so a broken one cannot cause a wrong result. With a cache of objects, a lagging watch could
-make Lockflight's own deployment look unauthorized. Each namespace is watched as its deployer, because one watch for all
-would need the right to read every pod and Secret.
+It watches only their resourceVersions, and supplies no objects, so a broken watch cannot cause a wrong result. With a
+cache of objects, a lagging watch could make Lockflight's own deployment look unauthorized. Each namespace is watched as
+its deployer, because one watch for all would need the right to read every pod and Secret.
 """
 
 import asyncio
@@ -61,7 +61,7 @@ class _Read(NamedTuple):
 
 
 def _name_and_version(obj: Mapping[str, Any]) -> tuple[int, int]:
-    """As hashes, so that a server cannot fill the memory with long ones."""
+    """Return hashes of the object's name and version, so that a server cannot fill the memory with long ones."""
     metadata = obj["metadata"]
     return hash(metadata["name"]), hash((metadata["uid"], metadata["resourceVersion"]))
 

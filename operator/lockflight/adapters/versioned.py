@@ -1,6 +1,7 @@
-"""Lists that are compared by the versions of their objects, so that unchanged contents are not processed again.
+"""Lists objects, and returns the very same result as last time if none of their resourceVersions has changed.
 
-The versions are read every time: the result is as fresh as that of a normal list.
+So callers need not process large lists, such as all RBAC objects, again. The versions are read every time: the result
+is as fresh as that of a normal list.
 """
 
 import asyncio
@@ -106,7 +107,7 @@ async def read_versions(client: KubeClient, path: str, query: Mapping[str, str])
 
 
 def _parse_versions(text: bytes) -> dict[str, Any]:
-    """Most of the text is managedFields. Passing over them takes a fifth of the time."""
+    """Parse only the names and versions. Skipping managedFields, most of the text, is five times as fast."""
     try:
         return dict(_VERSIONS_PAGE.validate_json(text))
     except ValidationError:

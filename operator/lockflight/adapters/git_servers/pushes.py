@@ -1,6 +1,7 @@
-"""Who moved a branch, and when, from the server's own log. In commits, authors choose names and dates.
+"""Finds out who pushed to a branch, and when, from the Git server's own log of pushes.
 
-A pull request's own list omits whoever pushed before it was opened, and does not show that a merge was made by hand.
+Nobody may approve their own code, and the names and dates in commits are whatever their authors chose. A pull request's
+own list omits whoever pushed before it was opened, and does not show that a merge was made by hand.
 """
 
 import asyncio
@@ -13,7 +14,7 @@ from lockflight.adapters.git_servers.http import Query
 from lockflight.ports.git_servers import Commit, Heads
 
 MAX_PAGES: Final = 400
-"""Of one log. Older pushes are unknown."""
+"""How many pages of one log are read. Older pushes are unknown."""
 _MAX_EARLIER_PAGES: Final = 10
 """How far the log is searched for an earlier push of commits that it has shown."""
 
@@ -30,7 +31,7 @@ class Push:
     account: str | None
     at: datetime
     is_server_merge: bool = False
-    """Only GitHub tells."""
+    """Whether the server itself has made this push by merging. Only GitHub tells that."""
     is_forced: bool | None = None
     """Whether it dropped commits from the branch. None if the server does not tell."""
 
@@ -40,7 +41,7 @@ Page = tuple[Sequence[Push], Query | None]
 
 
 class PushLog:
-    """Reads each page once, and only when it is needed."""
+    """The log of a repository's pushes. Each page is read once, and only when it is needed."""
 
     def __init__(self, read: Callable[[Query], Awaitable[Page]], first: Query) -> None:
         self._read = read
@@ -49,7 +50,7 @@ class PushLog:
         self._lock = asyncio.Lock()
 
     async def pages(self) -> AsyncIterator[Sequence[Push]]:
-        """Newest first."""
+        """Yield the pages of pushes, newest first."""
         for number in range(MAX_PAGES):
             async with self._lock:
                 if number == len(self._pages):
@@ -60,7 +61,7 @@ class PushLog:
             yield self._pages[number]
 
     async def since(self, time: datetime) -> list[Push]:
-        """Newest first."""
+        """Return the pushes since that time, newest first."""
         found: list[Push] = []
         async for page in self.pages():
             found += [push for push in page if push.at >= time]

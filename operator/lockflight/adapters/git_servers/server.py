@@ -1,4 +1,8 @@
-"""What is the same for every Git server: checking names, walking the history, and comparing changes."""
+"""Implements what the adapters for all Git servers share: checking names, walking history, and comparing changes.
+
+The main question is whether a merge brought exactly what the pull request's reviewers saw. A subclass supplies the
+requests, and describes each pull request as a ``Proposal``, from which this class derives the facts for the gates.
+"""
 
 import re
 from abc import ABC, abstractmethod
@@ -230,7 +234,7 @@ class Server(ABC):
             raise GoneError(msg) from None
 
     async def _all_between(self, repository: Repository, base: str, head: str) -> dict[str, Commit]:
-        """A commit that the list leaves out would escape every check."""
+        """Return the commits from ``base`` to ``head``. Raises if the list has a gap, which would escape all checks."""
         commits = {commit.sha: commit async for commit in self._between(repository, base, head)}
         for end in _ends(commits, head):
             if end != base and not await self._reaches(repository, base, end):
@@ -250,7 +254,7 @@ class Server(ABC):
         return Contents(partial(self._folder, repository), partial(self._file, repository))
 
     async def _latest(self, repository: Repository, commits: Iterable[str]) -> list[str]:
-        """Those that none of the others contains."""
+        """Return those of the commits that none of the others contains."""
         latest: list[str] = []
         for commit in commits:
             if not any([await self._is_ancestor(repository, commit, each) for each in latest]):
@@ -293,7 +297,7 @@ class Server(ABC):
     async def _facts(
         self, repository: Repository, proposal: Proposal, merge_commit: str, merged: Merged | None
     ) -> PullRequest:
-        """``merged`` is None unless the server confirms that the branch got the changes of the head."""
+        """Build the pull request's facts. ``merged`` is None unless the branch is confirmed to have its changes."""
         updates = await self._updates_by_reviewers(repository, proposal)
         proposal = replace(proposal, rewritten=await self._rewrites(repository, proposal))
         changes = [*proposal.other_changes, *proposal.retargeted, *proposal.rewritten]
@@ -351,7 +355,7 @@ class Server(ABC):
         return known[push]
 
     async def _updates_by_reviewers(self, repository: Repository, proposal: Proposal) -> dict[Push, str | None]:
-        """Their pushes that left the changes as they were, each with its merge commit unless it was a rebase."""
+        """Return the reviewers' pushes that only updated the branch, each with its merge commit, if any."""
         reviewers = {review.account for review in proposal.reviews if review.decision is Decision.APPROVED}
         updates: dict[Push, str | None] = {}
         for push in (proposal.pushes or ())[:-1]:
@@ -369,7 +373,7 @@ class Server(ABC):
     async def _carried(
         self, repository: Repository, proposal: Proposal, review: Review, merged: Merged, last_push: datetime
     ) -> Review:
-        """An approval outlasts later pushes and another base if exactly the changes that it saw were merged."""
+        """Mark an approval that still counts after later pushes, because exactly what it saw was merged."""
         is_for_other_head = review.commit not in (None, proposal.head)
         if review.decision is not Decision.APPROVED or (review.at > last_push and not is_for_other_head):
             return review
@@ -407,7 +411,7 @@ class Server(ABC):
             return False
 
     async def _earlier_pushers(self, repository: Repository, proposal: Proposal) -> dict[str, str]:
-        """Whoever cuts a branch seems to have pushed all that it inherits, and an address need not name its author."""
+        """Return who first pushed each commit to another branch, from which this one has inherited it."""
         if proposal.pushes is None or proposal.head_branch is None:
             return {}
         first = await self._log(repository).first_pushes(proposal.commits.values())
@@ -416,7 +420,7 @@ class Server(ABC):
         }
 
     def _pushed(self, pushes: Sequence[Push] | None, changes: Iterable[datetime], merged_at: datetime) -> Pushed:
-        """``changes`` are other times at which reviewers got to see something else."""
+        """Return the pushers and the last push. ``changes`` are other times at which the diff changed."""
         if pushes is None:
             self._wait_for_log(merged_at)
             return Pushed(None, None)
@@ -424,7 +428,7 @@ class Server(ABC):
         return Pushed(tuple(sorted({push.account for push in pushes if push.account})), max(times))
 
     def _wait_for_log(self, merged_at: datetime) -> None:
-        """A reading is kept for good, so a push that the server has yet to log must not be reported as unknown."""
+        """Raise UnreachableError if the merge is so recent that the server may not have logged all pushes."""
         if abs(self._clock.now() - merged_at) < LOG_DELAY:
             msg = f"{self._http.host} has not yet logged all pushes of the pull request merged at {merged_at:%H:%M} UTC"
             raise UnreachableError(msg)
@@ -440,7 +444,7 @@ class Server(ABC):
 
     @abstractmethod
     async def _is_ancestor(self, repository: Repository, commit: str, head: str) -> bool:
-        """Also if they are the same. Raises GoneError if one is missing."""
+        """Whether ``commit`` is ``head`` or an ancestor of it. Raises GoneError if one is missing."""
 
     @abstractmethod
     def _between(self, repository: Repository, base: str, head: str) -> AsyncIterator[Commit]:
@@ -454,7 +458,7 @@ class Server(ABC):
 
     @abstractmethod
     def _log(self, repository: Repository) -> PushLog:
-        """Of all branches."""
+        """Return the log of the pushes to all branches."""
 
     @abstractmethod
     async def _folder(self, repository: Repository, folder: Folder) -> Mapping[str, Entry]: ...
@@ -485,13 +489,13 @@ def fast_forward(commits: Mapping[str, Commit], head: str, merge_base: str) -> t
 
 
 def fast_forwarded(commits: Mapping[str, Commit], head: str, merge_base: str) -> Merged | None:
-    """The same, with the commit before them."""
+    """Like ``fast_forward``, together with the commit before the added ones."""
     added = fast_forward(commits, head, merge_base)
     return Merged(added, merge_base) if added else None
 
 
 def all_authors(commits: Iterable[Commit]) -> tuple[Author, ...]:
-    """Each one once."""
+    """Return the authors of the commits, each once."""
     return tuple(dict.fromkeys(author for commit in commits for author in commit.authors))
 
 

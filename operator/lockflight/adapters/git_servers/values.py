@@ -1,4 +1,7 @@
-"""What the answers of all Git servers have in common. A value in another form raises ValueError or TypeError."""
+"""Parses the hashes, times, accounts, and commits in the answers of Git servers.
+
+A value in an unexpected form raises ValueError or TypeError.
+"""
 
 import re
 from base64 import b64decode
@@ -16,14 +19,14 @@ _NO_REPLY: Final = re.compile(r"(?:\d+[+-])?([^@]+)@(?:users\.)?noreply\..+")
 
 
 def sha_of(value: str) -> str:
-    """A full hash, which is safe in a path."""
+    """Return the value if it is a full hash, which is safe in a URL path."""
     if not SHA.fullmatch(value):
         raise ValueError(value)
     return value
 
 
 def time_of(value: str) -> datetime:
-    """In UTC."""
+    """Parse a time with a zone, and return it in UTC."""
     time = datetime.fromisoformat(value)
     if time.tzinfo is None:
         raise ValueError(value)
@@ -55,7 +58,7 @@ def entries_of(items: Iterable[Json], name: str, identifier: str) -> dict[str, E
 
 
 def content_of(blob: Json) -> bytes:
-    """Raises NotComparableError if the server has left out some of it."""
+    """Decode a file's content. Raises NotComparableError if the server has left out some of it."""
     content = b64decode(blob.get("content") or "")
     if len(content) != blob["size"]:
         raise NotComparableError

@@ -18,7 +18,7 @@ Lookup = Callable[[str, Sequence[str], str, Sequence[str] | None], Awaitable[tup
 
 
 class BlackoutReader:
-    """For one reading."""
+    """Reads the blackout schedules once, and notes what the account may not see."""
 
     def __init__(self, lookup: Lookup, settings: Blackouts) -> None:
         self._lookup = lookup
@@ -76,7 +76,7 @@ class BlackoutReader:
         return list(found.values())
 
     async def _records(self, table: str, fields: Sequence[str], field: str, values: Sequence[str]) -> list[_Record]:
-        """Those that can be read. What is known is imported even if something else is hidden."""
+        """Return the records that can be read, and note if others are hidden."""
         try:
             records, is_complete = await self._lookup(table, fields, field, values)
         except LoginError:
@@ -95,7 +95,7 @@ class BlackoutReader:
         self._problems.append(f"records or fields of the table {table} are hidden: let the account read them")
 
     async def _properties(self) -> Mapping[str, str]:
-        """Few accounts may read them. One that does not exist has its default."""
+        """Return the system properties for schedules, or HIDDEN, because few accounts may read them."""
         hidden = dict.fromkeys(schedules.PROPERTIES, schedules.HIDDEN)
         try:
             found, is_complete = await self._lookup("sys_properties", _PROPERTY_FIELDS, "name", schedules.PROPERTIES)

@@ -1,4 +1,4 @@
-"""Jira Service Management in Atlassian's cloud: a ticket is a customer request.
+"""Implements the TicketSystem port for Jira Service Management in Atlassian's cloud. A ticket is a customer request.
 
 Searches use an index that can be minutes behind. So tickets are read with ``reconcileIssues``, and a ticket whose ID is
 not known is also looked for by the numbers that the index lacks.
@@ -50,7 +50,7 @@ _ID: Final = re.compile(r"[0-9]{1,18}")
 _GROUP_ID: Final = re.compile(r"[0-9a-f]{8}(-[0-9a-f]{4}){3}-[0-9a-f]{12}")
 _IN_ENGLISH: Final = {"Accept-Language": "en-US", "X-Force-Accept-Language": "true"}
 _NOT_CARRIED_OUT: Final = ("won't do", "declined", "rejected", "canceled", "cancelled", "duplicate")
-"""Resolutions."""
+"""The resolutions that mean that a request was not carried out."""
 _MAX_ENDINGS: Final = 5000
 _SITE_FOR: Final = timedelta(minutes=10)
 _CLOCK_DIFFERENCE: Final = timedelta(minutes=10)
@@ -258,7 +258,7 @@ class Jira:
         return False
 
     def _awaits_approval(self, site: _Site, issue: _Json, state: str) -> bool:
-        """Any status can have an approval step."""
+        """Whether the issue has a pending approval in this state. Any status can have an approval step."""
         pending = (each for each in self._approvals(site, issue) if each.get("finalDecision") == "pending")
         return any(site.workflow.state_named(each["name"]) == state for each in pending)
 
@@ -345,7 +345,7 @@ class Jira:
         return readings
 
     async def _with_ending(self, site: _Site, issue: _Json, reading: Reading) -> Reading:
-        """In the older template, requests that were canceled or declined are closed, too, and get no resolution."""
+        """Mark a closed request as canceled if it was canceled or declined, which the older template hides."""
         fields, states = issue["fields"], site.workflow.states
         if (
             site.workflow.state(_object_in(fields, "status")) not in states.done
@@ -448,7 +448,7 @@ class Jira:
     # Requests
 
     async def _request(self, method: str, path: str, query: Mapping[str, str] | None = None, **options: Any) -> Answer:
-        """Jira translates the names of statuses, fields, and resolutions, unless it is told not to."""
+        """Send a request in English, or Jira would translate the names of statuses, fields, and resolutions."""
         headers = _IN_ENGLISH | options.pop("headers", {})
         return await self._http.request(method, path, query, headers=headers, **options)
 

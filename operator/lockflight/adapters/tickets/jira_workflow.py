@@ -64,7 +64,7 @@ class Workflow:
         return self.states.known(name, *self._by_id.get(str(status.get("id")), ()))
 
     def state_named(self, name: str) -> str:
-        """The same where an answer has only a name."""
+        """Like ``state``, for an answer that has only the name of the status."""
         return self.states.known(*self._names(name))
 
     def approval_name(self, name: str) -> str:

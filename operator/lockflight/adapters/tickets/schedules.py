@@ -1,4 +1,4 @@
-"""Entries of ServiceNow's schedules (table cmn_schedule_span) as periods with a recurrence rule."""
+"""Converts the entries of ServiceNow's blackout schedules (table cmn_schedule_span) into periods with an RRULE."""
 
 import re
 from collections.abc import Iterator, Mapping, Sequence
@@ -185,7 +185,7 @@ def _day_of_month(kind: str, start: datetime) -> str:
 
 
 def _nth_weekday(start: datetime, properties: _Record) -> str:
-    """A month without a fifth such weekday takes its last one, the first one of the next month, or none."""
+    """Return the rule for "the nth weekday of the month". A system property says what a missing fifth becomes."""
     day, week = _DAYS[str(start.isoweekday())], ceil(start.day / 7)
     method, fifth = properties.get(_NTH) or "day", properties.get(_FIFTH) or "last"
     # The other method is only there for old instances with their own logic for schedules.

@@ -346,7 +346,7 @@ class ServiceNow:
             raise RefusedError(msg)
 
     async def _assign(self, ticket: Ticket) -> None:
-        """A ticket without an assignment group cannot leave New."""
+        """Set the ticket's assignment group, without which it cannot leave the state New."""
         found = await self._query(
             "sys_user_group",
             f"name={DEFAULT_GROUP}",

@@ -1,4 +1,7 @@
-"""What the states of a workflow mean, and which one a ticket is moved to next."""
+"""Says what the states of a ticket's workflow mean to Lockflight, and to which one the connector moves a ticket next.
+
+ServiceNow and Jira each have defaults, which a ChangeSystem can override for a company's own workflow.
+"""
 
 from collections.abc import Collection, Iterable
 from dataclasses import dataclass, replace
