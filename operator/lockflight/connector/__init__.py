@@ -1,5 +1,6 @@
-"""The connector to ServiceNow and Jira Service Management: a process of its own, beside the operator.
+"""The connector: a process beside the operator that talks to change systems (ServiceNow, Jira) and Git servers.
 
-``tasks``, ``readings``, ``freezes``, and ``content`` decide, and do no I/O. ``worker`` says when to act, and ``reader``
-and ``writer`` do. All that has to survive a crash is in ``status.tickets`` of the changes.
+For tickets, ``tasks``, ``readings``, ``freezes``, and ``content`` decide, and do no I/O. ``worker`` says when to act,
+and ``reader`` and ``writer`` do it. All that has to survive a crash is in ``status.tickets`` of the changes. For Git
+servers, start with ``sources``.
 """

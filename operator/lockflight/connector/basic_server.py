@@ -1,4 +1,7 @@
-"""Reads all commits from a GitServer that only lists first parents."""
+"""Adapts a GitServer that can only list first parents to the larger interface ``ReadsAllCommits``.
+
+What the server cannot tell, such as whether a merge is clean, is answered with "unknown" or "no", which is safe.
+"""
 
 from collections.abc import Container, Mapping, Sequence
 from dataclasses import replace
@@ -31,7 +34,7 @@ class BasicServer:
         return pull and replace(pull, is_clean_merge=pull.is_merged_unchanged and commit.parents[1:] == (pull.head,))
 
     async def between(self, repository: Repository, base: str, head: str) -> Mapping[str, Commit]:
-        """Raises GoneError unless one has the other, so that branching counts as a force push."""
+        """Return the commits from ``base`` to ``head``. Raises GoneError unless one contains the other."""
         line = await self.first_parents(repository, base, head)
         if line is None and not await self._has(repository, base, head):
             msg = f"it is not known where {base[:12]} and {head[:12]} part"
@@ -69,31 +72,27 @@ class BasicServer:
         return head == commit or await self.first_parents(repository, commit, head) is not None
 
     async def keeps_changes(self, repository: Repository, base: str, head: str, result: str) -> bool:
-        """Only if there are none, or nothing has followed them."""
+        """Return True only if ``head`` has no changes, or is ``result`` itself."""
         return head == result or await self._has(repository, base, head)
 
     async def branch(self, repository: Repository, name: str) -> str | None:
-        """Unknown. It still fails if the server is down."""
+        """Return None, because the head is unknown. It still fails if the server is down."""
         del name
         await self.repository(repository.path)
         return None
 
     async def merge_bases(self, repository: Repository, one: str, other: str) -> Sequence[str]:
-        """Unknown."""
         del repository, one, other
         return ()
 
     async def heads(self, repository: Repository, branch: str, commits: Container[str]) -> Heads:
-        """Unknown."""
         del repository, branch, commits
         return Heads()
 
     async def is_clean_merge(self, repository: Repository, commit: Commit) -> bool:
-        """Never certain."""
         del repository, commit
         return False
 
     async def pushed_files(self, repository: Repository, commit: Commit) -> PushedFiles | None:
-        """Unknown."""
         del repository, commit
         return None

@@ -1,4 +1,8 @@
-"""Whether a release lacks what runs because it is from another branch, and not because of a force push."""
+"""Decides why a release lacks commits of the release that runs: another branch, which is fine, or a force push.
+
+For example, a hotfix from ``release/1.2`` runs, and the next release comes from ``main``. That is only harmless if both
+branches parted at a reviewed commit, and not in the middle of a pull request.
+"""
 
 from collections import defaultdict
 from collections.abc import Mapping, Sequence
@@ -12,7 +16,7 @@ from lockflight.ports.git_servers import Commit
 
 
 def branches_of(reading: SourceReading) -> list[str]:
-    """Those that the server has confirmed for its revision."""
+    """Return the branches that the server has confirmed to contain the release's commit."""
     return [ref.removeprefix(branch_ref("")) for ref in reading.refs if ref.startswith(branch_ref(""))]
 
 
@@ -23,7 +27,7 @@ async def is_branching(
     since: str,
     dropped: Mapping[str, Commit],
 ) -> bool:
-    """``dropped`` are the commits of ``since`` that the revision lacks. Raises PortError."""
+    """Whether ``dropped``, the commits of ``since`` that the release lacks, are on another branch. Raises PortError."""
     server, repository, counted = questions.server, questions.repository, questions.request.branches
     for branch in branches_of(reading):
         released = {each.revision for each in others if each.revision in dropped and branch in branches_of(each)}
@@ -61,7 +65,7 @@ async def _is_whole(questions: Questions, base: str, since: str, dropped: Mappin
 
 
 async def _is_in_rebase(questions: Questions, base: str, dropped: Mapping[str, Commit]) -> bool:
-    """A rebase is only known by its newest commit, so each line of first parents is followed to its pull request."""
+    """Whether ``base`` is in the middle of a rebased pull request, which is only known by its newest commit."""
     children: dict[str, list[Commit]] = defaultdict(list)
     for commit in dropped.values():
         for parent in commit.parents[:1]:

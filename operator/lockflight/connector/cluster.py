@@ -1,4 +1,7 @@
-"""The connector's side of the cluster: what its watches have reported, and its writes."""
+"""Keeps the changes, promotions, and ChangeSystems that the connector watches, and writes its results to the cluster.
+
+A "record" is an entry of a change's ``status.tickets``. To "relay" is to copy a ticket's decision into its approvals.
+"""
 
 from collections.abc import Callable, Collection, Mapping, Sequence
 from contextlib import suppress
@@ -121,7 +124,7 @@ class Cluster:
         return found
 
     async def material(self, change: ChangeRequest, now: datetime) -> Material:
-        """The objects for the change record."""
+        """Read the objects from which the change record, the report that is attached to the ticket, is made."""
         stack = change.metadata.namespace
         objects: list[AnyObject] = []
         for namespace in dict.fromkeys((stack, *(each.stack for each in change.spec.releases or ()))):

@@ -1,4 +1,8 @@
-"""Finds out how each commit of a range came to its branch. It asks the server only about those that may be merges."""
+"""Finds out how each commit in a range came to its branch: by which pull request, or by a direct push.
+
+Each answer is a ``Merge``, which is stored in the release's status for gate Reviews to judge. The server is only asked
+about commits that may be merges. The "history" is what earlier releases of the application have already stored.
+"""
 
 from collections import defaultdict
 from collections.abc import AsyncIterator, Awaitable, Callable, Iterable, Mapping, Sequence
@@ -46,11 +50,11 @@ class LastingError(TooLongError):
 
 
 class GivenUpError(LastingError):
-    """It has lasted for long, but the server does not say that it will."""
+    """A request has kept failing for a long time, although the server does not say that it always will."""
 
 
 class Questions:
-    """Tells an error that will pass from one that lasts."""
+    """Asks the Git server about one repository, and tells errors that will pass from those that last."""
 
     def __init__(
         self, server: ReadsAllCommits, repository: Repository, request: SourceRequest, *, gives_up: bool
@@ -59,7 +63,7 @@ class Questions:
         self.server, self.repository, self.request, self._gives_up = server, repository, request, gives_up
 
     async def ask[T](self, question: Callable[[], Awaitable[T]]) -> T:
-        """Raises LastingError, and other PortErrors for what is worth another attempt."""
+        """Return the answer to ``question``. Raises LastingError, or another PortError if a retry may help."""
         try:
             return await question()
         except PortError as error:
@@ -150,13 +154,13 @@ class CommitReader:
         return None
 
     def _pass_on_unlisted(self, merge: Merge, commit: Commit) -> None:
-        """What a pull request has brought into a branch was not pushed there."""
+        """Pass the branches with unknown commits on to the parents, except into a pull request's own commits."""
         branches, pull = self._unlisted[commit.sha], merge.pull_request
         for parent in (*(merge.parents or ()), *filter(None, [merge.onto])) if pull else commit.parents:
             self._unlisted[parent] |= branches - {pull.branch} if pull and parent != head_before(merge) else branches
 
     def _stored(self, sha: str, *, is_asked: bool) -> Merge | None:
-        """Servers list pull requests late, and other releases may not have asked which branch a commit has entered."""
+        """Return the stored merge of the commit, unless it is incomplete and has to be read again."""
         merge = self._history.stored(sha)
         if merge is None or self._history.has_read(sha):
             return merge
@@ -245,7 +249,7 @@ class CommitReader:
         return merge.with_fields(problem=merge.problem or self._unread_branch)
 
     async def _recall(self, commit: Commit) -> None:
-        """A stored pull request does not tell who has pushed which of its commits."""
+        """Read a stored pull request again, because its stored form does not say who pushed which commit."""
         if (pull := await self._server.pull_request(self._repository, commit)) is not None:
             self._note_pushes(pull)
         self._recalled.add(commit.sha)
@@ -394,7 +398,7 @@ def _facts(pull: PullRequest) -> MergedPullRequest:
 
 
 def names_of(authors: Iterable[Author]) -> tuple[str, ...]:
-    """As Git writes them, with the account in place of the name, which anybody can choose."""
+    """Return the authors as ``NAME <EMAIL>``, with the account in place of the name, which anybody can choose."""
 
     def name(author: Author) -> str:
         address = "".join(each for each in author.email if each.isprintable() and each not in "<> ")[:_MAX_NAME]
@@ -406,7 +410,7 @@ def names_of(authors: Iterable[Author]) -> tuple[str, ...]:
 
 
 def _limited[T](people: tuple[T, ...]) -> tuple[T, ...]:
-    """Whoever was left out could review their own work, so a list of people is never cut."""
+    """Return the people, or raise TooLongError: whoever was cut from the list could review their own work."""
     if len(people) > MAX_PEOPLE:
         raise TooLongError(_TOO_MANY_PEOPLE)
     return people

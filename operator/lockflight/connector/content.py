@@ -1,4 +1,7 @@
-"""What people read in a ticket: its fields, the plan, and the change record."""
+"""Writes the texts that people read in a ticket: its fields, its comments, the attached plan, and the change record.
+
+They are made from the change's "account", the description that commands and pages show, too.
+"""
 
 from collections.abc import Iterator
 from hashlib import sha256
@@ -71,7 +74,7 @@ def takeover_comment(change: ChangeRequest, key: str, pages_url: str | None) -> 
 
 
 def history_name(change: ChangeRequest) -> str | None:
-    """Changes with each new event, except for the rejection that ends the change. None if there is none."""
+    """Return a name that changes with each new event in the change's history; None if there is none."""
     concerns = story_of(change).concerns
     events = [each.event for each in concerns if not (each.is_own and each.event.type is EventType.REJECTED)]
     # Their order changes when an event gets its time.
@@ -86,7 +89,7 @@ def history_name(change: ChangeRequest) -> str | None:
 
 
 def history_comment(change: ChangeRequest) -> str:
-    """For what happens after the ticket was opened. Its fields and its attachment stay as people may have read them."""
+    """Return the comment on events since the ticket was opened, whose fields stay as people have read them."""
     account = account_of(change).with_short_history(2 * _MAX_CONCERNS, _MAX_COMMENT)
     lines = (each.line[:MAX_LINE] for each in (*account.unusual, *account.key(Part.WAY)))
     return "\n".join(("Before you decide: this is what has happened so far. The plan is the same.", *lines))
@@ -103,7 +106,7 @@ def plan_name(key: str) -> str:
 
 
 def plan_line(environment: str, digest: str) -> str:
-    """The same in the attachment and in the comment on a deployment, so that people can compare the two."""
+    """Return the line that names a plan, which the attachment and the comment on a deployment both have."""
     return f"Plan for {environment}: {digest}"
 
 
@@ -129,7 +132,7 @@ def _answers(change: ChangeRequest) -> Iterator[str]:
 
 
 def _custody(change: ChangeRequest) -> list[str]:
-    """Commits may be read, and images signed, after the ticket was opened."""
+    """Return the lines on reviews and signatures, which may arrive after the ticket was opened."""
     return [f"{name}: {line}" for name, line in custody_rows(change)]
 
 

@@ -1,8 +1,9 @@
-"""Blackout schedules as FreezeWindows. One is never edited: its name has a digest of its content.
+"""Decides which FreezeWindows to create and delete so that they match ServiceNow's blackout schedules.
 
-What cannot be read or understood becomes a freeze, too, for all the time in which it might apply. So it closes the same
-environments as the blackout would, with the same exemptions, and people can lift it. Closing gate Ticket instead would
-miss the environments without tickets, and hold up exempt emergencies.
+A freeze is never edited: its name has a digest of its content. What cannot be read or understood becomes a freeze, too,
+for all the time in which it might apply. So it closes the same environments as the blackout would, with the same
+exemptions, and people can lift it. Closing gate Ticket instead would miss the environments without tickets, and hold up
+exempt emergencies.
 """
 
 import hashlib
@@ -42,7 +43,7 @@ _UNREAD: Final = "unread-"
 
 @dataclass(frozen=True, slots=True)
 class Import:
-    """First create, then delete."""
+    """The freezes to create, and those to delete afterward."""
 
     create: tuple[Mapping[str, Any], ...]
     delete: tuple[FreezeWindow, ...]
@@ -181,7 +182,7 @@ class _Freezes:
 
 
 def _last_end(period: Blackout) -> datetime | None:
-    """None if it repeats forever."""
+    """Return when the period's last occurrence ends; None if it repeats forever."""
     last_start = period.until if period.rrule else period.start
     if last_start is None or period.duration >= _LATEST - last_start:
         return None
@@ -197,7 +198,7 @@ def _from_this_century(period: Blackout) -> Blackout:
 
 
 def _missed_by_rule(period: Blackout, spec: FreezeWindowSpec, now: datetime) -> Iterator[Blackout]:
-    """Raises InvalidTime for a rule with which the freeze would close everything."""
+    """Yield the times of the period that its freeze's rule would miss. Raises InvalidTime for a bad rule."""
     if period.rrule is None:
         return
     repeated = recurrence(period.rrule, spec.start, spec.time_zone, period.duration)
@@ -216,7 +217,7 @@ def _missed_by_rule(period: Blackout, spec: FreezeWindowSpec, now: datetime) -> 
 
 
 def _spec(period: Blackout, settings: Blackouts) -> FreezeWindowSpec:
-    """Raises KeyError for an unknown time zone, with which the freeze would close everything."""
+    """Return the spec of the period's freeze. Raises KeyError for an unknown time zone."""
     if period.rrule and period.duration > MAX_OCCURRENCE:
         raise ValueError(period.duration)
     reason = f"Blackout in ServiceNow: {_one_line(period.name)}"[:_MAX_REASON]

@@ -31,7 +31,7 @@ from lockflight.ports.operator import Clock
 log = structlog.get_logger()
 
 MAX_AGE_OF_NEWS: Final = timedelta(hours=1)
-"""What is older when the connector first sees it only ends deployments that exist. So switching it on is no flood."""
+"""An older promotion creates no deployment, so that switching this on does not flood the server."""
 MAX_AGE: Final = timedelta(days=1)
 PACE: Final = timedelta(seconds=3)
 """Between two reports, each of up to three writes. GitHub accepts 80 a minute."""
@@ -169,14 +169,14 @@ class GitDeployments:
             self._paused_until[host] = error.until if isinstance(error, RateLimitError) else now + FIRST_PAUSE
 
     def _drop_replaced(self, latest: _Shown) -> None:
-        """An earlier deployment that is reported late would show as the one that runs."""
+        """Drop the reports of earlier successes, which would show as what runs if they arrived late."""
         for report in self._open_reports() if latest.state is DeploymentState.SUCCEEDED else ():
             is_earlier = report.shown.target == latest.target and report.shown.started_at < latest.started_at
             if is_earlier and report.shown.state is DeploymentState.SUCCEEDED:
                 report.retry_at = None
 
     async def _deployment(self, shown: _Shown) -> tuple[str, GitDeployment] | None:
-        """With its repository as ``HOST/OWNER/NAME``. None unless ``entry.repositories`` has that."""
+        """Return the repository (``HOST/OWNER/NAME``) and the report; None unless ``entry.repositories`` has it."""
         environment = await self._hub.get("Environment", shown.stack, shown.environment)
         releases = await self._with_bases(shown.stack, shown.release)
         if not isinstance(environment, Environment) or shown.release not in releases:
@@ -213,7 +213,7 @@ class GitDeployments:
 
 
 def _to_show(promotion: Promotion) -> Iterator[tuple[_Shown, datetime | None]]:
-    """Each with the time at which it ended."""
+    """Yield what the promotion should show for each cluster, with the time at which it ended there."""
     meta, spec, status = promotion.metadata, promotion.spec, promotion.status
     state, ended_at = _state_of(promotion), _ended_at(promotion)
     parts: list[tuple[str | None, datetime, DeploymentState, datetime | None]] = [
@@ -239,7 +239,7 @@ def _to_show(promotion: Promotion) -> Iterator[tuple[_Shown, datetime | None]]:
 
 
 def _state_of(promotion: Promotion) -> DeploymentState:
-    """A release that was verified has run, whatever became of its sign-off."""
+    """Return the state to show. A verified release counts as succeeded, whatever became of its sign-off."""
     status = promotion.status
     if status.phase is None or not (status.phase.final or status.phase is Phase.AWAITING_SIGN_OFF):
         return DeploymentState.RUNNING

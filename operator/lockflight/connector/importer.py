@@ -1,4 +1,7 @@
-"""Keeps the freezes of a change system in step with its blackouts, and knows when one of them is missing."""
+"""Imports ServiceNow's blackout schedules as FreezeWindows every few minutes, and reports what it could not import.
+
+``freezes.py`` decides which freezes to create and delete; this file reads and writes.
+"""
 
 from collections.abc import Mapping
 from contextlib import suppress
@@ -25,7 +28,7 @@ AFTER_PROBLEM: Final = timedelta(minutes=1)
 
 
 class Importer:
-    """For one version of a ChangeSystem and its login."""
+    """Imports for one version of a ChangeSystem and its login."""
 
     def __init__(
         self, cluster: Cluster, clock: Clock, after_error: timedelta, unread_since: datetime | None = None
@@ -64,7 +67,7 @@ class Importer:
         self._due_at = now + pause
 
     async def _plan(self, system: ChangeSystem, settings: Blackouts | None, tickets: TicketSystem) -> Import:
-        """Turning the import off only ends the freeze for blackouts that cannot be read."""
+        """Return what to create and delete. With the import off, only freezes for unreadable blackouts go."""
         found = await _blackouts(tickets) if settings is not None else None
         selector = f"{IMPORTED_LABEL}={system.metadata.name}"
         listed = await self._cluster.hub.list("FreezeWindow", self._cluster.root, selector)
@@ -74,7 +77,7 @@ class Importer:
         return plan_import(system, settings, found, existing, self._clock.now(), self.unread_since)
 
     async def _carry_out(self, plan: Import) -> list[str]:
-        """Returns the problems. No freeze is deleted while the one that may replace it is missing."""
+        """Create and delete the freezes, and return the problems. None is deleted if a new one is missing."""
         self.unread_since = plan.unread_since
         missing = [(manifest, cause) for manifest in plan.create if (cause := await self._create(manifest))]
         now = self._clock.now()
@@ -85,7 +88,7 @@ class Importer:
         return [*plan.problems, *filter(None, failures)]
 
     async def _create(self, manifest: Mapping[str, Any]) -> str | None:
-        """Returns why it has failed."""
+        """Create the freeze. Returns why that has failed, or None."""
         self._cluster.fence()
         try:
             await self._cluster.hub.create(manifest)
@@ -94,7 +97,7 @@ class Importer:
         return None
 
     async def _delete(self, freeze: FreezeWindow) -> str | None:
-        """Returns why it has failed."""
+        """Delete the freeze. Returns why that has failed, or None."""
         meta = freeze.metadata
         self._cluster.fence()
         try:
@@ -110,7 +113,7 @@ def _gap(cause: str) -> ConnectorProblem:
 
 
 async def _blackouts(tickets: TicketSystem) -> BlackoutList:
-    """Raises PortError in an outage of the whole system, for which gate Ticket and its exceptions are responsible."""
+    """Read the blackouts. Raises PortError only if the whole system is down, which gate Ticket deals with."""
     with suppress(PortError):
         return await tickets.blackouts()
     await tickets.ping()

@@ -1,4 +1,4 @@
-"""Errors as they appear in a status."""
+"""Turns the connector's exceptions into the reasons and messages that a status shows."""
 
 from typing import Final
 
@@ -26,7 +26,7 @@ def problem(reason: str, message: str) -> ConnectorProblem:
 
 
 def problem_of(error: Exception, advice: str = "") -> ConnectorProblem:
-    """An error of a port. Any other one is a bug, whose text could contain anything."""
+    """Describe the error. Only a PortError is quoted: any other is a bug, whose text could contain anything."""
     for kind, cause in _REASONS:
         if isinstance(error, kind):
             return problem(cause, f"{error}{advice}")

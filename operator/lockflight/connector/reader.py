@@ -1,4 +1,4 @@
-"""Reads tickets in batches, and writes their readings and decisions into the changes.
+"""Reads tickets in batches, and writes their state (a "reading") and their decisions into the changes.
 
 Tickets are read by their IDs. Asking only for what has changed would show neither a deleted ticket nor an approval that
 leaves the ticket's own time unchanged.
@@ -179,7 +179,7 @@ class Reader:
     async def _compare(
         self, system: ChangeSystem, tickets: TicketSystem, polled: Polled, reading: Reading, since: int
     ) -> readings.Relay:
-        """While members cannot be read, holds and objections still get through, and all else stays as it is."""
+        """Return the decisions to copy into the change. If groups cannot be read, only objections get through."""
         change, record, spec, old = polled.change, polled.record, system.spec, polled.record.reading
         is_same_spec = old is not None and old.system_generation == generation_in_force(system)
         try:

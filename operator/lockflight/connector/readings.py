@@ -1,4 +1,8 @@
-"""What a ticket says about a change: the reading for the gate, and the decisions to relay."""
+"""Interprets a ticket: its state for gate Ticket (the "reading"), and the decisions to copy into the change.
+
+A "vote" is one person's decision in the ticket. To "relay" it is to add it to ``status.approvals`` in that person's
+name, which needs proof of who voted, and that they hold the role.
+"""
 
 from collections.abc import Mapping, Sequence
 from dataclasses import dataclass, field, replace
@@ -67,7 +71,7 @@ def _listed_person(spec: ChangeSystemSpec, vote: Vote) -> str | None:
 
 
 def _name_is_editable(spec: ChangeSystemSpec, vote: Vote) -> bool:
-    """ServiceNow lets users write their own record (its documentation, "Security jump-start ACL rules")."""
+    """Whether the voter could have chosen their own address, as ServiceNow lets users edit their record."""
     return spec.type is SystemType.SERVICE_NOW and _listed_person(spec, vote) is None
 
 
@@ -114,7 +118,7 @@ def earlier_decisions(record: TicketRecord, reading: Reading) -> tuple[str, ...]
 
 
 def _is_about_plan(record: TicketRecord, vote: Vote) -> bool:
-    """A ticket that the connector has created described the plan from the beginning."""
+    """Whether the vote was given after the plan was attached. In a ticket that the connector made, all are."""
     if not record.taken_over:
         return True
     too_early = vote.at is not None and record.attached_at is not None and vote.at < record.attached_at
@@ -138,7 +142,7 @@ def _printable(text: str, limit: int) -> str:
 
 
 def _stage(record: TicketRecord, reading: Reading) -> TicketStage:
-    """Only reopening a ticket takes its cancellation back. Closing it does not."""
+    """Return the ticket's stage. One that was canceled stays so when it is closed, until it is reopened."""
     was_canceled = record.reading is not None and record.reading.stage is TicketStage.CANCELED
     is_reopened = reading.stage not in (TicketStage.DONE, TicketStage.UNKNOWN)
     return TicketStage.CANCELED if was_canceled and not is_reopened else reading.stage
@@ -168,7 +172,7 @@ def ticket_reading(
 
 
 def with_approvers(new: TicketReading, old: TicketReading | None, found: Relay) -> TicketReading:
-    """A ticket that only outsiders have approved is not approved. Nor does it become so while that is not known."""
+    """Add the approvers to the reading. It only counts as approved if one of them is known to hold a role."""
     if found.approvers is None:
         new = new.with_fields(approvers=old.approvers if old else None)
         is_backed = old is not None and old.approval is TicketApproval.APPROVED
@@ -249,7 +253,7 @@ class _Comparison:
         )
 
     def _was_refused(self, vote: Vote, role: str) -> bool:
-        """As in the cluster, getting a role does not make an earlier attempt count. Correcting the spec does."""
+        """Whether the vote was refused before. Getting the role later does not make it count, but a new spec may."""
         old = self.record.reading.approvers if self.record.reading and self.is_same_spec else None
         return (vote.id, role, RoleBasis.NOT_A_MEMBER) in ((each.decision, each.role, each.basis) for each in old or ())
 
@@ -351,7 +355,7 @@ def _entry(record: TicketRecord, key: tuple[str, str], decision: _Decision, comm
 
 
 def relay_warning(change: ChangeRequest, causes: Sequence[str]) -> ConnectorProblem | None:
-    """Decisions that were left out only matter while approvals are missing, or the ticket itself is not approved."""
+    """Return a warning about decisions that were not relayed, as long as an approval is still missing."""
     reading = change.status.tickets[-1].reading if change.status.tickets else None
     is_pending = reading is not None and reading.approval is TicketApproval.PENDING and bool(reading.approvers)
     if not causes or not (change.status.missing_approvals or is_pending):

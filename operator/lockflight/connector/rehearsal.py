@@ -1,4 +1,7 @@
-"""Takes a ticket through its life with the connector's own requests, and says what an instance lacks."""
+"""Tests a change system's setup: takes a test ticket through its whole life, and reports what the instance lacks.
+
+It sends the same requests as the connector, so a missing field or right shows before the first real change.
+"""
 
 import secrets
 from collections.abc import Awaitable, Callable, Sequence
@@ -43,7 +46,7 @@ _TEXT: Final = "A test of the connection to Lockflight. Nothing is deployed."
 
 @dataclass(frozen=True, slots=True)
 class Rehearsal:
-    """It goes on after a problem wherever it can, so that one run shows as many as possible."""
+    """One such test. It goes on after a problem wherever it can, so that one run shows as many as possible."""
 
     system: ChangeSystem
     tickets: TicketSystem

@@ -1,4 +1,7 @@
-"""Whether those who have decided in a ticket hold their roles: looking up groups, and judging by them."""
+"""Checks whether the people who decided in a ticket hold their roles, by looking up groups in the change system.
+
+For example, a ChangeSystem may give the role ``cab`` to the members of one group in ServiceNow.
+"""
 
 from collections.abc import Collection, Iterable
 from dataclasses import replace

@@ -1,4 +1,8 @@
-"""Reads the source of one release on its Git server. It stores facts, and leaves judging them to the gates."""
+"""Reads from the Git server how the commits of one release were reviewed. It stores facts, and the gates judge them.
+
+The result is a "reading" (``status.source``). It has a "join" for each commit that the release would replace in some
+environment, called ``since``, and the merges between that commit and the release's own.
+"""
 
 from collections.abc import Awaitable, Callable, Mapping, Sequence
 from dataclasses import replace
@@ -39,9 +43,9 @@ from lockflight.ports.git_servers import (
 )
 
 MAX_NEW_COMMITS: Final = 5000
-"""That one release adds to the readings of its application."""
+"""How many commits one release may add to the readings of its application."""
 MAX_BYTES: Final = 850_000
-"""Of the commits in one reading, as JSON: about 1,000 pull requests. etcd stores at most 1.5 MiB per object."""
+"""The size of one reading's commits as JSON, enough for 1,000 pull requests. etcd stores 1.5 MiB per object."""
 _MAX_EARLIER_COMMITS: Final = 5
 """How many commits are tried in place of one that the server has lost."""
 
@@ -166,7 +170,7 @@ class _Reader:
         return join.with_fields(undoing=undoing or None, dropping=dropping or None)
 
     def _with(self, join: Join) -> SourceReading:
-        """The reading has the join already if only a deleted release had some of its commits."""
+        """Return the reading with this join. It may have it already, if a deleted release had some of its commits."""
         if self.history.join(join.since) == join:
             return self.reading
         if len(self.reading.joins) == MAX_JOINS:
@@ -174,7 +178,7 @@ class _Reader:
         return self.reading.with_fields(joins=(*self.reading.joins, join))
 
     def _merges_in_hand(self, commits: Mapping[str, Commit]) -> tuple[Merge, ...]:
-        """Of a range that is too long, so that at least these authors cannot waive it."""
+        """Return what is known of a range that is too long, so that at least its known authors cannot waive it."""
         read = (merge for each in self.reading.ranges for merge in each.merges)
         unread = (Merge(commits=(each.sha,)).with_fields(authors=names_of(each.authors)) for each in commits.values())
         return (*read, *unread)
@@ -197,7 +201,7 @@ class _Reader:
         return join.with_fields(dropped=tuple(newest) or None, gap=None if is_expected else "Diverged")
 
     async def _compare_with_earlier(self, since: str) -> tuple[Mapping[str, Commit], Join]:
-        """With an ancestor of a commit that the server has lost. Whoever waives the gap should see these commits."""
+        """Compare with an ancestor of a commit that the server has lost, to show whoever waives the gap."""
         bases = (join.base for each in self._others if each.revision == since for join in each.joins)
         for earlier in [each for each in dict.fromkeys(bases) if each != since][:_MAX_EARLIER_COMMITS]:
             try:

@@ -1,4 +1,7 @@
-"""Answers ``status.sourceRequest`` of releases. Each application has a task of its own, so none delays another."""
+"""Watches releases, and reads from their Git servers what the operator asks for in ``status.sourceRequest``.
+
+The answer, the "reading", goes into ``status.source``. Each application has its own task, so none delays another.
+"""
 
 import asyncio
 from collections import Counter, defaultdict
@@ -213,7 +216,7 @@ class Sources:
         return release
 
     async def _save(self, stack: str, name: str, watched: _Watched, reading: SourceReading) -> None:
-        """Raises PortError."""
+        """Write the reading to the release's status. Raises PortError."""
         for remaining in reversed(range(_ATTEMPTS)):
             release = await self._fresh(stack, name, watched)
             if release.status.source == reading:

@@ -1,4 +1,7 @@
-"""What has to be written to a change system for a change, judging by its status alone."""
+"""Decides from a change's status what still has to be written to its ticket, such as a comment or a new state.
+
+A "record" is an entry of ``status.tickets``, whose list ``reported`` names what was already written.
+"""
 
 from collections.abc import Iterator, Mapping
 from dataclasses import dataclass
@@ -132,7 +135,7 @@ def is_over(change: ChangeRequest, record: TicketRecord) -> bool:
 
 
 def _is_superseded(change: ChangeRequest, record: TicketRecord) -> bool:
-    """A plan that is missing for a while supersedes nothing. Once work has begun, only another ticket does."""
+    """Whether another ticket, or an edit before the work began, has made this ticket obsolete."""
     if record is not (change.status.tickets or ())[-1]:
         return True
     return record.generation != change.metadata.generation and change.status.phase not in (*BEGUN, ChangePhase.CLOSED)
@@ -181,7 +184,7 @@ def _reports(change: ChangeRequest, record: TicketRecord, deployments: Mapping[s
 
 
 def _is_between_approvals(change: ChangeRequest, record: TicketRecord) -> bool:
-    """Jira's older template waits in Planning after the peer review, until somebody asks the CAB."""
+    """Whether the ticket is approved, but more approvals are needed, as between Jira's peer review and CAB."""
     reading = record.reading
     if reading is None or (reading.stage, reading.approval) != (TicketStage.OPEN, TicketApproval.APPROVED):
         return False
@@ -203,7 +206,7 @@ def _refusal_reports(change: ChangeRequest, record: TicketRecord) -> Iterator[Re
 
 
 def _history_reports(change: ChangeRequest, record: TicketRecord) -> Iterator[Report]:
-    """A comment voids no approval. Once the change is used, the ticket is told about its deployments instead."""
+    """Yield a comment on new events in the change's history, until the change is used."""
     has_room = sum(name.startswith(HISTORY) for name in record.reported) < MAX_REPORTED_HISTORIES
     if has_room and not change.status.used_by and not change.status.has_ended and (name := history_name(change)):
         yield Report(record.key, name, history_comment(change), for_approvers=True)

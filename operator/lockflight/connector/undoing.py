@@ -1,8 +1,8 @@
-"""Finds pull requests that bring earlier changes and undo them, so that their reviewers see neither.
+"""Finds pull requests that merge earlier changes and undo them, so that their reviewers see neither in the diff.
 
-It compares content. Looking for unclean merges would miss a plain revert, and demanding an approval for every merge
-would fail teams that fast-forward. If the release's own branch never had the changes, the loss is only listed: the
-content is then what reviewers approved.
+For example, a branch merges a security fix from ``main``, and then reverts it. The files are compared to find that:
+looking for unclean merges would miss a plain revert, and demanding an approval for every merge would fail teams that
+fast-forward. If the release's own branch never had the changes, the loss is only listed.
 """
 
 from collections.abc import Awaitable, Callable, Iterable, Mapping, Sequence
@@ -16,11 +16,11 @@ from lockflight.policy.supply_chain.reviews.ancestry import Ancestry, head_befor
 from lockflight.ports.git_servers import Commit, Heads
 
 _MAX_LOOKUPS: Final = 200
-"""In place of a log that lacks pushes. The answers are not stored, so they have to fit into any rate limit."""
+"""How many commits are looked up if the log lacks pushes. The answers are not stored, so this is small."""
 
 
 class Losses(NamedTuple):
-    """See Join."""
+    """The pull requests that undo changes of the release's own branch, and those that drop another branch's."""
 
     undoing: tuple[str, ...]
     dropping: tuple[str, ...]
@@ -96,7 +96,7 @@ class LossFinder:
         return {candidate.head, *candidate.merge.commits[1:], *self._ancestry.brought_by(candidate.merge)}
 
     def _needs_log(self, candidate: _Candidate, branches: Sequence[str]) -> bool:
-        """One commit alone hides nothing, and a pull request into the release's branch tells what that had before."""
+        """Whether only the log of pushes can tell what the branch had before this pull request."""
         carrier = self._ancestry.carrier_of(candidate.head)
         is_told = carrier is not None and self._merged_into.get(carrier.commits[0]) in branches
         return not is_told and len(self._commits_of(candidate)) > 1
@@ -127,7 +127,7 @@ class LossFinder:
         return base is not None and await self._keeps_shared(base, candidate.head, others)
 
     async def _keeps_running(self, candidate: _Candidate, reviewed: set[str]) -> bool:
-        """What the ``reviewed`` merges have made of the commits that run was shown in their own pull requests."""
+        """Whether the pull request keeps the commits that run, apart from what ``reviewed`` merges have changed."""
         ancestry, head = self._ancestry, candidate.head
         if head in reviewed and head not in candidate.merge.commits:
             return True
@@ -138,7 +138,7 @@ class LossFinder:
         return await self._keeps_shared(base, head, (*running, *(each for each in later if ancestry.has(head, each))))
 
     async def _whole_base(self, candidate: _Candidate) -> str | None:
-        """A fast-forward may have begun with commits that run. None if the server does not tell where."""
+        """Return the commit before the whole pull request, which a fast-forward may hide; None if unknown."""
         merge, _, base, head = candidate
         if head not in merge.commits or base in self._commits:
             return base

@@ -1,4 +1,7 @@
-"""When to read, write, and import for one change system, within its budget of requests."""
+"""Schedules the connector's work for one change system: reading tickets, writing to them, and importing blackouts.
+
+All of it has to fit into a budget of requests per minute, and tasks that fail are retried with growing pauses.
+"""
 
 from collections.abc import Callable, Mapping
 from contextlib import suppress
@@ -45,7 +48,7 @@ class Pace:
     """How often tickets are read."""
 
     poll: timedelta = timedelta(seconds=15)
-    """Each ticket, as long as the budget allows it."""
+    """How often each ticket is read, as long as the budget allows it."""
     requests_per_minute: int = 20
 
 
@@ -115,7 +118,7 @@ class Worker:
         return has_written
 
     async def _connect(self, system: ChangeSystem) -> TicketSystem | None:
-        """Starts anew when the ChangeSystem or its Secret has changed."""
+        """Return the connection, which is opened anew when the ChangeSystem or its Secret has changed."""
         meta, now, name = system.metadata, self._clock.now(), system.spec.secret_ref.name
         version = meta.uid, generation_in_force(system)
         if isinstance(self._opened_with, tuple) and self._opened_with[0] == version and now < self._secret_at:

@@ -1,8 +1,8 @@
-"""Carries out tasks in a change system. Each can be interrupted anywhere, and is then carried out again.
+"""Creates tickets, comments on them, and moves them, as ``tasks.py`` asks. Each task can be interrupted and repeated.
 
-Neither system creates a ticket idempotently. So a random key is saved first, and goes into the title. After a lost
-answer, the connector looks for it, and creates again only after a definite refusal, or five minutes in which nothing
-has appeared. A request that takes effect later than that can still make a second ticket.
+Neither ServiceNow nor Jira creates a ticket idempotently. So a random key is saved first, and goes into the title.
+After a lost answer, the connector looks for it, and creates again only after a definite refusal, or five minutes in
+which nothing has appeared. A request that takes effect later than that can still make a second ticket.
 """
 
 import secrets
@@ -52,7 +52,7 @@ def ticket_of(record: TicketRecord, system: ChangeSystem) -> Ticket:
 
 @dataclass(frozen=True, slots=True)
 class Writer:
-    """For one generation of a ChangeSystem."""
+    """Carries out tasks for one generation of a ChangeSystem."""
 
     system: ChangeSystem
     tickets: TicketSystem
@@ -60,7 +60,7 @@ class Writer:
     clock: Clock
 
     async def carry_out(self, change: ChangeRequest, task: Task) -> None:
-        """``change`` is complete and fresh. Raises PortError."""
+        """Carry out the task for ``change``, which must be complete and fresh. Raises PortError."""
         match task:
             case Open():
                 await self._open(change, task.key)
@@ -197,7 +197,7 @@ class Writer:
         await self.cluster.update_record(change, report.key, reported)
 
     async def _why_lost(self, record: TicketRecord) -> str | None:
-        """None if the ticket is there, and something else was not found."""
+        """Return why the ticket cannot be found; None if it is there, and something else was missing."""
         try:
             ticket = ticket_of(record, self.system)
         except MovedError as error:
@@ -221,7 +221,7 @@ class Writer:
             await self.tickets.attach(ticket, content.record_attachment(change, material, f"{report.key}-{suffix}"))
 
     async def _move(self, record: TicketRecord, ticket: Ticket, step: Step, report: Report) -> str | None:
-        """Returns why a step at the end of the ticket's life is left to people. Earlier ones are tried again."""
+        """Move the ticket. If a final step fails, return why it is left to people; earlier ones are retried."""
         is_ending = step not in (Step.SUBMIT, Step.START)
         try:
             if await self.tickets.move(ticket, step, report.outcome, report.comment):
