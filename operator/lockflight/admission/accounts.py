@@ -1,4 +1,8 @@
-"""User names must be printable, and nobody can impersonate the operator."""
+"""Generates the policy that user names must be printable, and that nobody can impersonate the operator.
+
+Approvals are recorded under those names. This file also has the CEL expressions that recognize special accounts:
+Kubernetes' controllers, the connector, and those of Argo CD and Flux.
+"""
 
 from collections.abc import Iterator
 from typing import Any

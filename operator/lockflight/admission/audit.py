@@ -1,4 +1,8 @@
-"""Audit records: created by the operator, never edited, and deleted by the operator once they are archived."""
+"""Generates the policies that protect audit records, and the "orders" that people give for the audit trail.
+
+Only the operator creates records, nobody edits them, and the operator deletes them once they are archived. An order,
+such as a legal hold, is an annotation on the operator's namespace, which needs a permission of its own.
+"""
 
 from collections.abc import Iterator
 from typing import Any

@@ -1,4 +1,8 @@
-"""Who created an object and who edited its spec: stamped as annotations, restored and verified."""
+"""Generates the policies that record who created an object and who edited its spec, for the four-eyes rule.
+
+A mutating policy "stamps" the names into annotations, and restores them if somebody changes them. A validating policy
+then refuses any object whose stamps are missing or wrong.
+"""
 
 from collections.abc import Iterator
 from dataclasses import replace

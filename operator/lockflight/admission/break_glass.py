@@ -1,5 +1,8 @@
-"""Break-glass access: who can open a guarded namespace and for how long, and marks on everything written during that
-time."""
+"""Generates the policies for break-glass access, which lets people write in a guarded namespace in an emergency.
+
+They limit who can open the guard and for how long, mark every object that is written meanwhile, and keep each change of
+the guard in an annotation until the operator has recorded it.
+"""
 
 from collections.abc import Iterator
 from typing import Any

@@ -1,4 +1,7 @@
-"""What only the connector can write: records of tickets, decisions that rest on them, and readings of Git servers."""
+"""Generates the policies that let only the connector write what it has read elsewhere.
+
+That is the state of tickets, the approvals copied from them, imported freezes, and the reviews on Git servers.
+"""
 
 from collections.abc import Iterator
 from typing import Any, Final

@@ -1,4 +1,8 @@
-"""Client certificates: their approver determines the user name and groups of the owner."""
+"""Generates the policies that keep people from getting another identity's credentials.
+
+Whoever approves a client certificate chooses its user name and groups. And the tokens of Kubernetes' own controllers
+allow writes in every guarded namespace.
+"""
 
 from collections.abc import Iterator
 from typing import Any

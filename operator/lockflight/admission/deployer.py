@@ -1,8 +1,9 @@
-"""Limits for the virtual users of a target namespace, and who can impersonate them.
+"""Generates the policies that limit the "virtual users" of a target namespace, and who can impersonate them.
 
-What a chart can violate is also refused while planning: see policy/plans/add_ons.py.
+Those users only exist in RBAC. The operator impersonates them, above all the deployer, which applies charts. What a
+chart can violate is also refused while planning: see ``policy/plans/add_ons.py``.
 
-Policies cannot read an Environment. So what it allows beyond its namespace is a permission on a virtual resource
+Policies cannot read an Environment. So what it allows beyond its namespace is a permission on a made-up resource
 (``clusterresources``, ``furtherresources``), and rights that a deployer holds only to pass them on let it write
 nothing. For roles with wildcards, it gets ``escalate`` and ``bind`` by name: with the wildcards themselves, it could
 impersonate everybody, which no policy sees.

@@ -1,4 +1,8 @@
-"""Guarded namespaces: only the deployer can write there, with few exceptions."""
+"""Generates the guard: the policy that lets only Lockflight's deployer write in UAT and production namespaces.
+
+The exceptions are Kubernetes' own controllers, the writers that the platform team lists (``writers.py``), routine work
+of the on-call team, and break-glass access.
+"""
 
 from collections.abc import Iterator, Sequence
 from typing import Any

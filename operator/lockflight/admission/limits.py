@@ -1,10 +1,9 @@
-"""Limits that follow a line of a profile, as CEL: which objects a controller may write, and which of their fields.
+"""Builds the CEL that limits an allowed writer in a guarded namespace to certain objects or fields.
 
-The variables are evaluated only for a request that matches a line with limits.
-
-One fixed text reads them, so profiles stay data: a platform team's own CEL with an error would refuse every write in
-production. Helm's objects are recognized by their field manager, because controllers copy Helm's labels. Annotations of
-namespaces cannot have limits, because target clusters with older policies would ignore the whole annotation.
+A "profile" describes an add-on, such as cert-manager, by "lines" of the form ``<subject> <operations> <resources>``. A
+line can end with limits, such as ``names=*-tls``. One fixed expression reads them all, so profiles stay data: a
+platform team's own CEL with an error would refuse every write in production. Lines in the annotations of namespaces
+cannot have limits, because target clusters with older policies would ignore the whole annotation.
 """
 
 from typing import Final
@@ -88,7 +87,7 @@ VARIABLES: Final = {
         ".map(v, 'variable:' + v.name))) : [])"
     ),
 }
-"""They use the variables ``base``, ``what``, and ``secretType`` of the guard."""
+"""The CEL variables for limits. They use the guard's variables ``base``, ``what``, and ``secretType``."""
 
 WITHIN_LIMITS: Final = (
     "r.split(' ').filter(word, word == 'own' || word.contains('=')).all(limit, "

@@ -1,12 +1,13 @@
-"""Limits what people on call write: in a stack with the job on call, and in a target with the purpose OnCall.
+"""Generates the policies that limit what people on call may write, in a stack and in a target namespace.
 
-The job may write promotions, changes, releases, and freezes, but only to stop something or to go back. A policy cannot
-read the change of a promotion, so it demands ``spec.onCall``, and gate Rules rejects what then serves no emergency.
+In a stack, they may write promotions, changes, releases, and freezes, but only to stop something or to go back. A
+policy cannot read the change of a promotion, so it demands ``spec.onCall``, and gate Rules rejects what then serves no
+emergency.
 
-In a target, stamps say who did routine work. RBAC has no verb for a restart, and none for running a CronJob. So the
-role has ``patch`` on workloads and ``create`` on Jobs, and a policy limits both in every target namespace, guarded or
-not. A policy cannot read the CronJob of a Job. So Jobs are admitted only suspended, and the operator compares and
-resumes them. The purpose is separate so that no existing entry of ``access`` gains these rights.
+In a target, an entry of ``spec.access`` with the purpose OnCall lets them restart workloads and run CronJobs. RBAC has
+no verbs for that. So the role has ``patch`` on workloads and ``create`` on Jobs, and a policy limits both, and records
+who did it. A policy cannot read the CronJob of a Job, so Jobs are admitted only suspended, and the operator compares
+and resumes them.
 """
 
 from collections.abc import Iterator

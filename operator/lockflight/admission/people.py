@@ -1,4 +1,7 @@
-"""Lists in status that people write: who can append what. The policies are generated from one table.
+"""Generates the policies for the lists in a status that people append to, such as approvals, sign-offs, and evidence.
+
+Each row of ``LISTS`` gives two policies. One "stamps" a new entry with its author and the plan that it is for. The
+other checks the stamp, the author's permission for the role, and the four-eyes rule.
 
 A cluster administrator holds every verb, but sits on no board. So a decision also checks a verb and a resource that
 nobody is ever given, and refuses whoever has them by wildcard. ``govern``, ``lift``, and ``bind`` may be held by
@@ -655,7 +658,7 @@ def _person(row: PeopleList) -> Iterator[Check]:
 
 
 def _action_text(row: PeopleList) -> str:
-    """For the middle of a string in CEL."""
+    """Return the action as messages name it, in a form that fits into the middle of a CEL string."""
     if row.deputies:
         return f"' + {_DECIDE} + '"
     return "' + variables.verb + '" if row.waiver else row.action_text
@@ -890,7 +893,7 @@ def _left_to_others(row: PeopleList, key: str) -> str:
 
 
 def _names_version(row: PeopleList) -> Iterator[Check]:
-    """An approval counts only for what its author has read, and only they know what that is."""
+    """Yield the checks that an approval names the generation and the plan that its author has read."""
     is_named = (
         "!variables.namesPlan || "
         "has(variables.entry.planDigest) && (has(variables.entry.generation) || !variables.namesGeneration)"

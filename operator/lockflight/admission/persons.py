@@ -1,8 +1,10 @@
-"""Who is behind a name, in CEL: ``policy/approvals/persons.py`` for the API server, generated from its tables.
+"""Builds the CEL that decides whether two user names belong to one person, for the four-eyes rule.
 
-CEL has no functions or local variables. ``[x].map(n, …)[0]`` names a value, and one variable identifies all names that
-a policy needs. Unlike the gates, it ignores case only in ASCII letters. The policies are only a first check: they
-compare a limited number of authors, and accept two names of one person. The gates compare all, and count persons.
+It is ``policy/approvals/persons.py`` for the API server, generated from the same tables. CEL has no functions or local
+variables, so ``[x].map(n, …)[0]`` names a value, and one variable identifies all names that a policy needs.
+
+The policies are only a first check. They ignore case only in ASCII letters, compare a limited number of authors, and
+accept two names of one person. The gates compare all, and count persons.
 """
 
 import json
@@ -151,7 +153,7 @@ def _is_program(address: str) -> str:
 
 
 def _matches(globs: str, *names: str) -> str:
-    """Between ``\\Q`` and ``\\E``, RE2 reads text literally. Globs are in lower case, so they contain no ``\\E``."""
+    """Return CEL for whether a name matches a glob. Globs are in lower case, so they cannot end RE2's quoting."""
     pattern = r"'^\\Q' + glob.replace('*', '\\E(?s:.*)\\Q') + '\\E$'"
     matches = " || ".join(f"{name}.matches(pattern)" for name in names)
     return f"variables.{globs}.map(glob, {pattern}).exists(pattern, {matches})"

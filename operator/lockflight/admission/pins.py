@@ -1,11 +1,12 @@
-"""The objects of Argo CD and Flux: whatever has the account of a target applies the pinned digest, or nothing.
+"""Generates the policies that make Argo CD and Flux apply only what Lockflight has "pinned", or nothing.
 
-A policy sees one object at a time, so each object carries its own proof: the annotation that only Lockflight can set.
+An Application or Kustomization that acts with a target's account must name the digest in its pin, an annotation that
+only Lockflight can set, because a policy sees one object at a time. Pins have a virtual user of their own: charts run
+as the deployer, and could read these objects with ``lookup``.
 
-The pin has a virtual user of its own, because charts run as the deployer, and could read the tool's objects with
-``lookup``. A pinned object is locked as long as its account has the permission ``deploy`` on the target: the authorizer
-is the only other state that a policy can read. For an Application that is not where its account is, in a central Argo
-CD or in another namespace, the permission ``deploy`` on its destination stands for that.
+A pinned object is locked as long as its account has the permission ``deploy`` on the target, since RBAC is the only
+other state that a policy can read. For an Application in a central Argo CD or in another namespace, the permission
+``deploy`` on its destination stands for that.
 """
 
 from collections.abc import Iterator, Sequence
@@ -73,7 +74,7 @@ def _other_fields(fields: str, allowed: Sequence[str]) -> str:
 
 
 def _other_spec_fields(allowed: Sequence[str]) -> str:
-    """CEL: the same for the spec, without the defaults that a new version of the tool has added since the pin."""
+    """CEL: like ``_other_fields`` for the spec, without defaults that a newer tool has added since the pin."""
     return (
         f"{_other_fields('variables.spec', allowed)}.filter(k, "
         "!(variables.wasPinned && k in variables.oldSpec && variables.oldSpec[k] == variables.spec[k]))"
@@ -228,7 +229,7 @@ def _only_allowed_fields(kind: str) -> Check:
 
 
 def _ignore_rules(kind: str, field: str) -> Check:
-    """They apply nothing new, but they can keep a field from being corrected."""
+    """Return the check of the rules for ignoring differences, which can keep drift from being corrected."""
     return Check(
         f"!variables.pinned || variables.kind != '{kind}' || "
         f"variables.spec.?{field}.orValue([]).all(r, r in variables.oldSpec.?{field}.orValue([])) || "

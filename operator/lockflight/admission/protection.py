@@ -1,7 +1,7 @@
-"""Protects rules, objects in use, status written by the operator, and the labels that bind namespaces.
+"""Generates the policies that protect rules, objects in use, the operator's statuses, and the labels of namespaces.
 
-The verb ``move`` permits editing only ``movedTrains``, because ``govern`` would also give release managers a calendar's
-freezes and lead times.
+For example, an Environment that is in use cannot be deleted. A calendar has a verb of its own, ``move``, for editing
+only ``movedTrains``, because ``govern`` would also give release managers its freezes and lead times.
 """
 
 from collections.abc import Iterator
@@ -175,10 +175,10 @@ def _rule_objects() -> list[dict[str, Any]]:
 
 
 def _freeze_place() -> list[dict[str, Any]]:
-    """Only new ones, so that those that are stored can still be lifted, deleted, and restored from a backup.
+    """Refuse a new freeze in the two kinds of namespace where it ends up by mistake, and has no effect.
 
-    The API server cannot see Environments, and a stack need not have a label. So it refuses only the two places in
-    which a freeze ends up by mistake. Anywhere else, the operator shows the phase NoStack.
+    Stored ones can still be lifted, deleted, and restored. The API server cannot see Environments, and a stack need not
+    have a label, so anywhere else the operator shows the phase NoStack instead.
     """
     labels = "namespaceObject.metadata.?labels"
     return validating(
@@ -252,7 +252,7 @@ def _namespaces() -> list[dict[str, Any]]:
 
 
 def _promoters() -> list[dict[str, Any]]:
-    """Only for environments that the stack's namespace names; elsewhere, RBAC ``create`` on promotions is enough."""
+    """Limit who may promote to the environments that the stack's namespace names; elsewhere, RBAC is enough."""
     promoters = f"namespaceObject.metadata.?annotations[?{literal(PROMOTERS_ANNOTATION)}].orValue('')"
     return validating(
         "promoters",
@@ -323,9 +323,10 @@ def _placeholders_in(spec: str) -> str:
 
 
 def _placeholders() -> list[dict[str, Any]]:
-    """One that is stored already may stay, so that its object can still be edited.
+    """Refuse new texts that are still a placeholder from a suggested command, such as WHY.
 
-    A new release is not checked, because it may come from the archive, or repeat the texts of its base.
+    A stored one may stay, so that its object can still be edited. A new release is not checked, because it may come
+    from the archive, or repeat the texts of its base.
     """
     return validating(
         "placeholders",

@@ -1,4 +1,7 @@
-"""All generated files for installation: policies for the API and as files of the API server, CRDs, and manifests."""
+"""Assembles all generated files for installation: the admission policies, the CRDs in the chart, and plain manifests.
+
+The policies also exist as static files for the API server. ``installed`` gives what the self-test expects to find.
+"""
 
 import json
 import subprocess

@@ -1,7 +1,8 @@
-"""What the stamping policies fill in, in Python, for the webhook of servers without MutatingAdmissionPolicy.
+"""Computes "stamps" in Python, for the webhook on API servers that have no MutatingAdmissionPolicy.
 
-Each function returns the JSON patch of one policy. ``tests/integration/admission/test_webhook.py`` compares them with
-the policies on a real API server. The schema is checked after admission, so new objects can have any shape here.
+A stamp is what the API server adds to a request, such as the name of the user who approves. Each function returns the
+JSON patch of one policy; ``tests/integration/admission/test_webhook.py`` compares both on a real API server. The schema
+is checked after admission, so new objects can have any shape here.
 """
 
 import json
@@ -269,7 +270,7 @@ def _guard_changes(request: Request, installation: Installation) -> Patch:
 
 
 def _routine(request: Request, _: Installation) -> Patch:
-    """The API server calls it only for a restart, and for a Job that an on-call user creates from a CronJob."""
+    """Stamp a restart, or suspend and stamp a Job that an on-call user creates from a CronJob."""
     if request.old is None:
         suspend = {"op": "add", "path": "/spec/suspend", "value": True}
         return [*_annotate(request.new, {STARTED_BY_ANNOTATION: request.user}), suspend]

@@ -1,12 +1,12 @@
-"""The webhook's configuration, derived from the stamping policies, and the policy that confines its account.
+"""Generates the configuration of the stamping webhook, and the policy that confines its account.
 
-A mutating webhook can change anything in a request that it is called for. So the API server calls it only if a stamp
-is missing or wrong: what ``kubectl lockflight`` and the web pages send is complete, and never gets there.
+Before Kubernetes 1.36, a webhook has to add the "stamps", such as an approver's name. It could change anything in a
+request, so the API server calls it only if a stamp is missing or wrong: what the commands and pages send is complete. A
+new stamping policy needs a function in ``stamps.py``, and a condition here.
 
-A new stamping policy needs a function in admission/stamps.py, and a condition here. Each pod publishes its own
-certificate, because Argo CD renders charts without ``lookup``, and kustomize has no hooks. The webhook is a Deployment
-of its own, so that whoever takes over the operator cannot change people's decisions. Its failures are ignored, because
-the validating policies refuse what lacks a stamp. Kubernetes 1.36 does not need it.
+Each pod publishes its own certificate, because Argo CD renders charts without ``lookup``, and kustomize has no hooks.
+The webhook is a Deployment of its own, so that whoever takes over the operator cannot change people's decisions. Its
+failures are ignored, because the validating policies refuse what lacks a stamp.
 """
 
 import re

@@ -1,9 +1,9 @@
-"""Who can write in a guarded namespace besides the deployer: the syntax of a line, and the cluster's own controllers.
+"""Defines who can write in a guarded namespace besides the deployer, starting with Kubernetes' own controllers.
 
-A line is ``<subject> <operations> <resources>``, separated by single spaces, with commas inside lists. A subject is
-``user:NAME``, ``group:NAME`` or ``serviceaccount:NAMESPACE:NAME``. Operations are those of admission in lower case,
-``restart`` and ``scale``. A resource is ``plural`` or ``plural.group``, optionally with ``/subresource``. Lines of
-profiles can end with limits.
+Each permission is a "line": ``<subject> <operations> <resources>``, separated by single spaces, with commas inside
+lists. A subject is ``user:NAME``, ``group:NAME``, or ``serviceaccount:NAMESPACE:NAME``. Operations are those of
+admission in lower case, ``restart``, and ``scale``. A resource is ``plural`` or ``plural.group``, optionally with
+``/subresource``. A "profile" has the lines of one add-on, which can end with limits (``limits.py``).
 """
 
 import json
