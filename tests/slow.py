@@ -79,6 +79,7 @@ SLOW = (
     "tests/workflow/targets/test_metrics_with_deployers.py",
     "tests/workflow/history/test_migrations.py",
     "tests/workflow/steps/test_no_dead_ends.py",
+    "tests/workflow/steps/test_nothing_is_hidden.py",
     "tests/workflow/test_old_samples.py",
     "tests/workflow/approvals/test_pauses.py",
     "tests/workflow/test_process.py",

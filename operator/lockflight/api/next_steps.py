@@ -124,6 +124,11 @@ class NextStep(Schema):
         None, description="How to do it with kubectl. Replace the words in capitals."
     )
 
+    @property
+    def builds_a_version(self) -> bool:
+        """Whether it asks for another version after a setback, and not only for another attempt with the same one."""
+        return self.instead_of is not None and self.action in (StepAction.END, StepAction.REPAIR)
+
     def is_on(self, kind: str, meta: Meta) -> bool:
         """Whether it is a step on that object, and not on one that the object waits for."""
         return (self.object.kind, self.object.namespace, self.object.name) == (kind, meta.namespace, meta.name)

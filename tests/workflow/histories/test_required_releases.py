@@ -33,7 +33,8 @@ async def test_nobody_is_asked_to_promote_what_was_dropped(tmp_path):
 
     assert "api-1.1.0 requires it, and cannot leave without it" in said
     step, wait = await steps(fleet)
-    assert (step["what"], wait["action"]) == ("raise a change for ledger-1.1.0 in production", "Wait")
+    assert step["what"] == "raise a change for ledger-1.1.0 in production (it was dropped from its train)"
+    assert wait["action"] == "Wait"
     assert "with a new change, it takes the next train" in step["why"]
     assert "it needs ledger-1.1.0, but rita dropped ledger from train 2027.02: Not this month" in step["why"]
 

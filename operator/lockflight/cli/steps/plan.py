@@ -62,8 +62,9 @@ def plan(app: App, release: str, *, environment: str, day: str | None, root: str
     if environment not in objects.effective_environments:
         msg = f'environments.lockflight.dev "{environment}" not found in {app.namespace}: see {app.command("board")}'
         raise NotFoundError(msg)
-    asked = (objects, release_object, environment, app.now())
-    path = (forecast_return(*asked) or forecast_path(*asked)).with_next_steps(objects.next_steps(release_object))
+    steps = objects.next_steps(release_object)
+    asked = (objects.after_steps(release_object, steps), release_object, environment, app.now())
+    path = (forecast_return(*asked) or forecast_path(*asked)).with_next_steps(steps)
     gates_then = _then(objects, release_object, path, parse_time(day)) if day else None
     role_holders = RoleHolders(app)
     if app.as_data:

@@ -12,7 +12,7 @@ from lockflight.api.environment import Environment
 from lockflight.api.migrations import FailedMigration
 from lockflight.api.models import Living
 from lockflight.api.next_steps import NextStep, StepAction
-from lockflight.api.promotion import Outcome, Phase, Promotion
+from lockflight.api.promotion import Action, Outcome, Phase, Promotion
 from lockflight.api.reasons import APPROVED, AUTHORIZED, CHANGE_REJECTED, SCHEDULE_ENDED, UPSTREAM_NOT_PASSED
 from lockflight.api.release import Release
 from lockflight.cli import output
@@ -80,7 +80,10 @@ def explain_in_detail(app: App, name: str, root: str, *, everything: bool) -> No
         # What comes after a promotion that has ended is a matter of its release.
         subject = release if current.status.has_ended else current
         steps = _steps_of(app, subject, root) if subject is not None else ()
-        show_steps(_how_it_ended(app, current, steps) if current.status.has_ended else name, steps, app.now())
+        if not _leads_on(steps) and (instead := _steps_after_denial(app, current, release)):
+            show_steps(f"{name} was rejected, and", instead, app.now())
+        else:
+            show_steps(_how_it_ended(app, current, steps) if current.status.has_ended else name, steps, app.now())
         _show_migrations(failed)
         if is_at_rest(current) and not everything:
             show_state(current, steps, route_lines(release, current))
@@ -95,6 +98,21 @@ def explain_in_detail(app: App, name: str, root: str, *, everything: bool) -> No
         if not _cannot_go_on(steps):
             _show_displaced(app, current.spec.release_ref.name)
         _show_section("Internal errors", errors)
+
+
+def _steps_after_denial(app: App, promotion: Promotion, release: Release | None) -> list[NextStep]:
+    """What the gates that have rejected a rollback or a removal ask for instead, until something else is deployed.
+
+    Its release has no steps for that, because nobody wants it to go further.
+    """
+    status, environment = promotion.status, _environment_of(app, promotion)
+    if promotion.spec.action is Action.DEPLOY or release is None or environment is None or status.finished_at is None:
+        return []
+    targets = environment.targets_of(release.spec.application)
+    if not targets or any(each.deployed_at > status.finished_at for each in targets):
+        return []
+    denied = (each for each in status.gates if each.outcome is Outcome.DENIED)
+    return [each.with_fields(why=each.why or gate.message) for gate in denied for each in gate.steps or ()]
 
 
 def _if_misspelled(app: App, name: str, changes: Iterable[ChangeRequest]) -> str:

@@ -10,7 +10,7 @@ from lockflight.api.next_steps import NextStep
 from lockflight.api.promotion import Phase, Promotion
 from lockflight.cli import output
 from lockflight.insight.common.wording import one_line
-from lockflight.insight.steps.wording import answer, describe_step, is_due, who_is_next
+from lockflight.insight.steps.wording import answer, describe_step, is_due, role_name, who_is_next
 from lockflight.policy.promotions.progress import causes
 
 _AT_REST: Final = (Phase.WAITING, Phase.ON_HOLD, Phase.AWAITING_VERIFICATION, Phase.AWAITING_SIGN_OFF)
@@ -27,9 +27,10 @@ def show_steps(name: str, steps: Sequence[NextStep], now: datetime) -> None:
     if not steps:
         return
     first, *others = steps
-    people: dict[str | None, str] = {}
-    for step in (each for each in others if each.who not in (None, first.who)):
-        people.setdefault(step.who, who_is_next(step))
+    people: dict[str, str] = {}
+    for step in others:
+        if step.who is not None and role_name(step.who) != role_name(first.who or ""):
+            people.setdefault(role_name(step.who), who_is_next(step))
     output.heading(answer(name, steps, now) + (f"; also needed: {', '.join(people.values())}" if people else ""))
     if first.command:
         output.line(f"next: {first.command}", 2)

@@ -81,9 +81,10 @@ def timeline(pipeline: Pipeline, objects: StackObjects, release: Release, promot
     stages: dict[str, PathStage] = {}
     environments = [e for e in pipeline.stack.environments if e.metadata.name in objects.effective_environments]
     next_steps = objects.next_steps(release)
+    assumed = objects.after_steps(release, next_steps)
     for environment in reversed(environments):
         if environment.metadata.name not in stages and _is_on_the_way(environment):
-            path = forecast_path(objects, release, environment.metadata.name, pipeline.now).with_next_steps(next_steps)
+            path = forecast_path(assumed, release, environment.metadata.name, pipeline.now).with_next_steps(next_steps)
             stages = {stage.environment: stage for stage in path.stages} | stages
     deployment_records, created = deployment_records_of(release), release.metadata.creation_timestamp or pipeline.now
     own = [each for each in promotions if each.spec.release_ref.name == release.metadata.name]

@@ -13,7 +13,7 @@ from lockflight.api.common import INDEPENDENCE_LABEL, Tier, find
 from lockflight.api.environment import Environment, Independence
 from lockflight.api.freezewindow import FreezeWindow
 from lockflight.api.models import AnyObject
-from lockflight.api.next_steps import NextStep, StepObject
+from lockflight.api.next_steps import NextStep, StepAction, StepObject
 from lockflight.api.promotion import Action, Promotion
 from lockflight.api.release import Release
 from lockflight.api.releasecalendar import ReleaseCalendar
@@ -43,6 +43,8 @@ from lockflight.policy.promotions.gate_input import (
     with_observed,
 )
 from lockflight.policy.promotions.waves import current_cluster, promotions_in, recorded_deployment
+from lockflight.policy.releases.routes.expected import expected_change
+from lockflight.policy.releases.routes.replacement import replacement_of
 from lockflight.policy.targets.access.guard import TargetNamespace
 from lockflight.workflow.gates.stored_input import (
     build_gate_input,
@@ -154,6 +156,21 @@ class StackObjects:
         """The objects with some that do not exist yet, or that take the place of those with their names."""
         objects = {key_of(each): each for each in (*self._objects, *planned)}.values()
         return StackObjects(self.stack, self.options.root_namespace, objects, self._now, self._reader)
+
+    def after_steps(self, release: Release, steps: Sequence[NextStep]) -> StackObjects:
+        """The objects for a forecast. If the steps ask for the place of a candidate, a change has done so."""
+        for each in steps:
+            candidate = self.store.get(Release, self.stack, each.displaces or "")
+            place = replacement_of(candidate, next(self.train_calendars(), None), self._now) if candidate else None
+            change = self.store.get(ChangeRequest, each.object.namespace, each.object.name)
+            if each.action is StepAction.RAISE_CHANGE and each.is_on(release.kind, release.metadata):
+                change = expected_change(release, each.environment or "", self._now)
+            elif each.action is not StepAction.EDIT_CHANGE:
+                continue
+            if place and change and change.spec.release == release.metadata.name and not change.spec.replaces:
+                meta = change.metadata.with_fields(generation=change.metadata.generation + 1)
+                return self.including(change.with_fields(metadata=meta, spec=change.spec.with_fields(replaces=place)))
+        return self
 
     def promotions(self, release: str, environment: str) -> list[Promotion]:
         """Promotions of the release to the environment."""

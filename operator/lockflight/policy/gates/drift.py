@@ -14,7 +14,7 @@ from lockflight.api.next_steps import NextStep
 from lockflight.api.promotion import Action
 from lockflight.policy.changes.covered_rollback import back_out
 from lockflight.policy.changes.edit_steps import unless_too_late
-from lockflight.policy.common.gate_steps import edit_change, raise_change, team_repairs
+from lockflight.policy.common.gate_steps import edit_change, in_progress, raise_change, team_repairs
 from lockflight.policy.common.steps import patch_spec
 from lockflight.policy.common.verdicts import RECHECK_INTERVAL, Verdict, not_applicable, passed, waiting
 from lockflight.policy.gates.gate import UNLESS_REMOVE, Gate
@@ -110,11 +110,7 @@ def _drifted(inputs: GateInput, drift: Drift, now: datetime) -> Verdict:
         if change is not None:
             step = unless_too_late(_accepting(inputs, change, drift, is_listed=False), change)
         return waiting(reasons.DRIFT_DETECTED, f"{message}: accept it in a change", step, retry_at=recheck_at)
-    reverting = team_repairs(
-        request,
-        f"look at the drift in {name} with drift show, and revert it",
-        f"lockflight -n {request.stack} drift revert --env {name} {application}",
-    )
+    reverting = _reverting(inputs, drift)
     if accepted:
         return waiting(
             reasons.DRIFT_CHANGED,
@@ -127,6 +123,22 @@ def _drifted(inputs: GateInput, drift: Drift, now: datetime) -> Verdict:
     accept = f", or accept it in the change with {_accepting(inputs, change, drift).command}" if change else ""
     message = f"{name} differs from what was last promoted: {differences}: revert it{accept}"
     return waiting(reasons.DRIFT_DETECTED, message, reverting, retry_at=recheck_at)
+
+
+def _reverting(inputs: GateInput, drift: Drift) -> NextStep:
+    """Once somebody has asked for the revert, asking again would do nothing."""
+    request, name, application = inputs.request, inputs.effective.name, inputs.release.spec.application
+    asked = (each.spec.revert_drift for each in inputs.objects.changes_with_debts)
+    if all(each is None or each.drift != drift.digest for each in asked):
+        command = f"lockflight -n {request.stack} drift revert --env {name} {application}"
+        return team_repairs(request, f"look at the drift in {name} with drift show, and revert it", command)
+    row = inputs.environment.drift_of(application)
+    # Without a try, something is in the way. After several, the revert does not last.
+    if row is not None and row.revert is not None and row.revert.tries != 1:
+        removing = team_repairs(request, f"remove what keeps the operator from reverting the drift in {name}")
+        return removing.with_fields(why=f"somebody has asked for the revert: {row.revert.message}")
+    reverting = in_progress(request, f"the operator to revert the drift in {name}, and to compare again")
+    return reverting.with_fields(why="somebody has asked for the revert")
 
 
 def _accepting(inputs: GateInput, change: ChangeRequest, drift: Drift, *, is_listed: bool = True) -> NextStep:

@@ -298,6 +298,7 @@ GATE: Final = Gate(
     guards_authorized=True,
     guards_drift_reverts=True,
     puts_on_hold=True,
+    is_told_ahead=True,
     opens_by=Opening.TIME,
     delay="freeze",
     misses_train="Frozen until {time}",

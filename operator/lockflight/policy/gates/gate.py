@@ -156,6 +156,10 @@ class Gate:
     """Whether an Environment among its blockers is one that the release has to pass, and not a rule to approve."""
     may_open_during_tests: bool = True
     """Whether the release's way through earlier environments may open it, so that its steps come after that."""
+    is_told_ahead: bool = False
+    """Whether its steps are named before a promotion exists. Its verdict must not depend on the plan."""
+    depends_on_others: bool = False
+    """Whether it waits for other releases, of whose steps only those after a setback are named ahead."""
     opens_on_route: Callable[[GateStatus, RouteKind], bool] = lambda _status, _route: False
     """Whether a verdict says nothing once the release has been granted that route."""
     bearings: Mapping[str, Bearing] = frozendict()

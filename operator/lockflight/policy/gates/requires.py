@@ -34,7 +34,7 @@ from lockflight.policy.plans.adoption import verified_or_adopted
 from lockflight.policy.promotions.gate_input import GateInput, PartialInput
 from lockflight.policy.promotions.observed import RelatedApplication
 from lockflight.policy.promotions.queue import creation_order
-from lockflight.policy.releases.build_steps import fixed_version
+from lockflight.policy.releases.build_steps import fixed_version, with_steps_of
 from lockflight.policy.releases.related_applications import accepts, required_version
 from lockflight.policy.releases.routes.expected import with_expected_route
 from lockflight.policy.releases.routes.replacement import current_train
@@ -92,13 +92,19 @@ def evaluate(inputs: GateInput, now: datetime) -> Verdict:
         if not problems:
             return passed("; ".join(_mismatches(inputs)), reasons.REQUIREMENT_IGNORED)
     if problems:
-        first = next((each for each in problems if each.reason != reasons.CANNOT_EVALUATE), problems[0])
-        verdict = replace(_closed(inputs, first, now), retry_at=now + RECHECK_INTERVAL)
-        may_get_route = inputs.objects.route_changes and first.reason in _MISMATCHES
+        known = [each for each in problems if each.reason != reasons.CANNOT_EVALUATE] or problems[:1]
+        verdict = replace(_joined([_closed(inputs, each, now) for each in known]), retry_at=now + RECHECK_INTERVAL)
+        may_get_route = inputs.objects.route_changes and verdict.reason in _MISMATCHES
         if may_get_route and _is_on_the_older_line(with_expected_route(inputs, now), now):
             return verdict.behind(*inputs.objects.route_changes)
         return verdict
     return _untested_combination(inputs) or passed(_describe_met_requirements(inputs))
+
+
+def _joined(verdicts: Sequence[Verdict]) -> Verdict:
+    """One verdict for several applications, so that none hides another. A release that has to be built comes first."""
+    leading = [each for each in verdicts if not each.is_behind_blockers] or verdicts
+    return with_steps_of(replace(leading[0], message="; ".join(each.message for each in leading)), leading)
 
 
 def _closed(inputs: GateInput, problem: _Problem, now: datetime) -> Verdict:
@@ -135,7 +141,10 @@ def _closed(inputs: GateInput, problem: _Problem, now: datetime) -> Verdict:
             fixing = fixed_version(needed, f"because {needed.metadata.name} {fate}").with_fields(why=why)
             return replace(waiting(reason, message, fixing), opens_at=FOREVER).because_of(needed)
         needed = fix or needed
-    return _waiting_for_release(inputs, needed, reason, f"{message}; it needs {needed.metadata.name}", now)
+    verdict = _waiting_for_release(inputs, needed, reason, f"{message}; it needs {needed.metadata.name}", now)
+    # The group of this release learns from the step that something has gone wrong.
+    failed = needed.metadata.name if _setback(needed, n) else None
+    return verdict.opened_by(*(each.with_fields(instead_of=failed) if each.who else each for each in verdict.steps))
 
 
 def _without_fitting_release(inputs: GateInput, problem: _Problem, compatible: Sequence[Release]) -> Verdict:
@@ -361,6 +370,8 @@ GATE: Final = Gate(
     evaluate,
     bearings={reasons.COMPANION_NOT_READY: Bearing.STARTS_WITH_BLOCKERS},
     once_due=_once_due,
+    is_told_ahead=True,
+    depends_on_others=True,
     may_open_during_tests=False,
     asks_for=lambda _spec: ("the applications that the release requires", "their teams"),
 )

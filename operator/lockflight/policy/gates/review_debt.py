@@ -99,6 +99,7 @@ GATE: Final = Gate(
     skip=Skip(owed_as=Bypass.REVIEW_DEBT, reasons=frozenset({DEBT_OVERDUE}), is_settled_once_open=True),
     opens_by=Opening.TIME_OR_PEOPLE,
     may_open_during_tests=False,
+    is_told_ahead=True,
     assume_done=_assume_done,
     asks_for=lambda spec: (
         ("no overdue review for this target", "whoever owes the review") if spec.change_control else None

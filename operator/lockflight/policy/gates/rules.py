@@ -377,6 +377,7 @@ def _unapproved_rule(inputs: GateInput, repair: Repair | None) -> Verdict | None
 GATE: Final = Gate(
     reasons.RULES,
     evaluate,
+    is_told_ahead=True,
     lowest_tier=Tier.LOCAL,
     guards_activities=True,
     guards_authorized=True,

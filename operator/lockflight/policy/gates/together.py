@@ -32,6 +32,7 @@ from lockflight.policy.releases.groups import (
 )
 from lockflight.policy.releases.related_applications import required_version
 from lockflight.policy.releases.routes.replacement import current_train, replacement_of
+from lockflight.policy.releases.routes.status import train_gone_by
 from lockflight.policy.releases.versions import in_version_range
 
 
@@ -65,15 +66,24 @@ def obstacle_in_group(s: PartialInput, group: Companions, now: datetime) -> Verd
         for each in group.others
         if (found := _obstacle(s, each, now))
     )
-    return max(obstacles, key=itemgetter(0), default=(None, None))[1]
+    ranked = sorted(obstacles, key=itemgetter(0), reverse=True)
+    if not ranked:
+        return None
+    # Each member that has had a setback needs its own fix, so none may hide behind another.
+    first, stopped = ranked[0][1], (found for rank, found in ranked if rank[1] and found.is_behind_blockers)
+    blockers = dict.fromkeys(name for each in (first, *stopped) for name in each.blockers)
+    return first.behind(*blockers) if first.is_behind_blockers else first
 
 
 def _is_stopped(companion: Companion) -> bool:
-    """Whether something has gone wrong with the companion, beyond missing tests, decisions, or time."""
+    """Whether something has gone wrong with the companion, or it misses its train."""
     promotion = companion.promotion
     if promotion is None or companion.progress in (ProgressInGroup.UNDER_WAY, ProgressInGroup.DONE):
         return bool(standing_rejections(companion.release))
-    return companion.progress is not ProgressInGroup.WAITING or any(map(_stops, closed_gates(promotion.status.gates)))
+    start = promotion.status.forecast.earliest_start if promotion.status.forecast else None
+    is_late = start is not None and train_gone_by(companion.release, start) is not None
+    has_setback = any(map(_stops, closed_gates(promotion.status.gates)))
+    return companion.progress is not ProgressInGroup.WAITING or has_setback or is_late
 
 
 def _stops(gate: GateStatus | Verdict) -> bool:

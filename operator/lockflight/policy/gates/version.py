@@ -35,7 +35,12 @@ from lockflight.policy.history.running_revisions import running_revisions
 from lockflight.policy.plans.model import short_digest, version_label
 from lockflight.policy.promotions.gate_input import GateInput
 from lockflight.policy.promotions.observed import if_read
-from lockflight.policy.releases.base_release import describe_return, is_behind_production, wrong_base
+from lockflight.policy.releases.base_release import (
+    describe_return,
+    is_behind_production,
+    running_in_production,
+    wrong_base,
+)
 from lockflight.policy.releases.fixes.acceptance import undone_fixes
 from lockflight.policy.releases.fixes.undone_text import (
     accept_command,
@@ -316,9 +321,10 @@ def with_fixes(otherwise: Verdict, inputs: GateInput, now: datetime) -> Verdict:
     if any(each.refused for each in undone):
         closed = waiting if _outlasts_hotfix(inputs) else denied
         hotfixes = (inputs.objects.releases_by_name.get(each.fix) for each in undone if each.refused)
-        merging = new_version(
-            inputs.request, inputs.release.spec.application, "merge the hotfix", includes_options(undone)
-        )
+        options, live = includes_options(undone), next(running_in_production(inputs), None)
+        if inputs.release.spec.type is ReleaseType.HOTFIX and live is not None:
+            options += f" --hotfix-of {live.metadata.name}"
+        merging = new_version(inputs.request, inputs.release.spec.application, "merge the hotfix", options)
         return closed(reasons.HOTFIX_NOT_INCLUDED, message, merging).because_of(*filter(None, hotfixes))
     return _awaiting_acceptance(inputs, undone, message)
 

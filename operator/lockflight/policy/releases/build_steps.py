@@ -68,6 +68,7 @@ def promote_to(release: Release, environment: str, *, again: bool = True) -> Nex
         DELIVERY_TEAM,
         f"promote {name} to {environment}{' again' if again else ''}",
         release,
+        environment=environment,
         command=promote_command(stack, name, environment),
         kubectl=create_object("Promotion", stack, f"{name}-{environment}", spec),
     )
@@ -77,7 +78,7 @@ def after_ill_health(release: Release, environment: str) -> NextStep:
     """Return the step for a release that was unhealthy there. Only people can tell whether it was at fault."""
     again = promote_to(release, environment)
     what = f"release a fixed version or, only if the release was not at fault, {again.what}"
-    return again.with_fields(action=StepAction.REPAIR, what=what, instead_of=release.metadata.name)
+    return again.with_fields(action=StepAction.REPAIR, what=what, environment=None, instead_of=release.metadata.name)
 
 
 def fixed_version(release: Release, remark: str) -> NextStep:

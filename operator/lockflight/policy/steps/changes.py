@@ -44,7 +44,7 @@ from lockflight.policy.releases.fixes.undone_text import (
 )
 from lockflight.policy.releases.routes.automatic import ReleaseInStack
 from lockflight.policy.steps.deadlines import train_missed_by
-from lockflight.policy.steps.destinations import unused_in
+from lockflight.policy.steps.destinations import own_changes, unused_in
 from lockflight.policy.steps.objects import Objects
 
 
@@ -79,10 +79,9 @@ def steps_to_authorize(
 def unused_twins(in_stack: ReleaseInStack, unused: Sequence[ChangeRequest]) -> list[NextStep]:
     """Return steps to cancel the ``unused`` changes whose release went live under another, such as an emergency."""
     why = f"{in_stack.release.metadata.name} has gone live under another change, so this one has nothing left to do"
-    twins = (each for each in unused if each.spec.releases is None)
     return [
         cancel_step(each, why)
-        for each in twins
+        for each in own_changes(in_stack.release, unused)
         if all(_was_forestalled(each, name, in_stack) for name in unused_in(each))
     ]
 

@@ -3,12 +3,13 @@
 A destination is an environment that one of its open changes names, or else the next production environment.
 """
 
+from collections.abc import Iterable
 from datetime import datetime
 
 from lockflight.api.changerequest import ChangePhase, ChangeRequest
 from lockflight.api.common import Tier
 from lockflight.api.next_steps import NextStep
-from lockflight.api.promotion import Phase
+from lockflight.api.promotion import Action, Phase, Promotion
 from lockflight.api.release import Release
 from lockflight.policy.common.steps import under_way
 from lockflight.policy.history.passed_environments import updated_deployment_records
@@ -27,6 +28,17 @@ def unused_in(change: ChangeRequest) -> list[str]:
 def unused_changes(in_stack: ReleaseInStack, environment: str) -> list[ChangeRequest]:
     """The open changes of the release that have yet to be carried out in the environment."""
     return [each for each in in_stack.changes if environment in unused_in(each)]
+
+
+def own_changes(release: Release, changes: Iterable[ChangeRequest]) -> list[ChangeRequest]:
+    """Without bulk changes, which nobody is told to edit or cancel for the sake of one of their releases."""
+    return [each for each in changes if each.metadata.namespace == release.metadata.namespace]
+
+
+def open_deployment(in_stack: ReleaseInStack, environment: str | None) -> Promotion | None:
+    """The promotion that deploys the release to the environment, and has not ended."""
+    there = (each for each in in_stack.promotions if each.spec.environment_ref.name == environment)
+    return next((each for each in there if each.spec.action is Action.DEPLOY and not each.status.has_ended), None)
 
 
 def destinations_of(in_stack: ReleaseInStack) -> list[str]:

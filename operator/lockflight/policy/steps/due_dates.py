@@ -25,7 +25,7 @@ from lockflight.policy.steps.objects import Objects, environments_of, look_up
 class DueDates:
     """Gives steps their deadlines, and works out those of each release only once.
 
-    ``place_for`` gives the place on a train that a release without a change is advised to ask for.
+    ``place_for`` gives the place on a train that a release is advised to ask for.
     """
 
     def __init__(
@@ -112,7 +112,8 @@ class DueDates:
             if name is not None:
                 unused = unused_changes(in_stack, name)
                 asked = (each.spec.replaces for each in unused)
-                wanted = next(filter(None, asked), None) if unused else self._place_for(release)
+                can_ask = not any(each.status.used_by for each in unused)
+                wanted = next(filter(None, asked), None) or (self._place_for(release) if can_ask else None)
                 candidate = look_up(self._objects, "Release", stack, wanted.release) if wanted else None
                 later = (each.status.train for each in unused if train_missed_by(each, release))
                 ready_at = max((each.start for each in later if each is not None), default=self._now)

@@ -47,8 +47,14 @@ class Objects(Protocol):
     def in_stack(self, release: Release) -> ReleaseInStack:
         """The release with its promotions and changes."""
 
+    def open_rollbacks(self, stack: str, environment: str) -> Iterable[Promotion]:
+        """The rollbacks of all applications in the environment that have not ended."""
+
     def planned(self, release: Release, environment: str, action: Action = Action.DEPLOY) -> GateInput | None:
         """The input of the gates for a promotion that does not exist, with the target as its status shows it."""
+
+    def with_neighbors(self, inputs: GateInput) -> GateInput:
+        """A ``planned`` input with what the status shows of the applications that its release requires."""
 
     def activity(self, change: ChangeRequest) -> Iterable[PartialInput]:
         """The input of the gates for each application that the activity of the change affects, in each environment."""

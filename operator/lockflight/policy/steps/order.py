@@ -8,8 +8,6 @@ from lockflight.api.next_steps import MAX_BARRED, MAX_STEPS, NextStep, StepActio
 from lockflight.policy.gates.gate import Bearing
 from lockflight.policy.steps.closed_gates import bearing_of
 
-_STOPS = (StepAction.END, StepAction.UNHOLD)
-"""The steps that come first, before other setbacks, because they may make everybody else's step pointless."""
 _MAX_WHAT, _MAX_WHY, _MAX_COMMAND, _MAX_KUBECTL, _MAX_NAME = 512, 1024, 2048, 4096, 253
 
 
@@ -23,7 +21,9 @@ def in_order(steps: Iterable[NextStep], now: datetime) -> tuple[NextStep, ...]:
     for each in steps:
         # Several promotions may wait for the same thing.
         subject = each.at if each.action is StepAction.WAIT else (each.object.kind, each.object.name)
-        key = each.action, each.who, each.what, each.instead_of or subject
+        # One new version answers all that ask for it in place of the same release.
+        task = each.command if each.builds_a_version and each.command else each.what
+        key = each.action, each.who, task, each.instead_of or subject
         known = unique.setdefault(key, each)
         by = min(filter(None, (known.by, each.by)), default=None)
         # A step that one cause needs now must not be put off because another one only needs it later.
@@ -46,15 +46,29 @@ def in_order(steps: Iterable[NextStep], now: datetime) -> tuple[NextStep, ...]:
     def rank(each: NextStep) -> tuple[bool, int, bool, datetime]:
         is_due = each.action.needs_people and (each.at is None or each.at <= now)
         if each.later:
-            return True, len(_STOPS), True, each.at or each.by or now
-        place = _STOPS.index(each.action) if each.action in _STOPS else len(_STOPS) + (each.instead_of is None)
-        return False, place, not is_due, now if is_due else each.at or now
+            return True, 0, True, each.at or each.by or now
+        return False, _urgency(each), not is_due, now if is_due else each.at or now
 
     ordered = sorted(map(marked, unique.values()), key=rank)
+    # A wait that is over says nothing beside what still keeps it back.
+    ordered = [
+        each for each in ordered if each.action is not StepAction.WAIT or not each.at or each.at > now
+    ] or ordered
     # The release cannot go on, so it waits for nothing, and has no later steps.
     if ordered and ordered[0].action is StepAction.END and not ordered[0].later:
         return tuple(each for each in ordered if each.action.needs_people and not each.later)
     return tuple(ordered)
+
+
+def _urgency(step: NextStep) -> int:
+    """Everybody has to read of ends, holds, and setbacks first, because their own step may be in vain.
+
+    Nobody has to end a freeze, or the hold of an environment or a train, for a release that needs another version.
+    """
+    is_hold = step.action is StepAction.UNHOLD
+    is_own_hold = is_hold and step.object.kind in ("Release", "ChangeRequest")
+    ranks = (step.action is StepAction.END, is_own_hold, step.builds_a_version, is_hold, step.instead_of is not None)
+    return (*ranks, True).index(True)
 
 
 def _voided_by(action: StepAction) -> tuple[StepAction, ...]:

@@ -28,11 +28,12 @@ from lockflight.policy.steps.changes import (
 )
 from lockflight.policy.steps.destinations import (
     destinations_of,
-    unused_changes,
+    own_changes,
     unused_in,
 )
 from lockflight.policy.steps.due_dates import DueDates
 from lockflight.policy.steps.entering import (
+    overtaken_step,
     replacing_step,
 )
 from lockflight.policy.steps.objects import Objects, release_named, release_of
@@ -44,6 +45,9 @@ _IN_VAIN = (
     StepAction.SIGN_OFF,
     StepAction.RAISE_CHANGE,
     StepAction.EDIT_CHANGE,
+    StepAction.SUBMIT,
+    StepAction.PROMOTE,
+    StepAction.REPORT,
 )
 _OUTLAST_A_FIX = (StepAction.UNHOLD, StepAction.RATIFY, StepAction.REVIEW)
 
@@ -74,37 +78,49 @@ class Setbacks:
                 # Without a release that was deleted, nobody can tell when the others go on.
                 yield from () if each.action is StepAction.WAIT and None in failed.values() else (each,)
             elif fix is not None and each is setback:
-                yield from _going_on(each, fix, self._steps_of_fix(fix, each))
+                yield from self._overtaken(release, fix, each) or _going_on(each, fix, self._steps_of_fix(fix, each))
             elif fix is not None:
                 yield from (each,) if each.action in _OUTLAST_A_FIX and not each.instead_of else ()
             elif each.instead_of:
                 yield _keeping_its_route(each, self._objects.in_stack(release), self.dates.train_of(release), self._now)
             else:
-                yield each.with_fields(later=True) if each.action in _IN_VAIN and _builds_a_version(setback) else each
+                yield each.with_fields(later=True) if each.action in _IN_VAIN and setback.builds_a_version else each
+
+    def _overtaken(self, release: Release, fix: Release, setback: NextStep) -> list[NextStep]:
+        """Once its fix is live, there is nothing to go on with, and only the change of the release is left to end."""
+        unused = own_changes(release, filter(unused_in, self._objects.in_stack(release).changes))
+        if setback.action is not StepAction.END or not unused or destinations_of(self._objects.in_stack(fix)):
+            return []
+        return [overtaken_step(release, unused, fix, f"{fix.metadata.name} has gone live instead")]
 
     def _fix_of(self, release: Release, setback: NextStep) -> Release | None:
         in_stack = self._objects.in_stack(release)
         fixes = (
             each
             for each in self._objects.siblings(release)
-            if _may_fix(each, in_stack, is_final=_builds_a_version(setback)) and each.metadata.name not in self._fixes
+            if _may_fix(each, in_stack, is_final=setback.builds_a_version) and each.metadata.name not in self._fixes
         )
         return max(fixes, key=lambda each: (bool(each.status.late_for), version_order(each.spec.version)), default=None)
 
     def _steps_of_fix(self, fix: Release, setback: NextStep) -> list[NextStep]:
         """Return the fix's steps that are due. If it is headed for a later train, it first asks for the earlier one."""
         in_stack = self._objects.in_stack(fix)
-        if not (destinations := destinations_of(in_stack)):
+        if not destinations_of(in_stack):
             return []
-        unused, place = unused_changes(in_stack, destinations[0]), self.place_for(fix)
-        editable = (each for each in unused if each.spec.releases is None and not each.status.used_by)
-        if place is not None and (change := next(editable, None)) is not None:
-            asking = replacing_step(change, place, f"without that, it is too late for train {place.train}")
-            return [self.dates.dated(asking, release_named(self._objects, fix.metadata.namespace, place.release))]
+        if asking := [found for change in in_stack.changes for found in self.asking_for_place(change, fix)]:
+            return asking[:1]
         self._fixes.append(fix.metadata.name)
         steps = [each for each in in_order(self.followed(self._steps_of(fix)), self._now) if not each.later]
         self._fixes.pop()
         return steps if setback.action is StepAction.END else without_ends(steps)
+
+    def asking_for_place(self, change: ChangeRequest, fix: Release) -> list[NextStep]:
+        """The edit with which the change of a late fix keeps the train of the candidate that has had a setback."""
+        is_editable = own_changes(fix, [change]) and unused_in(change) and not change.status.used_by
+        if not is_editable or change.spec.replaces or (place := self.place_for(fix)) is None:
+            return []
+        asking = replacing_step(change, place, f"without that, it is too late for train {place.train}")
+        return [self.dates.dated(asking, release_named(self._objects, fix.metadata.namespace, place.release))]
 
     def place_for(self, release: Release) -> Replacement | None:
         """Return the place on a train that the release should ask for, as the fix of the release that has it."""
@@ -118,7 +134,7 @@ class Setbacks:
             if inputs is not None and (place := place_to_take(inputs, now)) is not None:
                 candidate = inputs.objects.releases_by_name[place.release]
                 steps = self._steps_of(candidate)
-                setbacks = [_builds_a_version(each) for each in steps if each.instead_of == place.release]
+                setbacks = [each.builds_a_version for each in steps if each.instead_of == place.release]
                 failed = self._objects.in_stack(candidate)
                 is_fix = (setbacks or candidate.hold) and _may_fix(release, failed, is_final=any(setbacks))
                 self._places[name] = place if is_fix or release.status.late_for else None
@@ -129,11 +145,6 @@ class Setbacks:
         obj = self._objects.find(found.object)
         reference = obj.spec.release_ref if isinstance(obj, Promotion | ChangeRequest) else None
         return reference.name if reference else found.object.name if isinstance(obj, Release) else ""
-
-
-def _builds_a_version(setback: NextStep) -> bool:
-    """Whether the step asks for another version, and not only for another attempt with the same one."""
-    return setback.action in (StepAction.END, StepAction.REPAIR)
 
 
 def _may_fix(other: Release, failed: ReleaseInStack, *, is_final: bool) -> bool:
@@ -170,7 +181,10 @@ def _keeping_its_route(setback: NextStep, failed: ReleaseInStack, train: Boarded
     routes = (each.spec.routes for each in failed.environments.values())
     if train is None or now < train.cut_off or not any(each and each.replacement_approvals for each in routes):
         return setback
-    late = f"a fix is past the cut-off of train {train.name}, unless its change is raised with --replaces {meta.name}"
+    # A late fix that has yet to get the place of its candidate has none to hand on.
+    route, asked = release.status.route, (each.release for each in release.status.late_for or ())
+    place = meta.name if route is not None and route.replaces else next(asked, meta.name)
+    late = f"a fix is past the cut-off of train {train.name}, unless its change is raised with --replaces {place}"
     return setback.with_fields(why=f"{setback.why}; {late}" if setback.why else late)
 
 

@@ -7,6 +7,7 @@ from collections.abc import Iterable, Iterator
 from datetime import datetime
 
 from lockflight.api import reasons
+from lockflight.api.common import Tier
 from lockflight.api.environment import Require
 from lockflight.api.next_steps import DELIVERY_TEAM, NextStep, StepAction
 from lockflight.api.promotion import Action, Phase
@@ -35,7 +36,8 @@ def standstills(release: Release, destination: str, objects: Objects, now: datet
         _on_the_way(in_stack, destination, objects, now) if release.status.digest is not None else ()
     )
     if may_take_a_route(release):
-        found = map(_without_advice_on_versions, found)
+        tests = {name for name, each in in_stack.environments.items() if each.spec.tier is not Tier.PRODUCTION}
+        found = (_without_advice_on_versions(each) if each.environment in tests else each for each in found)
     return sorted(found, key=lambda each: each.action is not StepAction.END)
 
 

@@ -18,6 +18,7 @@ from lockflight.api.promotion import Action, Promotion
 from lockflight.api.release import Release
 from lockflight.api.releasecalendar import ReleaseCalendar
 from lockflight.policy.approvals.rights import AssumedRights
+from lockflight.policy.changes.bulk import includes_stack, part_for_stack
 from lockflight.policy.changes.risk import activity_inputs
 from lockflight.policy.common.internal_errors import describe_exception
 from lockflight.policy.common.request import Request
@@ -32,6 +33,7 @@ from lockflight.policy.promotions.gate_input import (
 )
 from lockflight.policy.releases.routes.automatic import ReleaseInStack, leading_to
 from lockflight.policy.releases.way_ahead import environments_ahead
+from lockflight.policy.steps.closed_gates import change_key
 from lockflight.policy.steps.destinations import destinations_of
 from lockflight.policy.steps.standstills import all_standstills, standstills
 from lockflight.policy.steps.walk import Subject, next_steps, step_to_make_up, steps_to_pass
@@ -41,7 +43,7 @@ from lockflight.workflow.gates.stored_input import (
     release_in_stack,
     releases_in_production,
 )
-from lockflight.workflow.releases.related_applications import running_targets
+from lockflight.workflow.releases.related_applications import neighbors_from_status, running_targets
 from lockflight.workflow.rules.lookup import calendar_of
 from lockflight.workflow.runtime.context import ReadContext
 from lockflight.workflow.runtime.keys import Index
@@ -140,8 +142,18 @@ class _StoredObjects:
             found = release_in_stack(self._context, release, self.environments(stack), promotions)
             if isinstance(subject, ChangeRequest) and subject.spec.releases is None:
                 found = replace(found, changes=tuple(subject if c.metadata.uid == uid else c for c in found.changes))
-            self._in_stacks[key] = found
+            ended = tuple(self._ended_bulk_changes(found))
+            self._in_stacks[key] = replace(found, changes=(*found.changes, *ended)) if ended else found
         return self._in_stacks[key]
+
+    def _ended_bulk_changes(self, in_stack: ReleaseInStack) -> Iterator[ChangeRequest]:
+        """A release only lists those that are open, but its promotions still name the others."""
+        meta, listed = in_stack.release.metadata, {each.metadata.uid for each in in_stack.changes}
+        for namespace, name in sorted({change_key(each) for each in in_stack.promotions}):
+            change = self._context.store.get(ChangeRequest, namespace, name) if namespace != meta.namespace else None
+            is_ended = change is not None and change.status.has_ended and change.metadata.uid not in listed
+            if change is not None and is_ended and includes_stack(change, meta.namespace, meta.name):
+                yield from filter(None, [part_for_stack(change, meta.namespace)])
 
     def activity(self, change: ChangeRequest) -> Iterator[PartialInput]:
         store, meta, activity = self._context.store, change.metadata, change.spec.activity
@@ -149,6 +161,14 @@ class _StoredObjects:
             s = build_gate_input(self._context, Request.under(change, meta.name, name))
             s = with_observed(s, rights=AssumedRights(persons=s.observed.rights.persons))
             yield from activity_inputs(change, activity, s, store.applications(meta.namespace)) if activity else ()
+
+    def open_rollbacks(self, stack: str, environment: str) -> Iterable[Promotion]:
+        return self._context.store.by_index(Promotion, Index.OPEN_ROLLBACKS_IN, stack, environment)
+
+    def with_neighbors(self, inputs: GateInput) -> GateInput:
+        if not inputs.release.spec.requires:
+            return inputs
+        return with_observed(inputs, related_applications=neighbors_from_status(self._context, inputs))
 
     def planned(self, release: Release, environment: str, action: Action = Action.DEPLOY) -> GateInput | None:
         context, meta = self._context, release.metadata

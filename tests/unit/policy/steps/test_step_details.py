@@ -69,6 +69,9 @@ class Objects:
     def in_stack(self, _release=None):
         return ReleaseInStack(self.subject, self.environments(), self.promotions, self.changes)
 
+    def open_rollbacks(self, stack, environment):
+        return ()
+
     def planned(self, _release, name, action=Action.DEPLOY):
         given = {"release": self.subject, "changes": self.changes, "upstream_promotions": self.promotions}
         asked = promotion(to=name, release_name=self.subject.metadata.name, action=action)

@@ -214,7 +214,9 @@ class ReleasePath:
         return next((stage for stage in self.stages if stage.passed is None), None)
 
     def with_next_steps(self, steps: Sequence[NextStep]) -> ReleasePath:
-        """The path with the next steps of its release, each in its environment. If they end it, it has no dates.
+        """The path with the next steps of its release, each in its environment.
+
+        It has no dates if they end it, or begin with a version that nobody has built yet.
 
         A next step replaces the step of a gate that asks the same people for the same kind of thing, because it is
         more exact, and has its deadline.
@@ -224,7 +226,7 @@ class ReleasePath:
             return path if self.stages[-1].is_rolled_back else self
         ahead = [
             PathStage(each.environment, each.tier, promotion=each.promotion, blocked=each.blocked)
-            if path.has_ended
+            if path.has_ended or (path.first_step is not None and path.first_step.builds_a_version)
             else each
             for each in self.stages
             if each.passed is None

@@ -168,7 +168,8 @@ def _unknown_environment(layers: Layers) -> Iterator[LostValues]:
             f"with an empty entry for it (--env-values {here.name}=/dev/null)"
         )
         reason = reasons.VALUES_FOR_UNKNOWN_ENVIRONMENT
-        yield LostValues(reason=reason, problem=problem, step=_new_version(layers, what), is_slip=True)
+        building = _new_version(layers, what).with_fields(instead_of=layers.release.metadata.name)
+        yield LostValues(reason=reason, problem=problem, step=building, is_slip=True)
 
 
 def _application_entries(layers: Layers) -> dict[str, Mapping[str, ApplicationValues | OwnValues]]:
@@ -456,7 +457,7 @@ def _dropped(layers: Layers, old: Release, place: _Place) -> Iterator[LostValues
     if not layers.is_fix:
         lost = {part: paths - _of_images(paths) for part, paths in lost.items()}
     if any(lost.values()):
-        what = "create a version that repeats them, or that sets them to null if they are meant to go"
+        what = "create a version that repeats the values that it drops, or sets them to null if they are meant to go"
         yield LostValues(
             reason=reasons.VALUES_DROPPED,
             problem=f"in {name}, {fix.metadata.name} {describe_dropped(old, lost)}",

@@ -1,0 +1,131 @@
+"""``why`` names every cause at once, asks for nothing in vain, and ``plan`` promises no date that it contradicts."""
+
+import pytest
+
+from tests.workflow.bank import BOARD
+from tests.workflow.fleet import RAISE, Fleet, small_fleet
+
+NEW = "change new --env production --assessment small --security-impact none --release"
+REJECT = "sign-off web-1.1.0-uat --role business --reject --comment Rounding"
+_READY: dict[str, Fleet] = {}
+
+
+async def ready(tmp_path, options: str = "") -> Fleet:
+    """February 18. ledger, web, and api, which requires ledger, have all that they need for the train of the 23rd."""
+    if options not in _READY:
+        fleet = await small_fleet(tmp_path)
+        await fleet.build("ledger", "1.1.0")
+        await fleet.build("api", "1.1.0", requires=[{"application": "ledger", "version": ">=1.1"}])
+        await fleet.build("web", "1.1.0")
+        await fleet.run("jo", f"{RAISE} {options}")
+        await fleet.run("quinn", "train sign-off --role qa")
+        await fleet.until("2027-02-16")
+        await fleet.run("bea", "train sign-off --role business")
+        await fleet.until("2027-02-18", 14)
+        for member in BOARD:
+            await fleet.run(member, "cab approve --role cab --yes")
+        _READY[options] = fleet
+    return await _READY[options].copy()
+
+
+@pytest.fixture
+async def fleet(tmp_path) -> Fleet:
+    return await ready(tmp_path)
+
+
+async def why(fleet: Fleet, name: str) -> list[str]:
+    """The lines about the steps."""
+    return (await fleet.run("jo", f"why {name}")).split("\n\n")[0].splitlines()
+
+
+async def plan(fleet: Fleet, release: str) -> str:
+    return (await fleet.run("jo", f"plan {release} --env production")).splitlines()[0]
+
+
+async def test_a_release_without_a_change_tells_that_its_requirement_was_dropped(fleet):
+    await fleet.run("rita", "train drop api ledger --reason Later --yes")
+    await fleet.run("rita", "train unhold api")
+    headline, _, cause, *others = await why(fleet, "api-1.1.0")
+    assert "raise a change for ledger-1.1.0" in headline
+    assert "freeze lift drop-2027-02-ledger" in cause
+    assert "raise a change for api-1.1.0" in others[0]
+
+
+async def test_a_release_without_a_change_tells_of_the_hold_that_it_will_meet(fleet):
+    await fleet.run("jo", "change cancel web-1.1.0-production --reason Redo")
+    await fleet.run("petra", "hold --env production --reason Storage")
+    lines = await why(fleet, "web-1.1.0")
+    assert lines[0].endswith("also needed: the platform team")
+    assert lines[-1].startswith("  then: the platform team to end the hold in production")
+
+
+async def test_a_group_first_needs_the_fix_of_the_member_that_was_rolled_back(tmp_path):
+    fleet = await ready(tmp_path, "--together")
+    fleet.helm.fail("api-app")
+    await fleet.until("2027-02-23")
+    await fleet.run("jo", "rollback ledger --env production --reason Slow")
+    lines = await why(fleet, "web-1.1.0")
+    assert "release a fixed version of ledger" in lines[0]
+    assert "promote api-1.1.0 to production again" in lines[3]
+
+
+async def test_a_group_learns_before_its_approvals_that_a_drop_costs_it_the_train(tmp_path):
+    fleet = await ready(tmp_path, "--together")
+    await fleet.run("rita", "train drop ledger --reason Later --yes")
+    lines = await why(fleet, "web-1.1.0")
+    assert "rita dropped ledger" in lines[2]
+    assert "2027-03-23" in lines[-1]
+    assert "2027-03-23" in await plan(fleet, "web-1.1.0")
+
+
+async def test_a_hotfix_that_the_train_has_overtaken_displaces_nothing(fleet):
+    await fleet.build("web", "1.0.1", type="Hotfix", basedOn={"name": "web-1.0.0"})
+    await fleet.run("jo", f"{NEW} web-1.0.1 --hotfix PAY-1")
+    for member in BOARD[:2]:
+        await fleet.run(member, "approve web-1.0.1-production --role cab")
+    await fleet.until("2027-02-23")
+    headline, _, cause = await why(fleet, "web-1.0.1")
+    assert headline.endswith("cancel change web-1.0.1-production")
+    assert cause.endswith("--hotfix-of web-1.1.0")
+
+
+async def test_a_late_fix_first_asks_for_its_place_and_is_planned_with_it(fleet):
+    await fleet.run("ben", REJECT)
+    assert "2027-02-23" not in await plan(fleet, "web-1.1.0")
+    await fleet.build("web", "1.1.1")
+    assert "2027-02-23" in await plan(fleet, "web-1.1.1")
+    await fleet.run("jo", f"{NEW} web-1.1.1")
+    assert (await why(fleet, "web-1.1.1"))[1].endswith("change edit web-1.1.1-production --replaces web-1.1.0")
+    assert "2027-02-23" in await plan(fleet, "web-1.1.1")
+
+
+async def test_a_version_that_was_created_again_with_other_content_cannot_go_on(fleet):
+    await fleet.delete("Release", "web-1.1.0")
+    await fleet.advance(minutes=2)
+    await fleet.build("web", "1.1.0", values={"app": {"timeout": 5}})
+    headline, _, cause = await why(fleet, "web-1.1.0")
+    assert "cannot go on" in headline
+    assert "has reached UAT with other content" in cause
+
+
+async def test_a_rollback_that_waits_comes_before_the_review_that_would_end_its_cover(fleet):
+    await fleet.until("2027-02-23")
+    await fleet.run("petra", "hold --env production --reason Storage")
+    await fleet.run("jo", "rollback web --env production --reason Slow", exit_code=None)
+    headline, _, cause, *_ = await why(fleet, "web-1.1.0")
+    assert "end the hold in production" in headline
+    assert "is to take web-1.1.0 back" in cause
+
+
+async def test_a_rollback_that_was_rejected_says_in_its_first_lines_what_to_do_instead(tmp_path):
+    fleet = await small_fleet(tmp_path)
+    await fleet.build("web", "1.0.1", type="Hotfix", basedOn={"name": "web-1.0.0"}, irreversible=["app"])
+    emergency = "emergency deploy web-1.0.1 --env production --incident INC-1 --name inc-1"
+    await fleet.run("jo", f"{emergency} --strategy RollForward --step 'Correct it'", exit_code=None)
+    await fleet.run("erin", "approve inc-1 --role ecab")
+    target = {"releaseRef": {"name": "web-1.0.0"}, "environmentRef": {"name": "production"}}
+    await fleet.create("Promotion", "web-back", {"action": "Rollback", "reason": "Slow", **target})
+    await fleet.advance(minutes=2)
+    headline, _, cause = await why(fleet, "web-back")
+    assert headline.endswith("undo the fault, and release a new version of web")
+    assert "cannot be rolled back" in cause
