@@ -9,9 +9,13 @@ from tests.simulation.judge.model import Finding
 
 
 def shrink(history: History, outcome: Outcome, finding: Finding, max_plays: int = 150) -> tuple[History, Outcome]:
-    """A candidate that has failed is not tried again, even after other simplifications."""
+    """A candidate that has failed is not tried again, even after other simplifications.
+
+    The outcome always has the finding. Leaving out the steps that were not taken can lose it, because the judge looks
+    after each step, so then the last history that was seen to have it is returned.
+    """
     tried: set[object] = set()
-    history = _as_played(history, outcome, finding)
+    seen, history = (history, outcome), _as_played(history, outcome, finding)
     for _ in range(max_plays):
         idea, candidate = next(((idea, each) for idea, each in _simpler(history) if idea not in tried), (None, None))
         if candidate is None:
@@ -19,8 +23,9 @@ def shrink(history: History, outcome: Outcome, finding: Finding, max_plays: int 
         tried.add(idea)
         result = play(candidate)
         if finding in result.findings:
-            history = _as_played(candidate, result, finding)
-    return history, play(history)
+            seen, history = (candidate, result), _as_played(candidate, result, finding)
+    result = play(history)
+    return (history, result) if finding in result.findings else seen
 
 
 def _as_played(history: History, outcome: Outcome, finding: Finding) -> History:

@@ -35,7 +35,7 @@ from lockflight.policy.history.migrations import may_follow
 from lockflight.policy.promotions.canaries.progress import paused_canaries
 from lockflight.policy.promotions.gate_input import EffectiveEnvironment
 from lockflight.policy.releases.routes.automatic import followed_destination
-from lockflight.policy.releases.routes.status import successor_of, takes_train
+from lockflight.policy.releases.routes.status import is_past_cut_off
 from lockflight.policy.releases.versions import version_order
 from lockflight.policy.rules.effective import merge_baseline
 from lockflight.ports.errors import RefusedError
@@ -43,6 +43,7 @@ from lockflight.web.buttons import Offer, button_for
 from lockflight.web.person import Right
 from lockflight.web.readable import ReadableObjects
 from lockflight.web.visit import Visit
+from lockflight.workflow.steps.objects import place_of_late_fix
 
 _PROMOTE: Final = ("create", PROMOTION.plural)
 _ABORT: Final = ("patch", PROMOTION.plural)
@@ -162,34 +163,17 @@ class StackOffers:
 
     def _replace(self, release: Release) -> list[Offer]:
         """For a release that has missed the cut-off of a train that has not left."""
-        if _RAISE not in self._rights or release.status.route is not None or not release.status.trains:
+        now, others = self._visit.now, self._releases[release.spec.application].values()
+        if _RAISE not in self._rights or not any(is_past_cut_off(each, now) for each in others if each is not release):
             return []
-        offers = []
+        known, offers = self._objects.context(self._stack, now), []
         for name, target in self._environments.items():
             is_allowed = target.spec.tier is Tier.PRODUCTION and name in self._promotes_to
-            routes = self._objects.rules_of(target).spec.routes if is_allowed else None
-            if routes and routes.replacement_approvals and (candidate := self._candidate_before(release, target)):
-                link = self._visit.link(
-                    "promote", self._stack, name, release.metadata.name, replaces=candidate.metadata.name
-                )
-                offers.append(Offer(f"Replace {candidate.spec.version} on its train", link, about=name))
+            if is_allowed and (place := place_of_late_fix(known, release, name)) is not None:
+                link = self._visit.link("promote", self._stack, name, release.metadata.name, replaces=place.release)
+                version = self._releases[release.spec.application][place.release].spec.version
+                offers.append(Offer(f"Replace {version} on its train", link, about=name))
         return offers
-
-    def _candidate_before(self, release: Release, target: Environment) -> Release | None:
-        """The most advanced of the lower versions that wait for an earlier train."""
-        application, now = release.spec.application, self._visit.now
-        releases, running = self._releases[application].values(), target.targets_of(application)
-        own_train = min(each.production for each in release.status.trains)
-        candidates = (
-            each
-            for each in releases
-            if any(now < train.production_until and train.production < own_train for train in each.status.trains)
-            and version_order(each.spec.version) < version_order(release.spec.version)
-            and _is_newer(each, running)
-            and takes_train(each)
-            and successor_of(each, releases) is None
-        )
-        return max(candidates, key=lambda r: (len(r.status.environments), version_order(r.spec.version)), default=None)
 
     def _bring_back(self, application: str, environment: str) -> list[Offer]:
         releases, environments = list(self._releases[application].values()), list(self._environments.values())

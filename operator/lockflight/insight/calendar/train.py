@@ -135,6 +135,8 @@ class Passenger:
     why: str
     steps: tuple[TrainStep, ...] = ()
     """Its next steps, after those of a late fix that asks for its place."""
+    cause: str | None = None
+    """The reason of a step that ``why`` quotes."""
     start: datetime | None = None
     """When it went live, or can at the earliest."""
     change: str | None = None
@@ -809,7 +811,8 @@ def _passenger(train: TrainStatus, content: StackContent, place: Place, environm
     # A release that went live with a later train has still missed this one.
     if status.phase in _DEPLOYED:
         deployed_at = status.deployed_at
-        if deployed_at is None or (is_on_later_train and deployed_at >= train.production_until):
+        began = deployed_at or status.finished_at
+        if is_on_later_train and began is not None and began >= train.production_until:
             return passenger(Standing.MISSED, f"went to {environment} with a later train", start=deployed_at)
         return passenger(*_since_deployment(calendar, environment, status, outcome), start=deployed_at)
     if status.phase is not None and status.phase.executing:
@@ -854,10 +857,12 @@ def _passenger(train: TrainStatus, content: StackContent, place: Place, environm
         told = outcome if outcome is not None and outcome.ended_by is last_promotion else None
         # After a denial, the condition has the advice of that time.
         cause = steps[0].step.why if steps and status.execution is None else None
-        return forecast(Standing.AT_RISK, f"the last attempt failed: {cause or failed.message}", told, steps=steps)
+        why = f"the last attempt failed: {cause or failed.message}"
+        return forecast(Standing.AT_RISK, why, told, steps=steps, cause=cause or failed.message)
     if path is not None and is_too_late and not place.holds:
         # No deadline gets it onto this train.
-        return forecast(Standing.AT_RISK, _obstacle(path, train), steps=tuple(replace(each, by=None) for each in steps))
+        why, cause = _obstacle(path, train)
+        return forecast(Standing.AT_RISK, why, steps=tuple(replace(each, by=None) for each in steps), cause=cause)
     setback = "; ".join(map(describe_stop, place.holds)) or _setback(content, way, steps)
     setback = setback or (f"its late fix {late.release.metadata.name} is not ready yet" if late else None)
     return forecast(*((Standing.AT_RISK, setback) if setback else _standing_with(way, steps)), steps=steps)
@@ -1123,14 +1128,16 @@ def _covers(change: ChangeRequest, release: Release, environment: str) -> bool:
     return change.spec.release == release.metadata.name and environment in change.spec.environments and not ended
 
 
-def _obstacle(path: ReleasePath, train: TrainStatus) -> str:
+def _obstacle(path: ReleasePath, train: TrainStatus) -> tuple[str, str | None]:
+    """Why the release cannot make the train, and the message of the gate that this quotes."""
     stuck: PathStage | None = next((stage for stage in path.stages if stage.blocked is not None), None)
     if stuck is not None and stuck.blocked is not None:
-        return f"{stuck.blocked.gate} in {stuck.environment}: {stuck.blocked.verdict.message}"
+        message = stuck.blocked.verdict.message
+        return f"{stuck.blocked.gate} in {stuck.environment}: {message}", message
     delay = decisive_delay(path, train)
     if delay is not None:
-        return f"cannot start before the train's time ends: {delay.gate}: {delay.message}"
-    return f"cannot start before the time of train {train.name} ends"
+        return f"cannot start before the train's time ends: {delay.gate}: {delay.message}", delay.message
+    return f"cannot start before the time of train {train.name} ends", None
 
 
 def decisive_delay(path: ReleasePath, train: TrainStatus) -> Delay | None:

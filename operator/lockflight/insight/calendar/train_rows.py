@@ -54,10 +54,14 @@ def _lines(
     yield from ((each, "-", "-") for each in row.progress.undoes)
     for outcome in row.earlier:
         yield f"earlier: {outcome.explain(zone)}", "-", "-"
-    said = row.why
+    said = {row.why, row.cause}
     for each in shown:
         people, who = holders(each.step) if each.step.who else (), each.step.who or "-"
-        said += (text := _in_words(each, said, zone))
+        step = each.step
+        has_reason = step.action.needs_people and (step.action in AFTER_TROUBLE or not each.is_own)
+        why = step.why if has_reason and step.why not in said else None
+        said.add(why)
+        text = _in_words(each, why, zone)
         yield text, f"{who} ({', '.join(people)})" if people else who, at(each.by, zone) if each.by else "-"
     if later := [each for each in row.missing if each not in shown]:
         environments = ", ".join(dict.fromkeys(each.environment for each in later))
@@ -69,13 +73,12 @@ def _lines(
         )
 
 
-def _in_words(placed: TrainStep, said: str, zone: ZoneInfo) -> str:
-    """A reason that has been ``said`` in the lines above is not repeated."""
+def _in_words(placed: TrainStep, why: str | None, zone: ZoneInfo) -> str:
     step, text = placed.step, f"{placed.environment}: {placed.step.what}"
     if not step.action.needs_people:
         return f"{placed.environment}: waits for {step.what}{f', until {at(step.at, zone)}' if step.at else ''}"
-    if step.why and (step.action in AFTER_TROUBLE or not placed.is_own) and step.why not in said:
-        text += f": {step.why}"
+    if why:
+        text += f": {why}"
     elif step.count:
         text += f" ({step.count} missing)"
     if step.displaces:

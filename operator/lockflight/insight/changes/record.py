@@ -220,9 +220,7 @@ def _request(account: Account) -> Facts:
 
 def _risk(account: Account) -> tuple[Facts, Facts]:
     """The impact, and then the risk."""
-    statements = account.of(Part.RISK)
-    of_risk = [each for each in statements if each.label in ("Risk", "Computed from", "Declared", "Assessment")]
-    return _facts(each for each in statements if each not in of_risk), _facts(of_risk)
+    return _facts(account.of(Part.IMPACT)), _facts(account.of(Part.RISK))
 
 
 def _way_back(account: Account) -> tuple[Block, ...]:

@@ -10,14 +10,19 @@ from lockflight.api.approval_conditions import ApprovalCondition
 from lockflight.api.change_records import ReviewOutcome
 from lockflight.api.changerequest import ChangeRequest
 from lockflight.api.environment_rules import RATIFICATION, REVIEW, Debt
-from lockflight.api.next_steps import NextStep, StepAction
+from lockflight.api.next_steps import PLATFORM_TEAM, NextStep, StepAction
 from lockflight.api.release import Release
 from lockflight.policy.approvals.conditions import how_to_confirm, list_conditions
 from lockflight.policy.approvals.decisions import how_to_review
 from lockflight.policy.approvals.required import barred_from_reviewing
 from lockflight.policy.changes.covered_rollback import review_waits_until
-from lockflight.policy.changes.debts import SETTLED_BY_REVIEW, acceptance, debt_title, open_debts
-from lockflight.policy.changes.emergency import describe_refusal, environments_to_roll_back, ratification_refused_by
+from lockflight.policy.changes.debts import SETTLED_BY_REVIEW, acceptance, debt_title, lost_release_digest, open_debts
+from lockflight.policy.changes.emergency import (
+    Ratification,
+    describe_refusal,
+    environments_to_roll_back,
+    ratification_refused_by,
+)
 from lockflight.policy.changes.outcome import actual_outcome
 from lockflight.policy.changes.review import owes_security_impact, review_command_for
 from lockflight.policy.common.kubectl import approve_command, confirm_command, how_to_approve
@@ -77,10 +82,13 @@ def review_step(
         with_security_impact=owes_security_impact(change),
         accepts=[each.gate for each in accepted],
     )
+    what = f"review change {change.metadata.name}{f', and accept that it has skipped {titles}' if titles else ''}"
+    if accepted and (digest := lost_release_digest(change, change.spec.release, release)):
+        what += f", unless the team can create {change.spec.release} again with digest {digest}, and test it"
     return step(
         StepAction.REVIEW,
         role,
-        f"review change {change.metadata.name}{f', and accept that it has skipped {titles}' if titles else ''}",
+        what,
         change,
         why=why,
         barred=tuple(barred_from_reviewing(change, release)) or None,
@@ -89,6 +97,19 @@ def review_step(
         command=review_command_for(change, role) + acceptance(accepted),
         kubectl=review,
     )
+
+
+def deciding_step(
+    debt: Debt, change: ChangeRequest, release: Release | None, ratified: Ratification | None, role: str, now: datetime
+) -> NextStep:
+    """The ratification or the review that settles a debt for which nothing makes up. ``role`` is that which reviews."""
+    if debt.gate == RATIFICATION and ratified is None:
+        what, command = "set changeControl.emergency.ratify", f"kubectl -n {change.metadata.namespace} get lfenv"
+        return step(StepAction.REPAIR, PLATFORM_TEAM, f"{what}, as no role may ratify it", change, command=command)
+    if debt.gate == RATIFICATION and ratified is not None and not ratified.count.rejected_by:
+        need = next(iter(ratified.count.lacking), None)
+        return approval_step(change, need.role if need else role, need.count if need else 1, ratifies=True)
+    return review_step(change, release, role, () if is_settled_by_decisions(debt) else (debt,), now)
 
 
 def is_settled_by_decisions(debt: Debt) -> bool:

@@ -40,7 +40,7 @@ from lockflight.policy.changes.emergency import owes_ratification
 from lockflight.policy.changes.review import reviewing_role
 from lockflight.policy.common.verdicts import format_utc
 from lockflight.policy.notifications.message import Item, item_id, plain
-from lockflight.policy.promotions.attesting import results_to_report
+from lockflight.policy.promotions.attesting import results_to_report, resume_step
 from lockflight.policy.promotions.canaries.progress import running_canaries
 from lockflight.policy.promotions.gate_input import EffectiveEnvironment
 from lockflight.policy.promotions.replaced_results import describe_replacement
@@ -424,7 +424,7 @@ def canary_requests(promotion: Promotion) -> Iterator[Item]:
         if not canary.state.is_held or canary.due_by is None or (canary.name, canary.pause) in decided:
             continue
         is_paused, position = canary.state is CanaryState.PAUSED, f" at {canary.position}" if canary.position else ""
-        resume = f"lockflight -n {meta.namespace} canary resume {meta.name} --canary {canary.name}"
+        resume = resume_step(promotion, canary).command if is_paused else None
         yield Item(
             # Each pause has its own deadline, in each cluster.
             id=item_id(meta.uid, canary.role, canary.name, canary.state.value, canary.due_by.isoformat()),
@@ -441,7 +441,7 @@ def canary_requests(promotion: Promotion) -> Iterator[Item]:
                 f"Unless it continues, it is aborted at {format_utc(canary.due_by)}.",
             ),
             page=("promotions", meta.namespace, meta.name),
-            command=resume if is_paused else f"lockflight -n {meta.namespace} why {meta.name}",
+            command=resume or f"lockflight -n {meta.namespace} why {meta.name}",
             role=canary.role,
             due=canary.due_by,
             environments=((meta.namespace, spec.environment_ref.name),),

@@ -5,6 +5,7 @@ These are external steps, such as a database migration, external tests, and the 
 
 from collections.abc import Iterator, Mapping
 
+from lockflight.api.canaries import CanaryStatus
 from lockflight.api.next_steps import NextStep, StepAction
 from lockflight.api.promotion import Phase, Promotion
 from lockflight.policy.common.kubectl import append_command
@@ -54,20 +55,24 @@ def results_to_report(promotion: Promotion) -> Iterator[tuple[str, NextStep]]:
 def reports(promotion: Promotion) -> Iterator[NextStep]:
     """The results of external steps and verifications, and the decisions on canaries, that are missing."""
     yield from (each for _, each in results_to_report(promotion))
-    meta, where = promotion.metadata, f"{promotion.spec.release_ref.name} in {promotion.spec.environment_ref.name}"
-    for canary in paused_canaries(promotion):
-        # This is no test's result: it is how the API says "resume".
-        resume = {"role": canary.role, "canary": canary.name, "pause": canary.pause, "result": "Passed"}
-        yield step(
-            StepAction.REPORT,
-            canary.role,
-            f"resume or abort canary {canary.name} of {where}",
-            promotion,
-            why="it is paused, and is aborted unless it is resumed in time",
-            by=canary.due_by,
-            command=f"lockflight -n {meta.namespace} canary resume {meta.name} --canary {canary.name}",
-            kubectl=_attest_command(promotion, resume),
-        )
+    yield from (resume_step(promotion, each) for each in paused_canaries(promotion))
+
+
+def resume_step(promotion: Promotion, canary: CanaryStatus) -> NextStep:
+    """The decision on a paused canary."""
+    meta, spec = promotion.metadata, promotion.spec
+    # This is no test's result: it is how the API says "resume".
+    resume = {"role": canary.role, "canary": canary.name, "pause": canary.pause, "result": "Passed"}
+    return step(
+        StepAction.REPORT,
+        canary.role,
+        f"resume or abort canary {canary.name} of {spec.release_ref.name} in {spec.environment_ref.name}",
+        promotion,
+        why="it is paused, and is aborted unless it is resumed in time",
+        by=canary.due_by,
+        command=f"lockflight -n {meta.namespace} canary resume {meta.name} --canary {canary.name}",
+        kubectl=_attest_command(promotion, resume),
+    )
 
 
 def _attest_command(promotion: Promotion, entry: Mapping[str, object]) -> str:

@@ -13,6 +13,7 @@ from lockflight.operations.promotions.canaries import choose_paused, resume_cana
 from lockflight.operations.promotions.promoting import abort_promotion
 from lockflight.operations.releases.builds import list_present
 from lockflight.operations.releases.successors import successors_that_go_on
+from lockflight.policy.promotions.attesting import resume_step
 from lockflight.policy.promotions.progress import DEPLOYED_AND_WAITING
 from lockflight.web import actions, forms
 from lockflight.web.actions import Action
@@ -70,7 +71,7 @@ async def _canary_form(visit: Visit, values: Values) -> Form:
                 Line(f"The audit trail records your decision as {canary.role}. It counts for this pause alone."),
             ],
             basis=[promotion.metadata.uid, canary.name, canary.pause, len(promotion.status.attestations)],
-            command=app.command(f"canary resume {name} --canary {canary.name}"),
+            command=resume_step(promotion, canary).command or "",
         )
         return Action(form, write)
 

@@ -13,21 +13,17 @@ from lockflight.api import reasons
 from lockflight.api.change_records import Bypass
 from lockflight.api.changerequest import Approval, ChangeRequest
 from lockflight.api.environment_rules import Debt
-from lockflight.api.promotion import Action, Promotion
+from lockflight.api.next_steps import NextStep
+from lockflight.api.promotion import Action, Outcome, Promotion
 from lockflight.api.release import Release
 from lockflight.api.scans import MAX_OWED_IMAGES
 from lockflight.policy.approvals.counting import Ballot
+from lockflight.policy.approvals.decision_steps import deciding_step
 from lockflight.policy.approvals.rights import Rights
 from lockflight.policy.changes import emergency, lapsed_debts
 from lockflight.policy.changes.debts import lost_release_digest, open_debts
 from lockflight.policy.changes.emergency import Key, Ratification, emergency_terms_of, replacing_promotion
 from lockflight.policy.changes.review import reviewing_role
-from lockflight.policy.changes.settling_debts import (
-    how_successor_settles,
-    how_to_decide,
-    how_to_make_up,
-    how_to_replace_lost_release,
-)
 from lockflight.policy.common.request import Request
 from lockflight.policy.common.verdicts import Verdict, format_utc, passed
 from lockflight.policy.gates import GATES, evaluate_one, provenance
@@ -79,10 +75,18 @@ async def settle_debts(
     def explained(debt: Debt) -> Debt:
         if debt.settled_by is not None:
             return debt.with_fields(how_to_settle=None, lapsed=debt.key in progress.lapsed or debt.lapsed)
-        step = progress.steps.get(debt.key) or how_to_decide(debt, change, ratification, role)
-        return debt.with_fields(how_to_settle=step[:1024])
+        # Only the operator's verdict knows what a signature, a scan, or a review lacks.
+        step = step_for_debt(deps, change_with_debts, debt) or progress.steps.get(debt.key)
+        step = step or deciding_step(debt, change_with_debts, release, ratification, role, now)
+        return debt.with_fields(how_to_settle=_in_words(step)[:1024])
 
     return tuple(map(explained, debts)), ratification, min(progress.next_checks, default=None)
+
+
+def _in_words(step: NextStep) -> str:
+    if not step.action.needs_people:
+        return f"wait {f'until {format_utc(step.at)} ' if step.at else ''}for {step.what}"
+    return f"{step.what}: {step.command}" if step.command else step.what
 
 
 def debts_of_rollback(deps: Deps, change: ChangeRequest, promotion: Promotion) -> tuple[Debt, ...]:
@@ -121,7 +125,7 @@ class _Progress:
 
     passed: dict[Key, str] = field(default_factory=dict)
     lapsed: dict[Key, str] = field(default_factory=dict)
-    steps: dict[Key, str | None] = field(default_factory=dict)
+    steps: dict[Key, NextStep] = field(default_factory=dict)
     next_checks: list[datetime] = field(default_factory=list)
 
 
@@ -132,9 +136,7 @@ async def _read_progress(deps: Deps, change: ChangeRequest, now: datetime) -> _P
             places[release, debt.environment].append(debt)
     for (release, environment), debts in places.items():
         s = await gatherer.input_without_helm(deps, Request.under(change, release, environment))
-        if digest := lost_release_digest(change, release, s.release):
-            tests = (each for each in debts if each.gate in lapsed_debts.TESTS)
-            progress.steps |= {each.key: how_to_replace_lost_release(each, change, digest) for each in tests}
+        if lost_release_digest(change, release, s.release):
             continue
         if any(debt.gate == Bypass.PROVENANCE for debt in debts):
             s = await with_artifact_facts(deps, s, artifacts_of_promotions(started_here(s)))
@@ -165,7 +167,6 @@ async def _add_progress(
                 lapse = lapsed_debts.why_lapsed(debt, departure, promotion, later)
                 # It does not lapse yet, for example because the successor owes the same test.
                 if lapse is None:
-                    progress.steps[debt.key] = how_successor_settles(debt, departure, later)
                     continue
         # The readings of the reviews that settle the debt have to be on record.
         if verdict is not None and verdict.open and debt.replaced_commits is not None:
@@ -176,22 +177,10 @@ async def _add_progress(
         elif verdict is not None and verdict.open:
             progress.passed[debt.key] = f"{debt.gate}: {verdict.message}" if verdict.message else f"{debt.gate} is open"
         elif verdict is not None:
-            progress.steps[debt.key] = _how_to_make_up(deps, change, debt, verdict, s)
+            is_own = debt.upstream is None and debt.gate != Bypass.SOAK and verdict.outcome is not Outcome.DENIED
+            if is_own and verdict.steps and verdict.steps[0].action.needs_people:
+                progress.steps[debt.key] = verdict.steps[0]
             progress.next_checks += filter(None, [verdict.retry_at])
-
-
-def _how_to_make_up(deps: Deps, change: ChangeRequest, debt: Debt, verdict: Verdict, s: PartialInput) -> str | None:
-    """Return the text that says how to settle the debt.
-
-    For order and soak time, that is the release's next step, because a promotion may affect other releases.
-    """
-    if debt.upstream is None and debt.gate != Bypass.SOAK:
-        return how_to_make_up(verdict, s)
-    if (found := step_for_debt(deps, change, debt)) is None:
-        return None
-    if found.action.needs_people:
-        return f"{found.what}: {found.command}" if found.command else found.what
-    return f"wait {f'until {format_utc(found.at)} ' if found.at else ''}for {found.what}"
 
 
 async def _read_successor(deps: Deps, release: str, s: PartialInput) -> Promotion | None:

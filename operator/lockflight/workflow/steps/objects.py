@@ -17,6 +17,7 @@ from lockflight.api.next_steps import MAX_BARRED, MAX_STEPS, PLATFORM_TEAM, Next
 from lockflight.api.promotion import Action, Promotion
 from lockflight.api.release import Release
 from lockflight.api.releasecalendar import ReleaseCalendar
+from lockflight.api.routes import Replacement
 from lockflight.policy.approvals.rights import AssumedRights
 from lockflight.policy.changes.bulk import includes_stack, part_for_stack
 from lockflight.policy.changes.risk import activity_inputs
@@ -31,6 +32,7 @@ from lockflight.policy.promotions.gate_input import (
     is_complete,
     with_observed,
 )
+from lockflight.policy.releases.routes.advice import place_to_take
 from lockflight.policy.releases.routes.automatic import ReleaseInStack, leading_to
 from lockflight.policy.releases.way_ahead import environments_ahead
 from lockflight.policy.steps.closed_gates import change_key
@@ -84,6 +86,12 @@ def steps_beyond(context: ReadContext, release: Release, passed: str) -> tuple[s
             if name != passed and passed in (*effective.promotes_from, *leading_to(effective, in_stack.environments)):
                 return name, steps_to_pass(release, name, destination, objects, now)
     return None
+
+
+def place_of_late_fix(context: ReadContext, release: Release, environment: str) -> Replacement | None:
+    """The place on an earlier train that the steps offer the release, if it is a fix of that candidate."""
+    inputs = _StoredObjects(context, release).planned(release, environment)
+    return place_to_take(inputs, context.now()) if inputs else None
 
 
 def stored_steps(subject: Subject) -> tuple[NextStep, ...] | None:

@@ -100,8 +100,8 @@ async def test_a_debt_is_settled_when_its_gate_opens(owed, objects, how):
     [
         pytest.param(ORDER, [], "promote payments-2.4.0", id="not tested yet"),
         pytest.param(debt("Order", upstream="system-test"), [TESTED], "integration", id="the first one on its way"),
-        pytest.param(debt("ChangeWindow"), [], "reviews the change", id="an open window makes up for nothing"),
-        pytest.param(debt("Provenance"), [], "not known what was deployed", id="no artifact is on record"),
+        pytest.param(debt("ChangeWindow"), [], "review change chg-77", id="an open window makes up for nothing"),
+        pytest.param(debt("Provenance"), [], "--accept Provenance", id="no artifact is on record"),
         pytest.param(debt("PauseBetweenClusters"), [], "--role cab", id="a pause cannot be made up for"),
         pytest.param(debt("Metrics"), [], "--accept Metrics", id="metrics cannot be measured afterwards"),
         pytest.param(debt("Evidence", release="gone"), [], "--accept Evidence", id="the release is gone"),

@@ -268,9 +268,9 @@ def risk_statements(
         "Expected downtime": impact.downtime,
     }
     for label, text in stated.items():
-        yield key(Part.RISK, label, text) if text else detail(Part.RISK, label, NOT_STATED)
+        yield key(Part.IMPACT, label, text) if text else detail(Part.IMPACT, label, NOT_STATED)
     if impact.services:
-        yield detail(Part.RISK, "Services", ", ".join(impact.services))
+        yield detail(Part.IMPACT, "Services", ", ".join(impact.services))
 
 
 def way_back_statement(change: ChangeRequest, zone: tzinfo | None) -> Statement:

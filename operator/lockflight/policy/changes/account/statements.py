@@ -30,6 +30,7 @@ class Part(StrEnum):
     WAY = "Way"
     """The tests, sign-offs, and setbacks of its releases."""
     RISK = "Risk"
+    IMPACT = "Impact"
     WAY_BACK = "WayBack"
     TIME = "Time"
     PEOPLE = "People"
@@ -104,7 +105,7 @@ class Account:
     def summary(self) -> list[Statement]:
         """What somebody needs for a decision, in the order in which they need it. What has happened comes first."""
         first = self.key(Part.OUTCOME, Part.REQUEST, Part.CONTENT)
-        return [*first, *self.unusual, *self.key(Part.WAY, Part.RISK, Part.WAY_BACK, Part.TIME)]
+        return [*first, *self.unusual, *self.key(Part.WAY, Part.RISK, Part.IMPACT, Part.WAY_BACK, Part.TIME)]
 
     @property
     def details(self) -> list[Statement]:

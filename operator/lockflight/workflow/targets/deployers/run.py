@@ -444,8 +444,8 @@ async def _watch_pods(run: Run, watch: _PodWatch, ended: asyncio.Event) -> None:
     The status is only written when the problems change, and at most one warning is emitted. A check that cannot
     read the pods is simply repeated.
     """
-    # None means that the status has some other text, so that the next check rewrites it in any case.
-    reported = frozenset[tuple[str, str]]() if run.status.waits_for == run.usual_wait else None
+    # None means that the status may have some other text, so that the next check replaces it.
+    reported: frozenset[tuple[str, str]] | None = None
     checks, has_warned = 0, False
     nearly_over_at = run.deps.clock.now() + run.timeout - 2 * SLOW_CHECK_INTERVAL
     while not await run.deps.sleep_unless(
