@@ -1,6 +1,6 @@
 """Finds out how each commit in a range came to its branch: by which pull request, or by a direct push.
 
-Each answer is a ``Merge``, which is stored in the release's status for gate Reviews to judge. The server is only asked
+Each answer is a ``Merge``, which is stored in the release's status for gate Evidence to judge. The server is only asked
 about commits that may be merges. The "history" is what earlier releases of the application have already stored.
 """
 

@@ -113,7 +113,7 @@ def _gap(cause: str) -> ConnectorProblem:
 
 
 async def _blackouts(tickets: TicketSystem) -> BlackoutList:
-    """Read the blackouts. Raises PortError only if the whole system is down, which gate Ticket deals with."""
+    """Read the blackouts. Raises PortError if the whole system cannot be used, which gate Ticket deals with."""
     with suppress(PortError):
         return await tickets.blackouts()
     await tickets.ping()

@@ -172,7 +172,7 @@ def ticket_reading(
 
 
 def with_approvers(new: TicketReading, old: TicketReading | None, found: Relay) -> TicketReading:
-    """Add the approvers to the reading. It only counts as approved if one of them is known to hold a role."""
+    """Add the approvers to the reading. It does not count as approved if none of its approvers holds a role."""
     if found.approvers is None:
         new = new.with_fields(approvers=old.approvers if old else None)
         is_backed = old is not None and old.approval is TicketApproval.APPROVED

@@ -20,7 +20,7 @@ _MAX_LOOKUPS: Final = 200
 
 
 class Losses(NamedTuple):
-    """The pull requests that undo changes of the release's own branch, and those that drop another branch's."""
+    """The merges that undo changes of the release's branch, and further ones that may drop some. See Join."""
 
     undoing: tuple[str, ...]
     dropping: tuple[str, ...]

@@ -345,7 +345,7 @@ class Jira:
         return readings
 
     async def _with_ending(self, site: _Site, issue: _Json, reading: Reading) -> Reading:
-        """Mark a closed request as canceled if it was canceled or declined, which the older template hides."""
+        """Mark a closed request as canceled or rejected if it ended that way, which the older template hides."""
         fields, states = issue["fields"], site.workflow.states
         if (
             site.workflow.state(_object_in(fields, "status")) not in states.done

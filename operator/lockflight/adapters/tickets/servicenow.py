@@ -346,7 +346,7 @@ class ServiceNow:
             raise RefusedError(msg)
 
     async def _assign(self, ticket: Ticket) -> None:
-        """Set the ticket's assignment group, without which it cannot leave the state New."""
+        """Assign the ticket to the default group, because it cannot leave the state New without one."""
         found = await self._query(
             "sys_user_group",
             f"name={DEFAULT_GROUP}",

@@ -1,4 +1,4 @@
-"""Finds freezes and holds that name a stack, environment, application, or train that does not exist. Does no I/O.
+"""Finds freezes and holds that name an environment, application, or train that does not exist. Does no I/O.
 
 Freezes and holds are called stops here, and one with such a name is unplaced. A typing error must not let a release
 through, so the gates apply an unplaced stop more widely. This file collects the names that do exist from the store.

@@ -1,7 +1,7 @@
 """Collects the history that approvers of a change should know besides its plan, for ``status.history``.
 
 Examples are an earlier rejection of the same release, a rollback, and a hold on its train. The events come from the
-objects in the store and from the audit trail.
+objects in the store and from the audit trail. The release's route is written here too, to ``status.route``.
 """
 
 from collections.abc import Iterator, Sequence

@@ -408,7 +408,7 @@ class _Planner:
         return planned
 
     async def _can_apply(self, planned: Planned, each: _Component) -> bool:
-        """Whether the chart also renders with the real secret values. If not, the revision is restored."""
+        """Whether the chart renders the planned objects and verified images with the real secret values."""
         name = each.part.name
         row = next(row for row in planned.plan.components if row.name == name)
         objects = each.stored.recorded.objects if each.stored is not None else ()

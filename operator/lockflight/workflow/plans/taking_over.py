@@ -51,7 +51,7 @@ async def find_claims(  # noqa: PLR0913
     objects: Iterable[Manifest],
     revisions: Sequence[Revision],
 ) -> list[Claim]:
-    """Return the ``objects`` that others own, in a component's first deployment only. Raises PortError."""
+    """With ``takeOver``, return the ``objects`` that others own, in a first deployment only. Raises PortError."""
     if not release.spec.take_over or any(is_complete(each) for each in revisions if each.helm_release == helm_release):
         return []
     stack, namespace = release.metadata.namespace, namespace_in(target)

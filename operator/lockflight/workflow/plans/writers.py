@@ -20,7 +20,7 @@ from lockflight.workflow.runtime.deps import Deps
 
 
 def writers_in(deps: Deps, namespace: str, spec: EnvironmentSpec | None, manifests: Iterable[Manifest]) -> Writers:
-    """Return the expected writers of the namespace, without a request. ``spec`` is None if the rules are gone."""
+    """Return the expected writers of the namespace, without a request. ``spec`` is None if it is not known."""
     found, options = deps.store.namespace(namespace), deps.options
     labels, settings = (found.labels, found.settings) if found is not None else ({}, frozenset[str]())
     is_enforced = labels.get(TIER_LABEL) in options.guarded and labels.get(GUARD_LABEL) != "Audit"

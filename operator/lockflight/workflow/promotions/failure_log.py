@@ -1,7 +1,7 @@
 """Saves the logs of verifications, and the log of the pod that failed, before the rollback deletes that pod.
 
-Logs may contain personal data, so in a guarded namespace they go into a Secret there instead of the status. Whatever a
-container has printed gets into a status only through ``keep_log``.
+Logs may contain personal data, so from tier UAT on, or in a guarded namespace, they go into a Secret there instead of
+the status. Whatever a container has printed gets into a status only through ``keep_log``.
 """
 
 import base64
@@ -25,7 +25,7 @@ LOG_LIMIT: Final = 4096
 
 
 async def keep_log(run: Run, log: str, *, key: str, title: str) -> tuple[str, StoredLog | None]:
-    """Return the log's masked end for the status or, in a guarded namespace, store it there and return where."""
+    """Return the log's masked end for the status or, if it must stay in the namespace, store it and say where."""
     text = log_tail(run.shown(log))
     if not text or not stays_in_target(run.effective.spec.tier if run.effective else None, run.deps.options.guarded):
         return text, None

@@ -26,7 +26,7 @@ class OldBackups:
     delete: Callable[[str], Awaitable[None]]
 
     async def remove(self, archive: Archive, latest: datetime) -> None:
-        """Delete the backups that are ``kept_for`` older than the time ``latest``, except the newest ones."""
+        """Delete the backups that are ``kept_for`` older than the time ``latest``, except the newest one."""
         try:
             ages = {
                 path: age

@@ -148,7 +148,7 @@ class ChangeCopier:
         return change.metadata.resource_version, release.metadata.resource_version if release else None
 
     def _objects(self, change: ChangeRequest) -> ArchivedObjects:
-        """Return the change with its release, the promotions of both, and the promotions that ran before its own."""
+        """Return the change with its release, the promotions of both, and those that replaced what it deployed."""
         store, stack, release = self.deps.store, change.metadata.namespace, self._release(change)
         promotions = [
             *store.by_index(Promotion, Index.PROMOTIONS_OF_RELEASE, stack, change.spec.release),
