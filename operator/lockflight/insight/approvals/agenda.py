@@ -1,4 +1,8 @@
-"""What the change advisory board (CAB) decides and reviews in a meeting."""
+"""Builds the agenda of a meeting of the change advisory board (CAB), as a document and as data.
+
+It lists the changes to decide on, the changes to review after they were carried out, and the edits of rules that wait
+for approval. To ratify an emergency change is to approve it afterward.
+"""
 
 from collections.abc import Iterable, Iterator, Mapping, Sequence
 from dataclasses import dataclass
@@ -45,7 +49,6 @@ class Agenda:
 
     @property
     def empty(self) -> bool:
-        """Whether there is nothing to do."""
         return not (self.to_decide or self.to_review or self.rules)
 
 
@@ -81,7 +84,7 @@ def can_be_decided(change: ChangeRequest) -> bool:
 
 
 def _is_asked_by_steps(change: ChangeRequest) -> bool:
-    """A change that has its approvals may need more, as for a freeze, a loss, or an inherited condition."""
+    """Whether the change's next steps ask for a decision, as for a freeze, a lost fix, or an inherited condition."""
     own = (each for each in change.status.next_steps or () if each.is_on(change.kind, change.metadata))
     return any(each.action in (StepAction.APPROVE, StepAction.ACCEPT_LOSS, StepAction.CONFIRM) for each in own)
 
@@ -122,7 +125,7 @@ def earliest_start(change: ChangeRequest) -> datetime | None:
 
 
 def why_to_review(change: ChangeRequest, now: datetime, zone: ZoneInfo, rules: Iterable[Rule]) -> str:
-    """The ``review_tasks``, followed by what happened."""
+    """Return the ``review_tasks`` of a change, followed by what happened, on one line."""
     return "; ".join((review_tasks(change, now, zone, rules), *what_happened(change, zone)))
 
 
@@ -136,18 +139,17 @@ def review_tasks(change: ChangeRequest, now: datetime, zone: ZoneInfo, rules: It
 
 
 def what_happened(change: ChangeRequest, zone: tzinfo) -> list[str]:
-    """For whoever ratifies or reviews: why it was carried out and when, and all that was unusual."""
+    """Return the lines for whoever reviews a change: why and when it was carried out, and all that was unusual."""
     account = account_of(change, zone)
     return [each.line for each in (*account.key(Part.OUTCOME, Part.REQUEST), *account.unusual)]
 
 
 def rule_name(rule: Rule) -> str:
-    """Kind, namespace, and name."""
     return f"{rule.kind} {rule.metadata.namespace}/{rule.metadata.name}"
 
 
 def rule_differences(rule: Rule) -> tuple[str, ...]:
-    """What has changed since the last approval."""
+    """Return a line for each difference between a rule and its last approved version."""
     differences = changes_since_approval(rule)
     if differences is not None:
         return tuple(map(str, differences))
@@ -158,7 +160,7 @@ def rule_differences(rule: Rule) -> tuple[str, ...]:
 
 
 def describe_rule_differences(rule: Rule) -> tuple[str, ...]:
-    """``rule_differences`` for people, in the words of ``lockflight rule approve``."""
+    """Return the same differences in the words of ``lockflight rule approve``, followed by the rule's warnings."""
     settings = changed_settings(rule) if rule.status.approved_spec is not None else ()
     return (tuple(map(str, settings)) or rule_differences(rule)) + rule_warnings(rule)
 
@@ -238,12 +240,12 @@ def to_discuss(change: ChangeRequest) -> tuple[str, ...]:
 
 
 def from_history(change: ChangeRequest, zone: tzinfo = UTC) -> tuple[str, ...]:
-    """The statements that have to be discussed, in full."""
+    """Return the whole text of each statement about the change that the CAB has to discuss."""
     return tuple(each.line for each in account_of(change, zone).statements if each.topics)
 
 
 def topics_of(change: ChangeRequest) -> tuple[str, ...]:
-    """The part of ``to_discuss`` that is about the change as it is now, for pages that show its history next to it."""
+    """Return ``to_discuss`` without the warnings about past events, for pages that show those separately."""
     past = history_beside_topics(change).warnings()
     return tuple(topic for topic in to_discuss(change) if topic not in past)
 

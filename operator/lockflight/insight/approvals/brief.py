@@ -1,4 +1,4 @@
-"""A change in a few lines, for people who decide on many: what changes, why it is risky, and whether it is ready."""
+"""Summarizes a change in a few lines, for people who decide on many: what changes, its risks, and what it lacks."""
 
 from collections.abc import Iterator, Sequence
 from dataclasses import replace
@@ -41,7 +41,7 @@ _TONES: Final = {
 
 
 def what_changes(change: ChangeRequest) -> list[str]:
-    """A short list without digests. The table of fields has the rest."""
+    """Return a short list of what the change does in each environment, without digests."""
     spec, status = change.spec, change.status
     if spec.activity is not None:
         return [f"{spec.activity.description} (takes {spec.activity.duration})"]
@@ -105,7 +105,7 @@ def _is_label(change: FieldChange) -> bool:
 
 
 def _field(change: FieldChange) -> str:
-    """The last part of the path, with its values if they are short."""
+    """Return a changed field in brief: the last part of its path, with its old and new value if they are short."""
     path = change.field or ""
     if "metadata.annotations" in path:
         return "annotations"
@@ -129,18 +129,18 @@ def _limited(lines: Sequence[str], *, is_partial: bool = False) -> list[str]:
 
 
 def history(change: ChangeRequest) -> Story:
-    """What happened before, with all decisions on the change itself that are not plain approvals."""
+    """Return the earlier events that concern the change, and the decisions on it that are not plain approvals."""
     return story_of(change)
 
 
 def history_beside_topics(change: ChangeRequest) -> Story:
-    """The same without the deferrals that still stand: those are among the topics of the agenda, with their answers."""
+    """Return ``history`` without the deferrals that still stand, which the agenda shows among its topics."""
     story = story_of(change)
     return replace(story, concerns=tuple(each for each in story.concerns if standing_deferral(change, each) is None))
 
 
 def replaced(change: ChangeRequest) -> tuple[str, ...]:
-    """The checks that failed at first, and why that was replaced."""
+    """Return a line for each failed check whose result was replaced later, with the reason."""
     return describe_replacements(change)
 
 
@@ -150,7 +150,7 @@ def vulnerabilities(change: ChangeRequest) -> list[str]:
 
 
 def tone_of(concern: Concern) -> str:
-    """The class of an event on a page."""
+    """Return the CSS class with which a page shows an event."""
     return (Tone.QUIET if concern.event.ended else _TONES.get(concern.event.type, Tone.BAD)).value
 
 

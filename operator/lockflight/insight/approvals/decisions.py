@@ -1,7 +1,8 @@
-"""What people's decisions write into a change: the same for the command line and the web pages.
+"""Builds the entries that approvals, sign-offs, and reviews add to an object, for both commands and web pages.
 
-A deferral is a withdrawal with ``deferred: true``. A fourth value of ``decision`` would have to be understood by every
-policy and older program, and a withdrawal is already known not to count.
+The entries are "unsigned": they do not name their author yet. A deferral ("not now") is stored as a withdrawal with
+``deferred: true``. A fourth value of ``decision`` would have to be understood by every policy and older program, and a
+withdrawal is already known not to count.
 """
 
 from collections.abc import Iterable, Sequence

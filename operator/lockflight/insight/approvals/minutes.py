@@ -1,4 +1,7 @@
-"""The minutes of a meeting of the change advisory board (CAB): who decided, decisions, conditions, deferred items."""
+"""Builds the minutes of a meeting of the change advisory board (CAB): decisions, conditions, and deferred changes.
+
+Nobody writes minutes by hand. They consist of all decisions and reviews that the operator first saw on that day.
+"""
 
 from collections import Counter
 from collections.abc import Iterable, Iterator, Sequence
@@ -56,7 +59,6 @@ class Decision:
 
     @property
     def at(self) -> datetime:
-        """When the operator saw it."""
         return self.seen.at
 
     @property
@@ -105,7 +107,7 @@ def reviews(items: Agenda) -> list[Reviewed]:
 
 
 def deferred(items: Agenda, now: datetime) -> dict[str, tuple[ChangeRequest, list[str]]]:
-    """By UID: the changes that the day has left undecided, even if that changed later, with who had deferred them."""
+    """Return the changes that the day left undecided, by UID, each with the people who had deferred it."""
     if items.day > _on(now, items.zone):
         return {}
     end = min(datetime.combine(items.day, time.max, items.zone), now)
@@ -123,14 +125,14 @@ def deferred(items: Agenda, now: datetime) -> dict[str, tuple[ChangeRequest, lis
 
 
 def _was_open(change: ChangeRequest, instant: datetime) -> bool:
-    """Whether it had neither begun nor ended by then."""
+    """Whether the change had neither begun nor ended at ``instant``."""
     schedule = change.spec.schedule
     limits = [ended_at(change), schedule.end if schedule else None, *(use.at for use in change.status.used_by)]
     return change.spec.unauthorized is None and all(each is None or instant < each for each in limits)
 
 
 def _is_deferral(change: ChangeRequest, act: Act, instant: datetime, of_day: Sequence[Act]) -> bool:
-    """Whether it is one that stood at that time. One of the day itself stands even if it was answered at once."""
+    """Whether ``act`` is a deferral that stood at ``instant``. One of that day stands even if answered at once."""
     if act.what == VOID_WITHDRAWAL or change.status.approvals[act.index or 0].choice != "Deferred":
         return False
     if act in of_day:
@@ -139,7 +141,7 @@ def _is_deferral(change: ChangeRequest, act: Act, instant: datetime, of_day: Seq
 
 
 def _waited_for_board(change: ChangeRequest, instant: datetime) -> bool:
-    """Whether it lacked approvals, or the confirmation of a condition. An emergency waits for no meeting."""
+    """Whether the change then lacked approvals or a condition's confirmation. Emergencies wait for no meeting."""
     status = change.status
     if change.spec.type is ChangeType.EMERGENCY or (
         change.spec.type is ChangeType.STANDARD and not status.roles_required
@@ -193,7 +195,7 @@ def dump_decision(decision: Decision) -> dict[str, object]:
 
 
 def gap_of_minutes(items: Agenda) -> str:
-    """What the minutes lack without the archive; empty if nothing."""
+    """Return a sentence that says that changes of that day have moved to the archive; empty if none have."""
     environments = (each for each in items.all_rules if isinstance(each, Environment))
     stacks = with_pruned_changes(environments, datetime.combine(items.day, time(0), items.zone))
     if not stacks:
@@ -287,7 +289,7 @@ def minutes_document(  # noqa: PLR0913
 
 
 def _subjects(changes: Iterable[ChangeRequest], zone: ZoneInfo) -> Section | None:
-    """What each change was about, how it has ended, and what was unusual. That is as of today, like its state."""
+    """Return the section on what each change was about, how it has ended, and what was unusual, as of today."""
     rows = []
     for change in changes:
         account = account_of(change, zone)
@@ -307,7 +309,7 @@ def _removed_decisions(items: Agenda) -> Paragraph | None:
 
 
 def _deciders(recorded: Iterable[Decision], reviewed: Iterable[Reviewed]) -> Section | None:
-    """Whoever decided may have done so at night, or in a ticket: that does not say who was at a meeting."""
+    """Return the section on who decided that day. It shows no attendance, as people also decide outside meetings."""
     counts = Counter((_person(each.entry), each.entry.role) for each in recorded)
     reviews_by = Counter((each.entry.by or "?", each.entry.role) for each in reviewed)
     rows = [(*person, counts[person], reviews_by[person]) for person in dict.fromkeys((*counts, *reviews_by))]
@@ -321,7 +323,7 @@ def _person(entry: Approval) -> str:
 
 
 def _decided_row(recorded: Sequence[Decision], zone: ZoneInfo) -> tuple[object, ...]:
-    """One change or rule, with all decisions of the day. Each names its plan or version if they differ."""
+    """Return the row of one change or rule, with the day's decisions. Each names its plan or version if they differ."""
     last = recorded[-1]
     plans = list(dict.fromkeys(d.entry.plan_digest for d in recorded if d.entry.plan_digest))
     differs = len({(d.entry.plan_digest, d.entry.generation) for d in recorded}) > 1

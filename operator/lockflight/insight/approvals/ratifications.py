@@ -1,4 +1,8 @@
-"""Whether an emergency is ratified, and by whom, according to the change or to the audit records."""
+"""Finds out whether an emergency change is ratified, and by whom, from the change or from audit records.
+
+An emergency change may be carried out with few approvals. To ratify it is to give the remaining ones afterward. Those
+are stored like any approval, so a decision's "word" says what to call it, such as Ratified instead of Approved.
+"""
 
 from collections.abc import Iterable, Iterator, Mapping, Sequence
 from dataclasses import dataclass
@@ -53,7 +57,7 @@ class Ratification:
 
     @property
     def ratifiers(self) -> tuple[str, ...]:
-        """Nobody, unless it is ratified."""
+        """The people who have ratified it; empty unless the ratification is complete."""
         return self.in_favor if self.state is State.RATIFIED else ()
 
     @property
@@ -71,7 +75,7 @@ class Ratification:
 
     @property
     def cell(self) -> str:
-        """For the column "Ratified by" of a document."""
+        """The text for the column "Ratified by" of a document."""
         return ", ".join(self.ratifiers) or self.sentence
 
     def data(self) -> dict[str, Any]:
@@ -82,10 +86,10 @@ class Ratification:
 def _ratification(
     decisions: Sequence[tuple[RecordedDecision, str]], needs: Sequence[RoleCount], *, is_settled: bool | None
 ) -> Ratification:
-    """Sum up decisions, each with its word.
+    """Sum up decisions, each paired with its word. A refusal is final.
 
-    ``is_settled`` is what the operator says of the debt. It knows whose decisions count, so they are only counted here
-    if it has said nothing. A refusal is final.
+    ``is_settled`` is the operator's judgment of whether the ratification is complete. Only the operator knows whose
+    decisions count, so they are counted here only if it is None.
     """
     last = {(decider(entry), entry.role): (entry, word) for entry, word in decisions}
     in_favor = [entry for entry, word in last.values() if word == RATIFIED]
@@ -104,7 +108,7 @@ def _ratification(
 
 
 def ratification_of(change: ChangeRequest) -> Ratification | None:
-    """According to the change itself; None if it has never owed one."""
+    """Return the ratification according to the change's status; None if the change has never needed one."""
     debt = next((each for each in change.status.debts if each.gate == RATIFICATION), None)
     if debt is None:
         return None
@@ -116,7 +120,7 @@ def ratification_of(change: ChangeRequest) -> Ratification | None:
 
 
 class Ratifications:
-    """The ratifications among audit records: that of the change itself, as its last record Described has it.
+    """Finds ratifications in audit records, from the copy of the change in its last record of action Described.
 
     Earlier versions wrote no such record. Then the decisions and starts tell it, and the rules say which roles ratify.
     """

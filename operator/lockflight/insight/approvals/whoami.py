@@ -1,4 +1,8 @@
-"""How a name is understood and what it may decide in a stack, for ``lockflight whoami`` and the page "me"."""
+"""Works out what a user may decide in a stack, for ``lockflight whoami`` and the page "me".
+
+``permissions_to_check`` lists what to ask the API server, and ``duties_in`` turns the answers into a summary such as
+"approve as cab". RBAC alone is not enough: a user name that stands for no person cannot approve.
+"""
 
 from collections.abc import Collection, Mapping
 from dataclasses import dataclass
@@ -61,7 +65,6 @@ class StackDuties:
         return ", ".join(map(str, self.may)) or "nothing"
 
     def dump(self) -> dict[str, object]:
-        """As JSON."""
         return {"stack": self.stack, "may": [each._asdict() for each in self.may], "notes": list(self.notes)}
 
 
@@ -115,7 +118,7 @@ def duties_in(stack: str, identity: Identity, granted: Collection[Permission]) -
 
 
 def describe(identity: Identity) -> str:
-    """How the name is understood, as a sentence that begins with it."""
+    """Return a sentence that says which person the user name stands for, or why it stands for none."""
     return identity.refusal or f"{identity.name} is the person {identity.id}"
 
 

@@ -1,4 +1,8 @@
-"""Verifies a chain of audit records while it is read, and keeps what its comparison and its summary need."""
+"""Verifies a stack's chain of audit records one record at a time, so that the chain need not fit into memory.
+
+Each record has the hash of the one before. A "survey" checks those links, and collects the facts that are later
+compared with the objects in the cluster and with Helm's storage.
+"""
 
 from collections.abc import Iterable, Sequence
 from datetime import datetime
@@ -28,14 +32,15 @@ class HelmAction(NamedTuple):
 
 
 class ChainSurvey:
-    """What all records of one chain say together. It holds only a few of them."""
+    """The result of reading a whole chain. It keeps only a few of the records."""
 
     def __init__(
         self, stack: str, holds: Sequence[Head] = (), *, complete: bool = False, compares: bool = True
     ) -> None:
-        """``holds`` are positions that the chain must contain. With ``complete``, the archive is read, too.
+        """Start an empty survey. ``holds`` are positions that the chain must contain, such as checkpoints.
 
-        Unless it ``compares``, no facts are read, so that even records with absurd ones can be verified.
+        ``complete`` says that the archive is read, too. Without ``compares``, the content of records is not read, so
+        that even a chain with invalid content can be verified.
         """
         self.stack, self._holds, self._is_complete, self._compares = stack, holds, complete, compares
         self.count = 0
@@ -63,7 +68,7 @@ class ChainSurvey:
         complete: bool = False,
         compares: bool = True,
     ) -> Self:
-        """Of records that are at hand."""
+        """Return the survey of records that are already in memory."""
         survey = cls(stack, holds, complete=complete, compares=compares)
         for record in records:
             survey.add(record)
@@ -119,7 +124,10 @@ class ChainSurvey:
         return findings
 
     def differences(self, state: ActualState) -> tuple[Finding, ...]:
-        """Between the records and what is there. A survey is compared once, because that may read every object."""
+        """Return where the records differ from ``state``.
+
+        Only the first call compares, as that may read every object.
+        """
         if self._differences is None:
             try:
                 self._differences = (
@@ -131,7 +139,7 @@ class ChainSurvey:
         return self._differences
 
     def add_late(self, record: AuditRecord) -> None:
-        """After ``differences``: take in a record, if it is new. It is verified, and may settle a difference."""
+        """Add a record that was written after ``differences`` ran. It is verified, and may explain a difference."""
         if self.last is None or record.spec.sequence <= self.last.spec.sequence:
             return
         self.count, self.last = self.count + 1, record

@@ -1,4 +1,7 @@
-"""The record of each change from audit records alone, for an evidence pack."""
+"""Builds the document about each change for an evidence pack, from audit records alone.
+
+A record with the action Described holds a copy of its change, so this also works for changes that were deleted.
+"""
 
 from collections import Counter, defaultdict
 from collections.abc import Iterable, Iterator, Sequence
@@ -57,7 +60,7 @@ class RecordedChanges:
         return found
 
     def documents(self, records: Sequence[AuditRecord]) -> Iterator[tuple[str, Document]]:
-        """Each with namespace/name. ``records`` tell what became of their deployments."""
+        """Yield each change's namespace/name and document. ``records`` tell what became of its deployments."""
         afterward, names = defaultdict[str | None, list[Outcome]](list), Counter[str]()
         for each in recorded_changes(records, *ALWAYS):
             afterward[each.change_uid] += filter(None, [each.afterward])

@@ -1,4 +1,4 @@
-"""The audit records of one change in sentences: what happened, and why each start was allowed."""
+"""Turns the audit records of one change into sentences: what happened, and why each deployment was allowed."""
 
 import re
 from collections.abc import Iterator
@@ -64,7 +64,7 @@ _OTHERS: Final = {
 
 @dataclass(frozen=True, slots=True)
 class Event:
-    """One record."""
+    """One audit record, as a line in the history of a change."""
 
     at: datetime
     record: str
@@ -75,7 +75,6 @@ class Event:
 
 
 def event(record: AuditRecord, ratifications: Ratifications) -> Event:
-    """What a record says."""
     spec = record.spec
     match said := read(spec):
         case Unreadable():
@@ -137,7 +136,7 @@ def _end(end: Finished) -> tuple[str, Tone, str]:
 
 
 def grounds(change: RecordedChange) -> list[Fact]:
-    """What a start rested on."""
+    """Return the facts that allowed a deployment to start, such as its approvers, its evidence, and its plan."""
     start = Began.of(change.record.spec)
     reverted = ", for the deployment that it reverts" if start.is_back_out else ""
     evidence = list(_evidence(change.start)) if change.start else []

@@ -1,4 +1,8 @@
-"""What auditors look at first: the exceptions of a period, as cells for documents and as sentences for the page."""
+"""Finds the exceptions in the audit records of a period: the unusual events that auditors look at first.
+
+Examples are changes by hand, emergencies, rollbacks, and overridden freezes. They have nothing to do with Python's
+exceptions. Each entry has table cells for documents, and sentences for the web page.
+"""
 
 from collections.abc import Iterable, Iterator, Mapping, Sequence
 from dataclasses import dataclass
@@ -44,8 +48,6 @@ from lockflight.policy.releases.routes.status import describe_lateness
 
 @dataclass(frozen=True, slots=True)
 class ExceptionEntry:
-    """One exception."""
-
     at: datetime
     cells: tuple[object, ...]
     summary: str
@@ -78,7 +80,7 @@ def find_exceptions(
     shared: Sequence[AuditRecord],
     ratifications: Ratifications,
 ) -> list[ExceptionList]:
-    """The kinds of which there are any. ``shared`` are the records of the operator's namespace."""
+    """Return a list for each kind of exception that occurred. ``shared`` are the operator namespace's records."""
     trail = _Trail(scope, [*of_stacks, *shared], ratifications)
     where, what = ("At", "Stack", "Environment"), ("Application", "What")
     kinds = (
@@ -181,7 +183,7 @@ def _late(changes: Iterable[RecordedChange]) -> Iterator[ExceptionEntry]:
 
 
 def _setbacks(changes: Iterable[RecordedChange]) -> Iterator[ExceptionEntry]:
-    """Where it was a rollback or no healthy success, and how it ended there."""
+    """Yield an entry for each rollback, and for each deployment that did not end as a healthy success."""
     for change in changes:
         about = change.kind.value, change.started_by, change.freezes, change.reason
         if change.went_wrong or change.kind is RecordedKind.ROLLBACK:
@@ -214,7 +216,7 @@ def _key(spec: AuditRecordSpec) -> tuple[str, str]:
 
 
 def _plan_of(start: Began) -> str | None:
-    """That of its change, which covers all environments, or else its own."""
+    """Return the plan digest of the start's change, which covers all environments, or else the start's own."""
     return start.under.plan_digest if start.under.uid else start.plan_digest
 
 
@@ -240,7 +242,7 @@ class _Trail:
         self._ends = {spec.subject.uid: spec for spec in self._all(AuditAction.FINISHED, "ChangeRequest")}
 
     def _end_of(self, change_uid: str) -> ChangeEnded:
-        """An empty one if it has not ended."""
+        """Return the event with which the change ended, or an empty event if it has not ended."""
         return ChangeEnded.of(self._ends[change_uid]) if change_uid in self._ends else ChangeEnded()
 
     def _starts_of(self, uid: str) -> list[Began]:
@@ -389,7 +391,7 @@ class _Trail:
             yield ExceptionEntry(at, (at, stack, environment, change.name, known), summary, (f"On record: {known}",))
 
     def restores(self) -> Iterator[ExceptionEntry]:
-        """When a stack was restored from a backup, and what the changes from after that still owed. For all tiers."""
+        """Yield each restore from a backup, in any tier, with the debts of the changes that came after the backup."""
         for spec in self._in_period(AuditAction.RESTORED):
             backup, owed = Restored.of(spec).backup, list(map(_describe_owing, Restored.of(spec).owing))
             if spec.stack != self._root or owed:
@@ -398,7 +400,7 @@ class _Trail:
                 yield ExceptionEntry(spec.instant, cells, summary, tuple(owed))
 
     def policies(self) -> Iterator[ExceptionEntry]:
-        """When the self-test failed, with all that one run has found. That concerns all tiers."""
+        """Yield an entry for each failed self-test of the admission policies, whatever the tier."""
         runs: list[list[AuditRecordSpec]] = []
         for spec in self._in_period(AuditAction.POLICY_TAMPERED):
             if not runs or spec.instant - runs[-1][0].instant > _ONE_SELF_TEST:
@@ -457,7 +459,7 @@ class _Rejections:
         ]
 
     def before_start(self, start: Began) -> list[AuditRecordSpec]:
-        """The earlier rejections of its plan, or else of its release in that environment."""
+        """Return the earlier rejections of the start's plan, or else of its release in that environment."""
         spec, deploys = start.record, isinstance(start, Applied) and start.action is Action.DEPLOY
         of_release = self._by_release.get(_release_in(start), ()) if deploys else ()
         of_plan = self.before(spec, _plan_of(start), start.under.uid or spec.subject.uid)
@@ -479,7 +481,7 @@ def _after_rejection(
     rejections: Sequence[AuditRecordSpec],
     approvers: Sequence[str],
 ) -> ExceptionEntry:
-    """``done`` is what was carried out, if anything was."""
+    """Return the entry for an approval that followed a rejection. ``done`` is what was carried out, if anything."""
     name = change[1] if change else None
     who = [f"ticket {ticket.number}" if (ticket := TicketUpdated.at(each)) else _person(each) for each in rejections]
     reasons = [Event.of(each).comment for each in rejections]

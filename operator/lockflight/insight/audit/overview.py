@@ -1,4 +1,7 @@
-"""The overview of a period for auditors: first the exceptions, then all changes."""
+"""Builds the document that gives auditors an overview of a period: first the unusual events, then all changes.
+
+It also says whether the audit records are shown to be complete, for the stacks and for the company-wide rules.
+"""
 
 from collections.abc import Iterable, Iterator, Mapping, Sequence
 from dataclasses import dataclass
@@ -134,7 +137,7 @@ def _summary(
     completeness: Completeness,
     shared: SharedRecords | None,
 ) -> Block:
-    """Every figure is the length of a list below, or of a part of one."""
+    """Return the figures at the top of the overview. Each counts a list further down, or a part of one."""
     deployments = [change for change in changes if change.kind is RecordedKind.DEPLOYMENT]
     by_type: list[tuple[str, object]] = []
     for kind in ChangeType:
@@ -158,7 +161,7 @@ def _summary(
 
 
 def _count(exceptions: ExceptionList, changes: Sequence[RecordedChange]) -> int | str:
-    """The length of the list. Emergency changes are listed once for each use, so their own number may be lower."""
+    """Return the number of exceptions. An emergency change is listed for each use, so both numbers are given."""
     if exceptions.key != "emergencies":
         return len(exceptions.entries)
     uses = [each for each in changes if each.type == ChangeType.EMERGENCY]

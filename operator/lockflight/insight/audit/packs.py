@@ -1,4 +1,8 @@
-"""Joins chains of audit records, writes evidence packs, and finds the records of a change and the versions of rules."""
+"""Writes and checks evidence packs, and finds the records of a change and the rules that were in force at a time.
+
+An evidence pack is a set of files that an auditor can verify offline: each stack's hash chain of audit records, its
+objects, and a manifest with their checksums. A chain's older part may be in the archive, and is joined here.
+"""
 
 import hashlib
 import json
@@ -40,7 +44,7 @@ from lockflight.policy.plans.values.secrecy import mask_secrets, numbered_mask
 def joined_records(
     stack: str, archived_records: Iterable[AuditRecord], cluster_records: Iterable[AuditRecord], findings: list[Finding]
 ) -> Iterator[AuditRecord]:
-    """The complete chain from the archive and the cluster, in order. It adds their differences to ``findings``."""
+    """Yield a stack's whole chain from the archive and the cluster. Where they disagree, add to ``findings``."""
     by_sequence = {record.spec.sequence: record for record in cluster_records}
     remaining, last_sequence, last_archived = deque(sorted(by_sequence)), max(by_sequence, default=0), 0
     for record in archived_records:
@@ -181,13 +185,13 @@ def open_ends(chains: Iterable[Chain], scope: Mapping[str, Any] | None) -> Itera
 
 
 def accepted_losses(chains: Iterable[Chain]) -> Iterator[str]:
-    """What the records of a pack say was lost from the time of the first of them on."""
+    """Yield a sentence for each loss of audit records that somebody accepted, from each chain's first record on."""
     for chain in (each for each in chains if each.records):
         yield from describe_losses(chain.stack, losses_in(chain.records, chain.stack), chain.records[0].spec.instant)
 
 
 def chains_of(files: Mapping[str, bytes], hold: Callable[[AuditRecord], AuditRecord]) -> tuple[Chain, ...]:
-    """The chains that a pack holds. ``hold`` gives what is kept instead of a record. Raises InvalidPack."""
+    """Return a pack's chains, keeping ``hold(record)`` in place of each record. Raises InvalidPack."""
     return tuple(Chain(stack, tuple(map(hold, records)), after) for stack, records, after in _chains(files))
 
 
@@ -282,7 +286,7 @@ def json_lines(objects: Iterable[Mapping[str, Any]]) -> Iterator[bytes]:
 
 
 def in_order_of_events(records: Iterable[AuditRecord]) -> list[AuditRecord]:
-    """By time. The mark on a rejected release follows the rejection, although it is written first."""
+    """Sort records by time. The mark on a rejected release follows the rejection, although it is written first."""
     return sorted(
         records, key=lambda r: (r.spec.at, r.spec.action is AuditAction.RELEASE_REJECTED, r.spec.stack, r.spec.sequence)
     )
@@ -371,7 +375,7 @@ class RuleVersion:
 
     @property
     def state(self) -> str:
-        """Its standing in words."""
+        """Whether this version applied, in words."""
         return self.standing.text
 
     @property
@@ -385,7 +389,7 @@ class RuleVersion:
         return self.standing.is_over
 
     def data(self) -> dict[str, Any]:
-        """What the record itself does not say."""
+        """Return the approvers and the state as data, since the record itself lacks them."""
         return {"approvedBy": list(self.approvers), "state": self.state}
 
 
@@ -420,7 +424,7 @@ def rule_version(record: AuditRecord, records: Sequence[AuditRecord], instant: d
 
 
 def _has_same_spec(one: RulesChanged, other: RulesChanged) -> bool:
-    """Only the digests tell if one record has a secret, and the other its mask."""
+    """Whether two versions have the same spec. The digests decide if only one of them has its secrets masked."""
     return one.spec == other.spec or (one.digest is not None and one.digest == other.digest)
 
 
@@ -443,14 +447,14 @@ def _state_of_freeze(recorded: Mapping[str, Any], decisions: Sequence[Decided], 
 
 
 def _differences(version: RulesChanged, effect: TookEffect | None, own: Sequence[AuditRecord]) -> Iterable[Difference]:
-    """A record has those from the edit before it, which may never have been in force."""
+    """Return what changed since the version in force. A record's own diff may be against an edit that never was."""
     replaced = next((each for each in RulesChanged.among(own) if effect and each.generation == effect.replaces), None)
     old = replaced_spec(replaced, version, own) if replaced else without_edit(version.spec, version.diff or ())
     return json_differences(*mask_secrets([old, version.spec], numbered_mask()))
 
 
 def _unapproved_edits(version: RulesChanged, own: Iterable[AuditRecord], instant: datetime) -> list[RulesChanged]:
-    """The edits that left a version in force, oldest first."""
+    """Return the later edits that waited for approval while ``version`` stayed in force, oldest first."""
     edits = (each for each in RulesChanged.among(own) if each.stays_in_force and each.record.instant <= instant)
     return sorted((e for e in edits if e.stays_in_force == version.generation), key=lambda each: each.generation or 0)
 

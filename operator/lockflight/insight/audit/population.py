@@ -1,4 +1,8 @@
-"""The population of changes that auditors sample from, and the people who took part in each change."""
+"""Lists every change to an environment from audit records, with the people who took part in it.
+
+Auditors call this list the population, and draw their samples from it. A row is a ``RecordedChange``: a deployment, a
+rollback, or an edit by hand, for example. A "start" is the record that says that a deployment or an activity began.
+"""
 
 from collections.abc import Iterable, Iterator, Mapping, Sequence
 from dataclasses import dataclass, replace
@@ -46,7 +50,7 @@ HEADERS: Final = ("Raised by", "Approved by", "Released by", "Reviewed by")
 
 
 def people(change: ChangeRequest, promotions: Iterable[Promotion], records: Iterable[AuditRecord]) -> tuple[str, ...]:
-    """``people_in`` for a change, with its starts among any ``records``. ``promotions`` stand in for those missing."""
+    """Return ``people_in`` for a change, given any ``records``. ``promotions`` stand in for missing start records."""
     used = {use.promotion_uid for use in change.status.used_by}
     starts = [r for r in records if r.spec.action is AuditAction.APPLIED and r.spec.subject.uid in used]
     return people_in(starts, change, [each for each in promotions if each.metadata.uid in used])
@@ -55,9 +59,10 @@ def people(change: ChangeRequest, promotions: Iterable[Promotion], records: Iter
 def people_in(
     records: Sequence[AuditRecord], change: ChangeRequest | None = None, promotions: Sequence[Promotion] = ()
 ) -> tuple[str, ...]:
-    """From the audit records about one change and its promotions, oldest first, and from the change if it is known.
+    """Return who raised, approved, released, and reviewed a change, as four texts.
 
-    A start says whose approvals counted for it. Without one, only the change says which have expired or did not count.
+    ``records`` are about the change and its promotions, oldest first. A start says whose approvals counted for it.
+    Without one, only the change says which have expired or did not count.
     """
     applied, starts = list(Applied.among(records)), list(Began.among(records))
     own = [each for each in records if each.spec.subject.kind == "ChangeRequest"]
@@ -114,7 +119,7 @@ def _names(approvals: Iterable[RecordedDecision]) -> tuple[str, ...]:
 
 
 def approvals_of_start(start: Began, earlier: Sequence[Began] = ()) -> Sequence[RecordedDecision]:
-    """The approvals that counted. ``earlier`` are other starts, oldest first."""
+    """Return the approvals that counted for a start. ``earlier`` are other starts, oldest first."""
     return older.approvals(start, earlier, standing_approvals)
 
 
@@ -177,19 +182,19 @@ class RecordedTicket:
 
 @dataclass(frozen=True, slots=True)
 class Hands:
-    """Who had a part in a change by hand."""
+    """The people behind a change by hand: who made it, and who opened the guard for it."""
 
     changed_by: tuple[str, ...]
     guard_opened_by: tuple[str, ...]
 
     def describe(self) -> str:
-        """What follows "Changed by"."""
+        """Return the text that follows "Changed by"."""
         opened = f"; guard opened by {', '.join(self.guard_opened_by)}" if self.guard_opened_by else ""
         return ", ".join(self.changed_by) + opened
 
 
 def hands_in(findings: Iterable[AuditRecordSpec]) -> Hands:
-    """From the records Unauthorized of one change.
+    """Return the people that the Unauthorized records of one change name.
 
     A finding about the namespace names who opened or loosened its guard. That is the change only if nothing else was
     found. A writer's name is marked on the object, so it stands for the other differences of that object, too.
@@ -246,12 +251,12 @@ class RecordedChange:
 
     @property
     def start(self) -> Applied | None:
-        """What its record says, if it is about a promotion."""
+        """The content of its record if that is the start of a promotion, otherwise None."""
         return Applied.at(self.record.spec)
 
     @property
     def version(self) -> str | None:
-        """That of its promotion."""
+        """The version that its promotion deployed, if it is about a promotion."""
         return start.version or None if (start := self.start) else None
 
     @property
@@ -478,7 +483,7 @@ class RecordedTiers:
 
 
 class _Context:
-    """What other records say about the objects of a record."""
+    """Turns a record into rows, with what other records say about the same objects."""
 
     def __init__(self, records: Sequence[AuditRecord]) -> None:
         self._tiers = RecordedTiers(records)
@@ -564,7 +569,7 @@ class _Context:
         )
 
     def _describe_version(self, record: AuditRecord, start: Applied) -> str:
-        """It always ends with the version of the promotion, which for a rollback is the one that it returns to."""
+        """Describe what was deployed. The text ends with the promotion's version, to which a rollback returns."""
         version = start.version or None
         if start.is_uninstall_rollback:
             return f"uninstall version {version}"
@@ -638,7 +643,7 @@ def _outcome_in(cluster: str, end: Finished | None) -> str:
 
 
 def _bad_watch(result: Measured) -> Mapping[str, str]:
-    """By cluster: the outcome after a watch period that has failed, or has no result."""
+    """Return the outcome by cluster if the metrics watched after a deployment failed or gave no result."""
     if result.period != "Watch" or result.rollback_blocked:
         return {}
     watch = result.as_model(WatchStatus)

@@ -1,4 +1,8 @@
-"""What the audit records say has moved to the archive, and how it joins what is still in the cluster."""
+"""Finds out from audit records which objects were pruned, and merges their archived copies with those in the cluster.
+
+Old releases, promotions, and changes are pruned: written to a file in the archive, and then deleted from the cluster. A
+``PrunedEntry`` in an audit record names such a file and its objects.
+"""
 
 from collections.abc import Collection, Iterable, Iterator, Sequence
 from datetime import datetime
@@ -21,7 +25,7 @@ def entries_in(records: Iterable[AuditRecord], stack: str) -> Iterator[PrunedEnt
 
 
 def names_in(entry: PrunedEntry) -> set[Named]:
-    """The objects in a file."""
+    """Return the kind and name of each object in an archived file."""
     release = [("Release", entry.name)] if entry.release else []
     return {*release, *(("Promotion", n) for n in entry.promotions), *(("ChangeRequest", n) for n in entry.changes)}
 
@@ -39,17 +43,17 @@ def is_of_release(entry: PrunedEntry, release: Release) -> bool:
 
 
 def names_of(objects: Iterable[Release | Promotion | ChangeRequest]) -> set[Named]:
-    """The same for objects that are at hand."""
+    """Return the kind and name of each object."""
     return {(each.kind, each.metadata.name) for each in objects}
 
 
 def subjects_of(records: Iterable[AuditRecord]) -> set[Named]:
-    """The same for what records are about."""
+    """Return the kind and name of each object that the records are about."""
     return {(record.spec.subject.kind, record.spec.subject.name) for record in records}
 
 
 def overlaps(entry: PrunedEntry, begin: datetime, end: datetime) -> bool:
-    """Whether something may have happened to its objects from ``begin`` to ``end``."""
+    """Whether something may have happened to the archived file's objects from ``begin`` to ``end``."""
     return entry.since <= end and begin <= entry.until
 
 
@@ -63,7 +67,7 @@ def archived_before(records: Iterable[AuditRecord], stack: str) -> datetime | No
 def with_archived[T: Release | Promotion | ChangeRequest](
     model: type[T], in_cluster: Sequence[T], archived: Collection[object]
 ) -> list[T]:
-    """Each object once, by name. That in the cluster counts, and otherwise the one that was archived last."""
+    """Return each object once, by name. The copy in the cluster wins, and otherwise the one archived last."""
     own = [each for each in archived if isinstance(each, model)]
     by_uid = {each.metadata.uid: each for each in (*own, *in_cluster)}
     by_name: dict[tuple[str, str], T] = {}
@@ -84,8 +88,7 @@ def with_archived[T: Release | Promotion | ChangeRequest](
 
 
 def _with_past(release: Release, earlier: Release) -> Release:
-    """A release that was brought back has the maker, the evidence, and the deployment records that it had before it
-    left."""
+    """Return a release that was created again, with the creator, evidence, and deployments of its archived copy."""
     if release.status.digest not in (None, earlier.status.digest):
         return release
     old, new = earlier.status, release.status

@@ -1,4 +1,8 @@
-"""Queries of the audit trail: deployments in a period, their approvers, and the rules in force."""
+"""Decides whether the audit records of a period are complete, and formats records, changes, and rules as rows.
+
+Records are complete if their hash chain is unbroken, and they match the objects in the cluster and Helm's storage. If
+the user may not read that storage, the last comparison that the operator sealed counts instead.
+"""
 
 from collections.abc import Iterable, Iterator, Mapping, Sequence
 from dataclasses import dataclass, field, replace
@@ -101,7 +105,7 @@ class Checked:
 
     @property
     def whole(self) -> ChainSurvey:
-        """What all records of the chain say."""
+        """The survey of the whole chain, including the records that were not kept."""
         return self.survey or ChainSurvey.of(self.stack, self.records)
 
 
@@ -162,7 +166,7 @@ def check_survey(
 
 
 def _began_after(survey: ChainSurvey, state: ActualState, instant: datetime) -> bool:
-    """Whether a stack is that new. An old one whose records were deleted has a new chain, too, but older objects."""
+    """Whether the stack is newer than ``instant``. One whose records were deleted has a new chain but old objects."""
     if survey.first is None or survey.first.spec.sequence != 1 or (survey.earliest or instant) < instant:
         return False
     times = (each.metadata.creation_timestamp for objects in (state.promotions, state.changes) for each in objects)
@@ -269,7 +273,7 @@ def compared_up_to(checked_period: Period) -> Iterator[datetime]:
 def left(
     chains: Mapping[str, Sequence[AuditRecord]], since: datetime | None = None, end: datetime | None = None
 ) -> list[Finding]:
-    """What the chains lack of a period: records that are only in the archive, and accepted losses."""
+    """Return findings for the records of a period that are missing: those only in the archive, and accepted losses."""
     findings: list[Finding] = []
     for stack, chain in ((stack, chain) for stack, chain in chains.items() if chain):
         first, losses = chain[0], losses_in(chain, stack)
@@ -391,7 +395,7 @@ def statement(
     tier: str | None,
     zone: tzinfo = UTC,
 ) -> str:
-    """For a terminal: the ``assurance``, with everything that was compared."""
+    """Return the ``assurance`` as text for a terminal, with everything that was compared."""
     subject = f"{count_by_kind(rows)} {period_text(begin, end, zone)}" + (f" in tier {tier}" if tier else "")
     surveys = (each.whole for each in checked_period.checked)
     chains = "; ".join(
@@ -436,7 +440,7 @@ def _left_out(checked: Checked) -> str:
 
 
 def chain(checked: Checked) -> dict[str, Any]:
-    """A chain in figures."""
+    """Return a summary of a chain as data: its length, its first and last number, and its last hash."""
     survey = checked.whole
     first, last_spec = (survey.first.spec, survey.last.spec) if survey.first and survey.last else (None, None)
     return {
@@ -464,7 +468,7 @@ def record_row(record: AuditRecord, zone: tzinfo, ratifications: Ratifications |
 
 
 def edits_and_ends(change: ChangeRequest, records: Sequence[AuditRecordSpec], zone: tzinfo) -> Iterator[str]:
-    """What no record says by its action: the edits and holds of a change, and the ends of its decisions."""
+    """Yield a line for each edit or hold of a change, and for each decision on it that no longer stands."""
     ended = (each for each in decision_acts(change) if not all(end.is_use for end in each.ends))
     for act in sorted(
         (*ended, *edits_of(change, records)), key=lambda each: each.seen.at.timestamp() if each.seen else 0
@@ -556,7 +560,7 @@ def _terms_of_entry(entry: Said) -> Iterator[str]:
 
 
 def basis(applied: AuditRecord, ratifications: Ratifications | None) -> Iterator[str]:
-    """What a deployment rested on: plan, approvals, evidence, gates, and rules."""
+    """Yield lines on what allowed a deployment: its plan, approvals, evidence, gates, and rules."""
     start = Applied.of(applied.spec)
     yield f"plan {start.plan_digest}, release {start.release_digest}"
     yield from _basis_in_decisions(start, ratifications or Ratifications([applied]))

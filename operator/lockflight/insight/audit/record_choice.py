@@ -1,6 +1,7 @@
-"""Which audit records a report needs. Most are about builds below production, which few reports show.
+"""Selects the audit records that a report has to keep in memory.
 
-All records are verified, but only these are kept. Computing figures while reading would need each report twice, because
+Most records are about builds below production, which few reports show. All are verified, but only those are kept that a
+``Choice``, a predicate on a record, accepts. Computing figures while reading would need each report twice, because
 packs are checked offline from whole records.
 """
 
@@ -33,10 +34,10 @@ class ChosenRecords:
         hold: Callable[[AuditRecord], AuditRecord] = lambda record: record,
         unreadable: list[Finding] | None = None,
     ) -> None:
-        """``hold`` gives what is kept instead of a record.
+        """Start collecting. ``hold(record)`` is kept in place of each needed record.
 
-        A list that says whether it is complete passes ``unreadable``, which gets a finding for each needed record
-        that cannot be read whole. Any other report fails if it uses a damaged fact.
+        A list that says whether it is complete passes ``unreadable``, which gets a finding for each needed record that
+        cannot be read whole. Any other report fails if it uses a damaged fact.
         """
         self._choice, self._hold, self._unreadable = choice, hold, unreadable
         self._count = 0
@@ -47,7 +48,7 @@ class ChosenRecords:
 
     @property
     def records(self) -> list[AuditRecord]:
-        """Those that are needed, in order."""
+        """The needed records, in the order of the chain."""
         return [self._chosen[position] for position in sorted(self._chosen)]
 
     def add(self, record: AuditRecord) -> None:
@@ -94,35 +95,35 @@ def chosen(
 
 
 def everything(_: AuditRecordSpec) -> bool:
-    """For whole chains."""
+    """Choose every record."""
     return True
 
 
 def about_rules(spec: AuditRecordSpec) -> bool:
-    """The versions of rules, with the decisions on them."""
+    """Choose the versions of rules, and the decisions on them."""
     is_about_rule = spec.subject.kind not in ("Promotion", "ChangeRequest", "Release")
     return is_about_rule and _is_shown(spec)
 
 
 def about_tier(tier: str | None) -> Choice:
-    """For the changes, exceptions, and custody of a tier, or of all for None."""
+    """Choose the records for the audit reports of a tier, or of all tiers for None."""
     return _about_deployments(lambda start: tier is None or Applied.of(start).tier in (None, tier))
 
 
 def about_environment(name: str) -> Choice:
-    """For the history of an environment, which also lists the promotions that never started."""
+    """Choose the records for an environment's history, which also lists the promotions that never started."""
     of_others = _about_deployments(lambda _: False)
     return lambda spec: of_others(spec) or Event.of(spec).environment == name
 
 
 def about_release(name: str) -> Choice:
-    """For a release note."""
+    """Choose the records for a release note."""
     of_others = _about_deployments(lambda _: False)
     return lambda spec: of_others(spec) or Event.of(spec).release == name
 
 
 def about_change(namespace: str, name: str, *, with_outcomes: bool = False) -> Choice:
-    """For the records of a change. What became of its deployments can depend on any other deployment."""
+    """Choose the records of a change. ``with_outcomes`` adds all deployments, as any may have replaced its own."""
     of_others, names = _about_deployments(lambda _: with_outcomes), (name, f"{namespace}/{name}")
     own = ("ChangeRequest", namespace, name)
     return lambda spec: (
@@ -133,7 +134,7 @@ def about_change(namespace: str, name: str, *, with_outcomes: bool = False) -> C
 
 
 def _about_deployments(is_in_scope: Choice) -> Choice:
-    """Everything but the promotions outside the scope in which no person and no change took part."""
+    """Choose everything except the promotions outside the scope in which no person and no change took part."""
     targets: set[tuple[object, ...]] = set()
 
     def is_needed(spec: AuditRecordSpec) -> bool:

@@ -1,4 +1,4 @@
-"""A month of the release calendar."""
+"""Lays out the entries of a release calendar as a month: as a grid of weeks, as rows of a list, and as data."""
 
 import calendar as months
 from collections.abc import Iterable, Sequence

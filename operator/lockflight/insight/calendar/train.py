@@ -1,4 +1,9 @@
-"""A release train: whether each application is ready for it, what is missing, who has to act, and by when."""
+"""Builds the view of a release train: whether each release is ready, what is missing, who has to act, and by when.
+
+Start with ``train_view``. A "passenger" is the row of one release, and its "standing" is a word such as Ready or At
+risk. The "candidate" is the release that has its application's place on the train. A "late fix" (or challenger) was
+built after the cut-off, and asks to replace the candidate. A ``Way`` is what a release has yet to pass.
+"""
 
 from collections import defaultdict
 from collections.abc import Callable, Collection, Iterable, Iterator, Mapping, Sequence
@@ -205,7 +210,7 @@ class Passenger:
 
     @property
     def due(self) -> tuple[TrainStep, ...]:
-        """What of that they can do now."""
+        """The missing steps that people can take now."""
         return tuple(each for each in self.steps if each.is_due)
 
     @property
@@ -258,13 +263,13 @@ class TrainView:
 
     @property
     def holds(self) -> tuple[str, ...]:
-        """Who has put it on hold, and why."""
+        """A line for each hold on the train, with who set it and why."""
         holds = (each for each in self.stops if not is_drop(each))
         return tuple(dict.fromkeys(map(describe_stop, holds)))
 
     @property
     def warnings(self) -> tuple[str, ...]:
-        """What concerns the whole train."""
+        """The warnings about the whole train: missing approval, freezes, and holds."""
         return tuple(filter(None, (self.unapproved, self.frozen, *self.holds)))
 
     def data(self) -> dict[str, Any]:
@@ -461,7 +466,7 @@ def train_view(
 
 
 def _neighbors(calendar: ReleaseCalendar, train: TrainStatus, now: datetime) -> tuple[TrainStatus, ...]:
-    """Two trains before it, and three after it."""
+    """Return the train with the two trains before it and the three after it."""
     before, after = list[TrainStatus](), list[TrainStatus]()
     # What is wrong with another train is no problem of this one.
     with suppress(InvalidTime):
@@ -613,7 +618,7 @@ def _with_progress(train: TrainStatus, content: StackContent, place: Place, envi
 
 
 def _with_group(row: Passenger, rows: Sequence[Passenger]) -> Passenger:
-    """None of a group starts until all may. So it is at risk if another is, and not ready while another is not."""
+    """Lower a row's standing to that of the weakest release in its group, as none starts until all may."""
     if not row.progress.group or row.standing not in _WAITING or _is_at_risk(row):
         return row
     members = (each for each in rows if not {each.release, each.replaces}.isdisjoint(row.progress.group))
@@ -660,7 +665,7 @@ def _listed(
 
 
 def _was_tried(content: StackContent, release: Release, production: Sequence[str]) -> bool:
-    """Whether it is no fix, and its deployment to production has begun."""
+    """Whether the release is a scheduled one, and its deployment to production has begun."""
     return _is_scheduled(release) and _has_started(content, release, production)
 
 
@@ -677,7 +682,7 @@ def _is_scheduled(release: Release) -> bool:
 
 
 def _not_overtaken(content: StackContent, places: Sequence[Place], production: Sequence[str]) -> Sequence[Place]:
-    """The releases above all that have been in production. None of a service that has left it."""
+    """Return the releases higher than all that have been in production; none if the service was removed from it."""
     went_live = [
         version_order(each.release.spec.version)
         for each in places
@@ -869,13 +874,13 @@ def _passenger(train: TrainStatus, content: StackContent, place: Place, environm
 
 
 def _after_late_fix(content: StackContent, late: Way, own: Iterable[TrainStep]) -> tuple[TrainStep, ...]:
-    """A late fix has no row until it has the place, so its steps come first in the row of the candidate."""
+    """Put the steps of a late fix before the candidate's ``own``. The fix has no row until it gets the place."""
     of_fix = {each.key: replace(each, is_own=False) for each in late.placed(content.steps_of(late.release))}
     return *of_fix.values(), *(each for each in own if each.key not in of_fix)
 
 
 def _standing_with(way: Way, steps: Sequence[TrainStep]) -> tuple[Standing, str]:
-    """How a release stands that nothing has stopped, and why, unless its steps say that."""
+    """Return the standing of a release that nothing has stopped, and a reason unless its steps give one."""
     if any(each.is_late or each.step.reason == REPLACEMENT_REQUESTED for each in steps):
         return Standing.AT_RISK, ""
     if not steps or way.ahead[1:] or any(each.step.action.needs_people for each in steps):
@@ -947,7 +952,7 @@ def _open_promotions(way: Way) -> dict[str, Promotion]:
 
 
 def _with_forecast(content: StackContent, way: Way, *, is_stopped: bool) -> Way:
-    """The way with its path, if that is needed. A release that ``is_stopped`` has its standing without one."""
+    """Add the forecast to the way, unless stored steps suffice or the release ``is_stopped`` anyway."""
     release, production = way.release, (each for each in content.environments if each.metadata.name == way.production)
     is_needed = (
         not content.trusts_statuses
@@ -1076,7 +1081,7 @@ def _since_deployment(
 def _since_failure(
     calendar: ReleaseCalendar, outcome: Outcome | None, later_train: str
 ) -> tuple[Standing, str, Outcome | None]:
-    """The same for one that has started with the train and has not gone live, once the train's time is over."""
+    """Return what ``_since_deployment`` does, for a release that started but was not live when the train ended."""
     if outcome is not None and outcome.is_taken_back and not later_train:
         return _AFTERWARDS[outcome.state], outcome.explain(load_time_zone(calendar.spec.time_zone)), outcome
     return Standing.MISSED, f"started, but did not go live{later_train}", None
@@ -1089,7 +1094,7 @@ def _other_setbacks(setbacks: Iterable[Outcome], told: Outcome | None) -> tuple[
 def _decisive_deployment(
     release: Release, environment: str, promotions: Sequence[Promotion], outcome: Outcome | None
 ) -> tuple[Promotion | None, PromotionStatus]:
-    """The decisive promotion and its status. If that was deleted, the deployment record tells that it had succeeded."""
+    """Return ``_decisive_promotion`` and its status. If it was deleted, the release's status tells its success."""
     if outcome is not None and _simply_runs(outcome):
         # What waits to deploy it again, such as with new values, does not change that it is live.
         promotions = [each for each in promotions if each.status.has_ended or each.status.execution]
@@ -1110,7 +1115,7 @@ def _decisive_deployment(
 
 
 def _decisive_promotion(promotions: Sequence[Promotion], outcome: Outcome | None) -> Promotion | None:
-    """The last one, unless that has ended without changing what became of an earlier one that went live."""
+    """Return the last promotion, unless it ended without affecting an earlier one that went live: then that one."""
     last = promotions[-1] if promotions else None
     if last is None or outcome is None or not last.status.has_ended:
         return last

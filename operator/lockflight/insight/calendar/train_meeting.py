@@ -1,4 +1,8 @@
-"""What a go/no-go meeting has to know first: how many releases are ready, what is open, and what comes next."""
+"""Summarizes a release train for the go/no-go meeting, which decides whether the train goes to production.
+
+It counts the releases that are ready, and groups their open steps into points: one point for all releases that need the
+same step. A "passenger" is a release on the train, as ``train.py`` describes it.
+"""
 
 from collections import Counter, defaultdict
 from collections.abc import Iterable, Iterator, Mapping, Sequence
@@ -48,7 +52,7 @@ class Row:
 
     @property
     def who(self) -> str:
-        """Who takes that step. Empty if nobody has to."""
+        """The role that takes the row's step; empty if nobody has to act."""
         return role_name(self.step.step.who or "") if self.step else ""
 
     @property
@@ -98,7 +102,7 @@ class Meeting:
 
     @property
     def next_point(self) -> MeetingPoint | None:
-        """The first point that people can end now."""
+        """The first point with a step that people can take now."""
         return next((each for each in self.points if each.due), None)
 
 
@@ -138,7 +142,7 @@ def _outcome(passenger: Passenger, now: datetime, zone: tzinfo) -> str:
 
 
 def _too_late(passenger: Passenger, path: ReleasePath, train: TrainStatus, now: datetime, zone: tzinfo) -> Row:
-    """The gates of a forecast speak from the future ("missed", "overdue"), so their messages are not used."""
+    """Return the row of a release that will miss the train. Forecast messages speak from the future, so are unused."""
     for stage in path.stages:
         if stage.blocked is not None:
             text = f"{verdict_headline(stage.blocked, now, zone).text} in {stage.environment}"

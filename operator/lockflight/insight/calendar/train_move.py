@@ -1,4 +1,4 @@
-"""What the move of a train changes: its dates before and after, what they conflict with, and the lines for Git."""
+"""Previews the move of a train to another day: its old and new dates, conflicts, and the YAML for the calendar."""
 
 import json
 from collections.abc import Iterator, Sequence
@@ -60,7 +60,7 @@ class Move:
 def preview_move(
     before: ReleaseCalendar, after: ReleaseCalendar, name: str, freezes: Sequence[FreezeWindow], now: datetime
 ) -> Move | None:
-    """None if one of the calendars has no such train, or neither moves it. Raises InvalidTime."""
+    """Compare a train in two calendars; None if one lacks it, or neither moves it. Raises InvalidTime."""
     old_trains, new_trains = trains(before), trains(after)
     entry = new_trains.moved_to(name) or old_trains.moved_to(name)
     if entry is None or not (old_trains and new_trains):
@@ -124,7 +124,7 @@ def _passed(dates: Sequence[MovedDate], now: datetime) -> Iterator[str]:
 
 
 def _as_yaml(calendar: ReleaseCalendar) -> str:
-    """Indented for the calendar's ``spec``. A string in JSON is one in YAML, too."""
+    """Return ``movedTrains`` as YAML, indented for the calendar's ``spec``. JSON strings are valid YAML."""
     lines = ["  movedTrains:"]
     for move in calendar.spec.moved_trains:
         for number, (key, value) in enumerate(move.dump().items()):

@@ -1,4 +1,4 @@
-"""How far a release on a train is: its environments, its change, and what comes with it."""
+"""Says in a few words how far a release on a train has come in each environment, and how far its change is approved."""
 
 from collections.abc import Mapping, Sequence
 from dataclasses import dataclass
@@ -54,7 +54,6 @@ class Progress:
     """The fixes that production loses with it."""
 
     def data(self) -> dict[str, Any]:
-        """For JSON and YAML."""
         return {
             "progress": {each.environment: each.state.text if each.state else None for each in self.stages},
             "approval": self.approval.text if self.approval else None,
@@ -85,7 +84,7 @@ def stages_before_production(
 def _state_of_deployment_record(
     release: Release, environment: EffectiveEnvironment, promotion: Promotion | None
 ) -> Headline | None:
-    """The proof outlasts the promotion, and may have been taken back since."""
+    """Return the state according to the release's status, which outlasts the promotion; None if never deployed."""
     deployment_record = next((each for each in release.status.environments if each.name == environment.name), None)
     if deployment_record is None:
         return None
@@ -100,7 +99,7 @@ def _state_of_deployment_record(
 
 
 def state_of_promotion(promotion: Promotion | None, now: datetime) -> Headline | None:
-    """Its headline, without the reason for which it waits."""
+    """Return the promotion's headline, without the reason for which it waits."""
     if promotion is None:
         return None
     if promotion.status.phase in (None, Phase.WAITING):

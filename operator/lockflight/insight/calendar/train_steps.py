@@ -1,4 +1,4 @@
-"""The next steps of a release, placed on its train: in which environment each is, and whether it is late."""
+"""Relates the next steps of a release to its train: in which environment each step is, and whether it is late."""
 
 from collections.abc import Iterable, Mapping, Sequence
 from dataclasses import dataclass
@@ -41,12 +41,12 @@ class TrainStep:
 
     @property
     def key(self) -> object:
-        """Equal for the same step in the rows of two releases."""
+        """A value that is equal for the same step in the rows of two releases."""
         return self.step.action, self.step.who, self.step.what, self.step.object
 
 
 def whole_steps(release: Release) -> Sequence[NextStep]:
-    """The steps in its status. Empty if they are older than its spec, or if a present one may have been cut off."""
+    """Return the steps in the release's status; none if they are outdated, or a current one may have been cut off."""
     steps = release.status.next_steps or ()
     is_cut = len(steps) == MAX_STEPS and not steps[-1].later
     return () if is_cut or release.status.observed_generation != release.metadata.generation else steps
@@ -78,11 +78,11 @@ class Way:
         return [name for name in reversed(way) if name not in passed or name == self.production]
 
     def promotion_to(self, environment: str) -> Promotion | None:
-        """The one that has not ended."""
+        """Return the release's open promotion to that environment, if any."""
         return next((each for each in self.promotions if each.spec.environment_ref.name == environment), None)
 
     def placed(self, steps: Iterable[NextStep]) -> tuple[TrainStep, ...]:
-        """The steps in their own order, with nothing added and nothing left out."""
+        """Return each step with its environment and its deadline, in the same order."""
         return tuple(map(self._placed, steps))
 
     def _placed(self, step: NextStep) -> TrainStep:
@@ -108,7 +108,7 @@ class Way:
         )
 
     def _is_late(self, step: NextStep, environment: str) -> bool:
-        """A deadline that has passed is replaced by a later one, so the dates of the train count, too."""
+        """Whether a step is late. A missed deadline is replaced by a later one, so the train's dates count, too."""
         now, train = self.now, self.train
         cab = self.calendar.spec.cab
         if step.action in _BEFORE_MEETING and step.object.kind in _ON_THE_WAY and cab is not None and cab.meetings:

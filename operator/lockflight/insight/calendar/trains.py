@@ -1,4 +1,4 @@
-"""The release trains of several stacks."""
+"""Groups stacks by the release calendar that they follow, and builds one view of the train for each calendar."""
 
 from collections.abc import Iterable, Sequence
 from dataclasses import replace

@@ -1,6 +1,7 @@
-"""What emergencies and unauthorized changes still owed when their environment was deleted, as with its whole stack.
+"""Finds the changes that still had debts, such as a review, when their environment or their stack was deleted.
 
-It follows from the audit records alone, so it is also found if the operator was down when the changes were deleted.
+Emergencies and unauthorized changes have debts. Only audit records are read, so these are also found if the operator
+was down when the changes were deleted.
 """
 
 from collections.abc import Iterable, Iterator

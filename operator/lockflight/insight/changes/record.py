@@ -1,4 +1,8 @@
-"""The change record: request, decisions, deployments, and outcome."""
+"""Builds the change record, a document for auditors with one change's request, decisions, deployments, and outcome.
+
+Most of its sentences come from the change's "account" (``policy/changes/account/``). The parameter ``m`` holds the
+objects and audit records of the stack.
+"""
 
 from collections.abc import Iterable, Iterator, Sequence
 from dataclasses import replace
@@ -173,7 +177,7 @@ def _exceptions(account: Account) -> Block:
 
 
 def _gates(promotions: Sequence[Promotion], records: Iterable[AuditRecord]) -> Block | None:
-    """Why each start was allowed: as it was sealed, or else as the promotion shows it."""
+    """Return the table of why each gate was open at each start, from the audit trail, or else from the promotion."""
     verdicts = {
         each.metadata.name: [(gate.name, gate.message) for gate in each.status.gates]
         for each in promotions
@@ -219,7 +223,7 @@ def _request(account: Account) -> Facts:
 
 
 def _risk(account: Account) -> tuple[Facts, Facts]:
-    """The impact, and then the risk."""
+    """Return the facts about the change's impact, and those about its risk."""
     return _facts(account.of(Part.IMPACT)), _facts(account.of(Part.RISK))
 
 
@@ -240,7 +244,7 @@ def _plans(change: ChangeRequest) -> tuple[Block, ...]:
 
 
 def _verification(account: Account, promotions: Sequence[Promotion]) -> Iterator[Block]:
-    """The entries in the promotions that are at hand, and the checklist, which also knows those that are not."""
+    """Yield the tables of verifications, attestations, and sign-offs, and a checklist that also covers deleted ones."""
     entries = (verification(promotions), attestations(promotions), without_columns(sign_offs(promotions), "Plan"))
     yield from (block for block in entries if isinstance(block, Table))
     yield _facts(each for each in account.of(Part.WAY) if each.weight is not Weight.UNUSUAL)

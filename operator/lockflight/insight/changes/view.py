@@ -1,4 +1,8 @@
-"""A change for its approvers: what it would modify, why, how it can be rolled back, and all decisions so far."""
+"""Collects what approvers see of a change: what it would modify, why, how to roll it back, and the decisions so far.
+
+``change_diff`` puts the change's plan beside what runs in each environment. The other functions turn that into lines,
+rows, and data. The "account" is the change's list of statements from ``policy/changes/account/``.
+"""
 
 from collections.abc import Iterable, Iterator, Mapping, Sequence
 from dataclasses import dataclass, field, replace
@@ -128,7 +132,6 @@ class ChangeDiff:
             )
 
     def dump(self) -> Mapping[str, object]:
-        """The same as data for programs."""
         return _dump(self)
 
 
@@ -215,7 +218,7 @@ def _plan_of(
     digest: str | None = None,
     beside: PlanStatus | None = None,
 ) -> PlanStatus | None:
-    """``beside``: a plan with which it is compared, so that it has to be for the same cluster."""
+    """Return a promotion's plan, by its UID or else by digest. With ``beside``, return it for that plan's cluster."""
     for promotion in promotions:
         plan = promotion.status.plan
         if plan and (promotion.metadata.uid == uid if uid else plan.digest == digest):
@@ -224,7 +227,6 @@ def _plan_of(
 
 
 def title(change: ChangeRequest) -> str:
-    """Name, title, type, and phase."""
     phase = change.status.phase.value if change.status.phase else "New"
     return f"{change.metadata.name}: {change.spec.title} ({change.spec.type.value}, {phase})"
 
@@ -262,7 +264,7 @@ def environment_title(row: EnvironmentDiff, change: ChangeRequest) -> str:
 
 
 def runs_there(row: EnvironmentDiff, change: ChangeRequest) -> str:
-    """What the change replaces; empty for an activity, a bulk change, and an adoption."""
+    """Say what runs in the environment, and so is replaced; empty for an activity, a bulk change, or an adoption."""
     is_adoption = any(plan.adoption for plan in change.status.plans)
     if change.spec.activity is not None or change.spec.releases is not None or is_adoption:
         return ""
@@ -432,7 +434,7 @@ def _dump_changes(plan: ChangePlan | None) -> Mapping[str, object]:
 
 
 def _ratifications(change: ChangeRequest) -> list[dict[str, object]]:
-    """In ``approvals``, they look like any other decision."""
+    """Return the decisions that are called otherwise than they are stored, such as an approval that ratifies."""
     entries = enumerate(zip(change.status.approvals, decision_words(change), strict=True))
     named = ((index, each, word) for index, (each, word) in entries if word not in (each.choice, VOID_WITHDRAWAL))
     return [{"index": index, "by": each.by, "called": word} for index, each, word in named]

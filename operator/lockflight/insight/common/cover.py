@@ -1,4 +1,4 @@
-"""Cover, reading guide, and signature lines of documents for regulators."""
+"""Adds a cover, a reading guide, and lines for signatures to a document for regulators."""
 
 from collections.abc import Sequence
 from dataclasses import replace

@@ -1,4 +1,8 @@
-"""The content of a document. All text is plain; writers escape it for their format."""
+"""Defines the blocks of a document, such as tables and paragraphs, and builds the tables that reports share.
+
+All text is plain; ``writers/`` escapes it for each file format. ``Material`` holds the objects and audit records of a
+stack from which a report is made.
+"""
 
 import re
 from collections.abc import Callable, Collection, Iterable, Mapping, Sequence
@@ -50,7 +54,7 @@ class Table:
 
 @dataclass(frozen=True, slots=True)
 class Paragraph:
-    """A sentence or more."""
+    """The text of one paragraph."""
 
     text: str
 
@@ -244,7 +248,6 @@ def without_columns(block: Block, *headers: str) -> Block:
 
 
 def text(words: object) -> Paragraph:
-    """A sentence."""
     return Paragraph(clean(words))
 
 
@@ -446,7 +449,7 @@ def verification(promotions: Iterable[Promotion], empty: str | None = None) -> B
 
 
 def _result(promotion: Promotion, state: str) -> str:
-    """Its state; older promotions kept Running for verifications that never ran."""
+    """Return a verification's state. Earlier versions left Running in ended promotions, which is shown as Canceled."""
     has_ended = promotion.status.has_ended
     return "Canceled" if has_ended and state in ("Pending", "Running") else state
 

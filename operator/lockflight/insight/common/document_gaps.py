@@ -1,6 +1,7 @@
-"""What a document lacks if it was made without the archive, or if that has lost something.
+"""Writes the sentences that say what a report lacks, because old objects have moved to the archive or were lost.
 
-Auditors can tell that from the records. Everybody else has ``status.pruned`` of environments and releases.
+The audit records tell what was moved (pruned). Readers who may not read those have ``status.pruned`` of environments
+and releases instead. The parameter ``m`` holds the objects from which the report is made.
 """
 
 import shlex
@@ -26,7 +27,7 @@ _OBJECTS: Final = "releases, promotions, or changes that belong in it have moved
 
 
 def gaps_of_release(m: Material, release: Release) -> list[str]:
-    """For a release note."""
+    """Return the sentences on what a release note lacks."""
     name = release.metadata.name
     own = (names_in(entry) for entry in entries_in(m.records or (), m.stack) if is_of_release(entry, release))
     lacks_objects = (
@@ -45,7 +46,7 @@ def gaps_of_release(m: Material, release: Release) -> list[str]:
 
 
 def gaps_of_change(m: Material, change: ChangeRequest, own_records: Sequence[AuditRecord]) -> list[str]:
-    """For a change record."""
+    """Return the sentences on what the document about a change lacks."""
     known = {each.metadata.uid for each in _objects(m)}
     uses = (use for use in change.status.used_by if use.promotion_uid not in known)
     releases = [each for each in m.releases if each.metadata.name == change.spec.release]
@@ -64,7 +65,7 @@ def gaps_of_change(m: Material, change: ChangeRequest, own_records: Sequence[Aud
 
 
 def remarks_on_description(description: Description) -> list[str]:
-    """For all that shows a deleted change as the audit trail has it."""
+    """Return the remarks for a deleted change that is shown from its copy in an audit record."""
     record, omitted = description.record, ", ".join(f"status.{each}" for each in description.omitted)
     source = f"audit record {record.metadata.name} has it, from {record.spec.at}"
     return [
@@ -76,7 +77,7 @@ def remarks_on_description(description: Description) -> list[str]:
 def remarks_on_copy(
     change: ChangeRequest, made_at: datetime, records: Sequence[AuditRecord] | None, *, is_described: bool
 ) -> list[str]:
-    """For the record of a deleted change. No audit record has the digest of its copy, so the decisions are compared."""
+    """Return the remarks for a deleted change that is shown from the archive, and where the audit trail disagrees."""
     meta = change.metadata
     shown = (
         "Its release and promotions come from"
@@ -99,7 +100,7 @@ def gaps_of_environment(
     promotions: Iterable[Promotion],
     own_records: Sequence[AuditRecord],
 ) -> list[str]:
-    """For the history of an environment, which has these promotions and records."""
+    """Return the sentences on what an environment's history lacks, given its promotions and records."""
     (start, end), name, pruned = period, environment.metadata.name, environment.status.pruned
     if m.records is None:
         times = filter(None, (pruned.promotions_until, pruned.changes_until) if pruned else ())
@@ -143,7 +144,7 @@ def with_pruned_changes(environments: Iterable[Environment], since: datetime) ->
 
 
 def describe_absence(word: str, stack: str, name: str) -> str:
-    """For a "release", "promotion", or "change" that does not exist, in a stack from which some were pruned."""
+    """Say that a "release", "promotion", or "change" is not in the cluster, and how to look in the archive."""
     quoted = "RELEASE" if word == "promotion" else shlex.quote(name)
     command = f"lockflight -n {stack} report release {quoted} --archive ARCHIVE"
     if word == "change":
@@ -157,7 +158,7 @@ def describe_gap(problem: str, command: str) -> str:
 
 
 def lost_since(stack: str, records: Sequence[AuditRecord], gaps: Sequence[Gap], since: datetime | None) -> list[str]:
-    """The same for accepted losses, and for ``gaps``. Any later record can have named a file about that time."""
+    """Return a sentence for each accepted loss of records, and for the archive's ``gaps``, from ``since`` on."""
     causes = list(describe_losses(stack, losses_in(records, stack), since))
     if relevant := [each for each in gaps if each.overlaps(since, None)]:
         causes.append(f"the archive lacks {describe_gaps(stack, relevant)}")
@@ -184,7 +185,7 @@ def _objects(m: Material) -> Iterator[Release | Promotion | ChangeRequest]:
 
 
 def _lacks_subjects(m: Material, records: Sequence[AuditRecord]) -> bool:
-    """The promotions of a bulk change are in other stacks."""
+    """Whether a record is about a pruned object that is not at hand, in any stack: a bulk change spans several."""
     missing, stacks = subjects_of(records) - names_of(_objects(m)), {record.spec.stack for record in records}
     return any(missing & names_in(entry) for stack in stacks for entry in entries_in(m.records or (), stack))
 

@@ -1,4 +1,4 @@
-"""Which objects the reports of a stack are made from. Commands and web pages only fetch them."""
+"""Selects the objects from which a stack's reports are made (their "material"). The caller only fetches them."""
 
 from collections.abc import Sequence
 from dataclasses import replace

@@ -1,4 +1,4 @@
-"""What users have written, as it is shown to others."""
+"""Puts text that users have written on one line, so that it cannot fake other output."""
 
 import re
 from typing import Final

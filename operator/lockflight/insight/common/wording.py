@@ -1,4 +1,4 @@
-"""How times, digests, and texts of others are written."""
+"""Formats times, digests, and other people's texts for commands and pages."""
 
 import re
 from dataclasses import dataclass

@@ -1,4 +1,7 @@
-"""Checks of user names and of rights."""
+"""Checks for ``lockflight doctor`` that user names stand for persons, and that the needed rights exist.
+
+Each check takes the ``Survey``, which is all that the command has read from the cluster, and yields findings.
+"""
 
 from collections.abc import Collection, Iterator
 from typing import Final
@@ -136,7 +139,7 @@ def rights(survey: Survey) -> Iterator[Finding]:
 
 
 def _emergency_access(survey: Survey, group: RbacSubject, tiers: Collection[str]) -> Iterator[Finding]:
-    """Somebody has to open the guard. That grants no rights, so the group needs them beforehand."""
+    """Check that somebody may open the guard in an emergency, and that ``group`` already has rights behind it."""
     by_namespace: dict[str, list[Manifest]] = {}
     for obj in survey.rbac:
         by_namespace.setdefault(obj["metadata"].get("namespace", ""), []).append(obj)

@@ -1,4 +1,4 @@
-"""Checks that the hub is backed up."""
+"""Checks for ``lockflight doctor`` that the hub has a recent backup and an intact archive."""
 
 from collections.abc import Iterator
 from datetime import timedelta

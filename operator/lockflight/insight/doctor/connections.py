@@ -1,4 +1,7 @@
-"""Checks of outgoing connections: registries, the proxy, and the CA bundle."""
+"""Checks the operator's outgoing connections for ``lockflight doctor``: registries, the proxy, and the CA bundle.
+
+Each check takes the ``Survey``, which is all that the command has read from the cluster, and yields findings.
+"""
 
 import re
 from collections.abc import Iterator
@@ -28,7 +31,7 @@ def registries(survey: Survey) -> Iterator[Finding]:
 
 
 def _reported(survey: Survey) -> Iterator[Finding]:
-    """Only the operator sees the network from inside."""
+    """Yield the registry errors that the operator reports on releases. Only it sees the network from inside."""
     failing = [
         (release.metadata, condition.message)
         for release in survey.releases

@@ -1,4 +1,7 @@
-"""Checks of the environments that Argo CD or Flux deploys."""
+"""Checks for ``lockflight doctor`` that Argo CD or Flux (the "tool") can deploy the environments that name it.
+
+Lockflight deploys through a tool by "pinning": it points the tool's object at the digest of an artifact.
+"""
 
 from collections.abc import Iterator
 from datetime import timedelta
@@ -35,7 +38,7 @@ def tools(survey: Survey) -> Iterator[Finding]:
 
 
 def _unused_roles(survey: Survey) -> Iterator[Finding]:
-    """The stack's chart keeps the rights to pin, because the promotion that switches the deployer needs them."""
+    """Warn of leftover rights to pin. The stack's chart keeps them for the promotion that switches the deployer."""
     in_use = {target.tool.target_name(target.namespace): target.tool.namespace for target in survey.tool_targets}
     owners = {
         f"{namespace_in(each.namespace)}.{cluster_of(each.namespace)}": (e.metadata.namespace, e.metadata.name)
@@ -117,7 +120,7 @@ def _settings(survey: Survey, target: ToolTarget) -> Iterator[Finding]:
 
 
 def _other_clusters(survey: Survey) -> Iterator[Finding]:
-    """Only the operator reads the tools of other clusters, so its conditions stand in."""
+    """Yield the problems that environments' conditions report for other clusters, which only the operator reads."""
     checked = {(each.stack, each.environment, cluster_of(each.namespace)) for each in survey.tool_targets}
     for environment in survey.environments:
         meta = environment.metadata
@@ -138,7 +141,7 @@ def _account(target: ToolTarget) -> Iterator[Finding]:
 
 
 def _objects(survey: Survey, target: ToolTarget) -> Iterator[Finding]:
-    """For the components of the newest release. Without one, they are not known."""
+    """Check the tool's objects for the components of each application's newest release, if there is one."""
     find_objects = argocd.find if target.tool.type is DeployerType.ARGO_CD else flux.find
     newest = {
         release.spec.application: release

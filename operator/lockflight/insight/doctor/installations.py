@@ -1,4 +1,4 @@
-"""Checks of what surrounds Argo CD in the usual installations: ApplicationSets, and the operator that installs it."""
+"""Checks for ``lockflight doctor`` the ApplicationSets of Argo CD, and the operator that may have installed Argo CD."""
 
 from collections.abc import Iterator
 
@@ -22,7 +22,7 @@ _CHECK = "deployer"
 
 
 def installation_findings(survey: Survey, target: ToolTarget) -> Iterator[Finding]:
-    """Nothing for Flux, or for Applications that people create in an Argo CD from its own manifests."""
+    """Yield the problems for one target; none for Flux, or for a plain Argo CD without ApplicationSets."""
     if target.tool.type is not DeployerType.ARGO_CD:
         return
     sets = {(each["metadata"]["namespace"], each["metadata"]["name"]): each for each in survey.application_sets}
@@ -50,7 +50,7 @@ def _generated(target: ToolTarget, application: Manifest, application_set: Manif
 
 
 def _managed_namespace(survey: Survey, target: ToolTarget) -> Iterator[Finding]:
-    """A namespace-scoped instance sees only the namespaces in which its operator has given it a role."""
+    """Check that a namespace-scoped Argo CD has a role in the target namespace, without which it cannot see it."""
     home = target.tool.home
     at_home = (each.subject for each in _holdings(survey, home) if each.subject.namespace == home)
     controllers = {subject for subject in at_home if subject.name.endswith(OPERATORS_CONTROLLER)}

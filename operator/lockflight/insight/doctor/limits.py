@@ -1,4 +1,7 @@
-"""Says which limit the installation reaches next, and which rules run out, as the operator has measured it."""
+"""Warns in ``lockflight doctor`` of size limits that the installation will soon reach, and of rules that run out.
+
+The operator measures both, and the checks here only read its report.
+"""
 
 from collections.abc import Iterator
 from datetime import UTC, date

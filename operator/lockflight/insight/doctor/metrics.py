@@ -1,4 +1,4 @@
-"""The check of metrics servers: their logins, what the operator says about them, and what queries would measure."""
+"""Checks the metrics servers for ``lockflight doctor``: their logins, the operator's reports, and the queries."""
 
 from collections.abc import Iterator, Sequence
 from typing import Final
@@ -48,7 +48,7 @@ def _login(survey: Survey, server: MetricsServer) -> Iterator[Finding]:
 
 
 def _reported(survey: Survey) -> Iterator[Finding]:
-    """Only the operator has the logins, and tries each query."""
+    """Yield the problems that the operator reports on environments. Only it has the logins, and tries each query."""
     failing = [
         (environment.metadata, valid)
         for environment in survey.environments

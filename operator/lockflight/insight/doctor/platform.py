@@ -1,4 +1,8 @@
-"""Checks of the cluster itself: its version, the operator, the platform, and the controllers that run on it."""
+"""Checks the cluster for ``lockflight doctor``: its version, the operator, the platform, and other controllers.
+
+The guard refuses writers that it does not know. A "profile" names those of a platform or add-on, such as OpenShift, so
+the checks look for signs of platforms whose profile is not turned on.
+"""
 
 import re
 from collections.abc import Iterable, Iterator, Sequence

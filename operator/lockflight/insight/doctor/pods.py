@@ -1,4 +1,7 @@
-"""The check of pod admission: which pods to try, and whether promotions would accept what becomes of them."""
+"""Checks for ``lockflight doctor`` whether webhooks change pods in ways that would fail promotions.
+
+An example is an injected sidecar. Sample pods are created as dry runs, and compared with what was sent.
+"""
 
 from collections.abc import Iterator, Sequence
 from itertools import chain, islice, zip_longest

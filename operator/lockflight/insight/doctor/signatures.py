@@ -1,4 +1,4 @@
-"""The check of the trust roots that environments name."""
+"""Checks for ``lockflight doctor`` that the operator has each trust root with which environments verify signatures."""
 
 from collections.abc import Iterator
 

@@ -1,4 +1,8 @@
-"""What ``lockflight doctor`` has seen of a cluster, and what a check says about it."""
+"""Defines the input and output of the checks of ``lockflight doctor``.
+
+The command first reads all that it needs from the cluster into a ``Survey``. Each check is then a pure function from
+the survey to ``Finding`` objects.
+"""
 
 import json
 from collections.abc import Collection, Iterable, Mapping, Sequence
@@ -57,7 +61,6 @@ class Finding:
     """Values of the operator's chart that fix it."""
 
     def dump(self) -> dict[str, Any]:
-        """As JSON."""
         return {
             "check": self.check,
             "level": self.level.value,
@@ -95,12 +98,10 @@ class ChartValues:
 
     @cached_property
     def guard(self) -> Guard:
-        """The values ``guard``."""
         return Guard.model_validate(self.get("guard", {}))
 
     @cached_property
     def identities(self) -> Identities:
-        """The values ``identities``."""
         return Identities.model_validate(self.get("identities", {}))
 
     @cached_property
@@ -213,7 +214,7 @@ class Survey:
 
 
 def installed_values(deployment: Manifest, account: Manifest, network_policy: Manifest | None) -> dict[str, Any]:
-    """The values that matter to the checks, from the installed objects. Argo CD and Kustomize keep no others."""
+    """Reconstruct the chart values that the checks need from installed objects, as Argo CD and Kustomize keep none."""
     pod = deployment["spec"]["template"]["spec"]
     env = pod["containers"][0].get("env", ())
     variables = {each["name"]: each.get("value", "") for each in env}

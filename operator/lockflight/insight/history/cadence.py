@@ -1,4 +1,4 @@
-"""The delivery figures of a stack per release train, and whether they justify a faster cadence."""
+"""Builds the report on a stack's delivery figures for each release train, with advice on running trains more often."""
 
 from collections.abc import Iterable, Sequence
 from datetime import datetime, timedelta

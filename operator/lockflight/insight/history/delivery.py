@@ -1,4 +1,8 @@
-"""The delivery figures of a period as tiles and charts. ``policy.history.delivery_figures`` decides what counts."""
+"""Computes the tiles and charts of the four delivery figures (DORA) of a period, for the web page.
+
+They are deployment frequency, lead time, change failure rate, and recovery time. ``policy.history.delivery_figures``
+decides what counts.
+"""
 
 from bisect import bisect_left
 from collections.abc import Callable, Iterable, Iterator, Sequence
@@ -47,7 +51,6 @@ class Activity:
 
     @property
     def figures(self) -> DeliveryFigures:
-        """Its figures."""
         return combined_figures(self.deployments, self.recoveries, self.rollbacks)
 
     @property
@@ -57,7 +60,7 @@ class Activity:
 
 
 def combine(activities: Sequence[Activity]) -> Activity:
-    """All of them as one. Medians and rates cannot be averaged, so they are computed from this."""
+    """Merge activities into one. Medians and rates cannot be averaged, so they are computed from the result."""
     return Activity(
         sorted((each for activity in activities for each in activity.deployments), key=lambda each: each.started_at),
         sorted((each for activity in activities for each in activity.recoveries), key=lambda each: each.at),
@@ -77,7 +80,7 @@ def describe_duration(duration: timedelta | None) -> str:
 
 
 def describe_ratio(ratio: float | None) -> str:
-    """A percentage. Only none is 0%, and only all are 100%."""
+    """Return a percentage that is never rounded to 0% or to 100%."""
     if ratio is None:
         return NOTHING
     if 0 < ratio < 0.01:
@@ -181,7 +184,7 @@ class PeriodColumn:
 
 
 def columns(activity: Activity, now: datetime, days: int, zone: tzinfo) -> list[PeriodColumn]:
-    """The last ``days``, divided by the calendar of ``zone``. Together, they have what the tiles count."""
+    """Divide the last ``days`` into days, weeks, or months in ``zone``. Together they hold what the tiles count."""
     start, unit, today = now - days * _DAY, PERIODS[days], now.astimezone(zone).date()
     first_day = start.astimezone(zone).date()
     later_days = (first_day + offset * _DAY for offset in range(1, (today - first_day).days + 1))

@@ -142,7 +142,7 @@ def _open_at(trains: Sequence[TrainStatus], instant: datetime) -> list[TrainStat
 
 
 def _train_of(deployment: Deployment, trains: Sequence[TrainStatus]) -> str:
-    """The one in which it replaced a candidate, or that it names, or else the first whose cut-off it has met."""
+    """Return a deployment's train: the one that it names or joined as a late fix, else the first cut-off it met."""
     route, open_trains = deployment.route, _open_at(trains, deployment.started_at)
     takes_train = route is None or route.kind is RouteKind.TRAIN or route.needs_train
     if deployment.is_emergency or not takes_train or not open_trains:

@@ -1,4 +1,7 @@
-"""What ``diff -f`` has found, as text, as Markdown for a pull request, and as data."""
+"""Holds the results of ``lockflight diff -f``, and formats them as text, as Markdown for a pull request, and as data.
+
+That command previews what the Releases and Environments in files would change, before they are applied.
+"""
 
 import re
 from collections.abc import Iterable, Iterator, Sequence
@@ -104,7 +107,7 @@ class Preview:
                 self._findings[key] = tuple(dict.fromkeys((*self._findings.get(key, ()), *each.environments)))
 
     def findings(self, verdict: Verdict) -> list[Finding]:
-        """Those with a verdict, in the order in which they were found."""
+        """Return the findings that have this verdict, in the order in which they were found."""
         found = [replace(each, environments=names) for each, names in self._findings.items() if each.verdict is verdict]
         return [*found, Finding(verdict, "always", _ALWAYS)] if verdict is Verdict.NOT_CHECKED and self.plans else found
 
@@ -120,7 +123,6 @@ class Preview:
         return "The files have no new Release, and change no Environment."
 
     def dump(self) -> dict[str, Any]:
-        """The same as data for programs."""
         plans = [
             {
                 **{name: getattr(each, name) for name in ("stack", "release", "environment", "summary")},
@@ -173,7 +175,7 @@ def _plan_lines(plan: PlanPreview, earlier: Sequence[PlanPreview], *, values: bo
 
 
 def as_markdown(preview: Preview, *, values: bool) -> str:
-    """A comment. All that people or charts have written is in code, where it is no link, mention, or command."""
+    """Return a comment for a pull request. Foreign text is put in code, where it is no link, mention, or command."""
     parts = [f"**{preview.conclusion}**"]
     rows = [
         f"| `{each.title}` | {'unknown' if each.changes is None else len(each.changes)} "

@@ -1,4 +1,8 @@
-"""The board: what runs where, and what each open promotion is waiting for."""
+"""Builds the board: a table of applications and environments that shows what runs where, and what is waiting.
+
+Start with ``stacks``. A cell has the version that runs, the open promotions, and releases that could come next. A
+"setback" is a release that was rolled back or removed.
+"""
 
 from collections import defaultdict
 from collections.abc import Iterable, Iterator, Mapping, Sequence
@@ -97,7 +101,7 @@ class Unpromoted:
 
     @property
     def text(self) -> str:
-        """Why it is not there."""
+        """Why the release is not in the environment."""
         if self.refusal is not None:
             return self.refusal.message
         if self.drop is not None and self.drop.spec.train is not None:
@@ -105,7 +109,6 @@ class Unpromoted:
         return f"Skipped: lower than {self.lower_than}" if self.lower_than else self.label.capitalize()
 
     def dump(self) -> dict[str, object]:
-        """As data for programs."""
         return {
             "application": self.release.spec.application,
             "environment": self.environment,
@@ -211,7 +214,7 @@ class Stack:
         return cells
 
     def with_drops(self, calendars: Sequence[ReleaseCalendar], freezes: Iterable[FreezeWindow], now: datetime) -> Self:
-        """The same, but what was dropped from its train is not called ready for production."""
+        """Return a copy in which releases that were dropped from their train are not shown as ready for production."""
         drops = [each for each in stops_in_force(freezes) if is_drop(each)]
         if not drops:
             return self
@@ -236,7 +239,7 @@ class Stack:
         return [(e, target, health) for e, target in targets if (health := e.health_of(target)) is not None]
 
     def failed_migrations(self) -> list[tuple[str, FailedMigration]]:
-        """Each with the name of its environment, the highest tier first."""
+        """Return each failed migration with the name of its environment, the highest tier first."""
         return [(e.metadata.name, each) for e in self.environments[::-1] for each in e.status.failed_migrations or ()]
 
     def setbacks(self) -> Mapping[tuple[str, str], Outcome]:
@@ -327,7 +330,7 @@ def _stack(
 def _unpromoted(
     releases: Sequence[Release], steps: Mapping[str, Sequence[NextStep]], promotions: Mapping[str, Sequence[Promotion]]
 ) -> tuple[Unpromoted, ...]:
-    """Of each kind, the last build before each environment. A promotion says more, unless it was aborted at once."""
+    """Return the newest build that waits before each environment without a promotion, one for each state."""
     builds = sorted(releases, key=build_order)
     latest = {each.spec.application: each for each in builds}
     found = [each for release in builds for each in _before_entrance(release, steps[release.metadata.name], releases)]
@@ -346,7 +349,7 @@ def _unpromoted(
 
 
 def _before_entrance(release: Release, steps: Sequence[NextStep], releases: Sequence[Release]) -> Iterator[Unpromoted]:
-    """What the first step into each environment is, if the release has never been there, and is not on hold."""
+    """Yield the release's state before each environment that it has never entered; nothing while it is on hold."""
     firsts = {each.environment: each for each in reversed(steps) if each.environment and not each.later}
     for name, first in () if release.hold else firsts.items():
         if any(each.name == name for each in release.status.environments):

@@ -1,4 +1,8 @@
-"""What a promotion is waiting for, or how it ended, in a few words. Made from reasons and data, never from messages."""
+"""Says in a few words what a promotion waits for or how it ended, such as "Needs 2 CAB approvals".
+
+Such a headline is made from reason codes and data, never from messages. An "outcome" is what became of a deployment
+afterward, such as a later rollback.
+"""
 
 import re
 from collections.abc import Collection, Iterable, Iterator, Sequence
@@ -110,7 +114,7 @@ def headline(
 
 
 def _of_step_on_change(promotion: Promotion, change: ChangeRequest | None) -> Headline | None:
-    """The first step, if that is one on its change. Its gate may only show the effect, such as a missing approval."""
+    """Return the headline of the first step if it is taken on the change. The gate may only show the effect."""
     first = next(iter(promotion.status.next_steps or ()), None)
     if change is None or first is None or first.later or not first.is_on(change.kind, change.metadata):
         return None
@@ -157,7 +161,7 @@ def since_then(
 
 
 def not_yet(promotion: Promotion) -> list[SignOff]:
-    """The answers "not yet" that stand: each is its author's last, in a role whose sign-off is still missing."""
+    """Return the deferred sign-offs that stand: each is its author's last, in a role whose sign-off is missing."""
     status = promotion.status
     if status.phase is not Phase.AWAITING_SIGN_OFF:
         return []
@@ -188,7 +192,7 @@ def closed_gates(promotion: Promotion) -> list[GateStatus]:
 
 
 def goes_without_saying(reason: str, others: Collection[str]) -> bool:
-    """Whether it only echoes one of the other reasons."""
+    """Whether ``reason`` only repeats one of the other reasons, and so need not be shown."""
     return reason in SHARED and SHARED[reason].echoes in others
 
 

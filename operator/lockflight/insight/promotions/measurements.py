@@ -1,4 +1,8 @@
-"""What was measured of a release: its analyses in words, and the geometry of their plots."""
+"""Describes the metrics that were measured for a release, and computes the coordinates of their plots.
+
+An "analysis" is one query with its thresholds and values. It belongs to a verification, a soak, or the watch period
+after a deployment.
+"""
 
 from collections.abc import Iterable, Iterator
 from dataclasses import dataclass
@@ -55,7 +59,7 @@ class Series:
 
 
 def series_of(promotion: Promotion) -> list[Series]:
-    """Its verifications in each cluster, its watch period, and the soaks that were measured while it ran."""
+    """Return a promotion's analyses: its verifications in each cluster, its watch period, and soaks."""
     status = promotion.status
     checks = [*(check for wave in status.waves for check in wave.verification), *status.verification]
     # The verifications of the last cluster are in both places.
@@ -166,7 +170,7 @@ def plot(analysis: Analysis) -> Plot | None:
 
 
 def _place(value: float, first: float, last: float, length: int) -> float:
-    """Where ``value`` lies on an axis from ``first`` to ``last``. Halves keep the largest numbers finite."""
+    """Return where ``value`` lies on an axis from ``first`` to ``last``. Halving first avoids an overflow."""
     span = last / 2 - first / 2
     share = (value / 2 - first / 2) / span if span else 0.5
     return round(_MARGIN + share * (length - 2 * _MARGIN), 1)

@@ -1,4 +1,7 @@
-"""The pipeline of a stack: its environments as a graph, and the state of each application in each of them."""
+"""Builds the pipeline view of a stack: its environments as a graph, and the state of each application in each.
+
+It adds headlines, such as "Needs QA sign-off", to the cells of ``board.py``. ``graph`` lays out the columns and edges.
+"""
 
 from collections.abc import Iterable, Iterator, Mapping, Sequence
 from dataclasses import dataclass
@@ -120,7 +123,7 @@ class PipelineTarget:
 
 
 def _state(environment: Environment, target: TargetStatus) -> Headline:
-    """What a failure has left, else what is wrong with its pods, else whether it is verified."""
+    """Return the headline of what runs: the remains of a failure, else trouble with its pods, else its verification."""
     verification = _verification(target)
     return verification if verification.tone is Tone.BAD else next(_trouble(environment, target), verification)
 
@@ -169,7 +172,6 @@ class Pipeline:
 
     @cached_property
     def cells(self) -> Mapping[tuple[str, str], Cell]:
-        """The cells of the stack, by application and environment."""
         return self.stack.cells()
 
     @cached_property

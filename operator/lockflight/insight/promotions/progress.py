@@ -1,6 +1,6 @@
-"""Where a promotion stands, for its page: its steps, who has to act, and why gates are closed.
+"""Builds the row of boxes on a promotion's page, from request to result, and explains its phase and closed gates.
 
-Sentences are made from reasons and data, never from messages.
+Sentences are made from reason codes and data, never from messages.
 """
 
 from collections.abc import Iterator, Mapping, Sequence
@@ -88,7 +88,7 @@ def steps(promotion: Promotion, headline: Headline, *, needs_sign_off: bool = Fa
 
 
 def _way(promotion: Promotion, *, needs_sign_off: bool) -> Iterator[Step]:
-    """All steps, with a state for those that are behind it."""
+    """Yield all steps of the promotion. Only those that it has completed have a state."""
     status, action = promotion.status, promotion.spec.action
     has_succeeded = status.phase is Phase.SUCCEEDED
     is_verified = has_succeeded or status.verified_at is not None or status.phase is Phase.AWAITING_SIGN_OFF

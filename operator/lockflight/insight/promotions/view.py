@@ -1,4 +1,4 @@
-"""What a promotion is waiting for, what to do about each closed gate, and when it can start."""
+"""Describes one promotion from its status: what it waits for, what to do about each closed gate, and its progress."""
 
 from collections.abc import Iterator, Sequence
 from dataclasses import dataclass
@@ -133,7 +133,7 @@ def _targets_of(promotion: Promotion, environment: Environment | None) -> tuple[
 
 
 def describe_watch(watch: WatchStatus) -> str:
-    """The result. Its message announces a rollback, which is no news anymore once that is created."""
+    """Describe the result of watching metrics after a deployment, and name the rollback if one was created."""
     if watch.rollback is None:
         return f"{watch.message} (to go back: {watch.command})" if watch.command else watch.message
     failed = "; ".join(describe_analysis(each) for each in watch.analyses if each.state is AnalysisState.FAILED)
@@ -172,7 +172,7 @@ def summary(promotion: Promotion, environment: Environment | None) -> Iterator[s
 
 
 def _stopping_gates(promotion: Promotion) -> str:
-    """In place of a result that repeats the messages of closed gates, which are shown with their steps."""
+    """Return "stopped at gate X", to replace a result that only repeats the messages of closed gates."""
     result = find(promotion.status.conditions, reasons.SUCCEEDED)
     gates = [each for each in promotion.status.gates if closed(each) and not _is_outdated(each, promotion)]
     causes = [each for each in gates if result is not None and each.reason == result.reason]
@@ -253,7 +253,7 @@ def _how_to_read(log: FailureLog | StoredLog) -> list[str]:
 
 
 def gates(promotion: Promotion, zone: tzinfo | None = None, *, everything: bool = False) -> list[GateView]:
-    """The gates, closed ones first; only with ``everything`` those that do not apply or ``waiting_for_cluster``."""
+    """Return the gates, closed ones first. Those that do not apply or wait for a cluster need ``everything``."""
     unjudged = waiting_for_cluster(promotion)
     return [
         _gate(promotion, gate, zone)

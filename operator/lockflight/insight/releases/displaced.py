@@ -1,6 +1,7 @@
-"""What fixes have displaced in the test environments, and whether it can come back.
+"""Finds the releases that a fix has displaced from a test environment, and says whether they can come back.
 
-The answer is for an application and not for one fix, because a second fix may have taken the place of the first.
+For example, hotfix 1.4.1 is tested in UAT in place of 1.5.0, which has to return there afterward. The answer is for an
+application and not for one fix, because a second fix may have taken the place of the first.
 """
 
 from collections.abc import Iterator, Mapping, Sequence
@@ -47,7 +48,6 @@ class Displaced:
         return self.obstacle is None and not self.is_promoted
 
     def __str__(self) -> str:
-        """How it stands."""
         name = self.release.metadata.name
         if self.is_promoted:
             return f"{name} is on its way back to {self.environment}"
@@ -68,7 +68,7 @@ def find_displaced(
     promotions: Sequence[Promotion],
     now: datetime,
 ) -> Iterator[Displaced]:
-    """For the ``releases`` of one application, upstream first. ``environments`` are all of the stack."""
+    """Yield the displaced ``releases`` of one application, upstream first. ``environments`` are all of the stack."""
     by_name = {each.metadata.name: each for each in releases}
     own = [each for each in promotions if each.spec.release_ref.name in by_name]
     outcomes = Outcomes((*environments, *releases, *own))
@@ -120,7 +120,7 @@ class _Place:
         return Displaced(self.environment.metadata.name, release, fix, self._obstacle(fix), is_promoted)
 
     def _made_way(self) -> Iterator[Release]:
-        """What was displaced, unless it or something newer has been here since, or it has failed."""
+        """Yield each displaced release, unless it or something newer has been here since, or it has failed."""
         deployment_records = [
             (each, deployment_record)
             for each in self.releases.values()

@@ -1,4 +1,4 @@
-"""The release note: scope, components, and deployments of a release."""
+"""Builds the release note, a document with the scope, components, evidence, and deployments of a release."""
 
 from collections.abc import Iterator, Sequence
 
@@ -47,7 +47,7 @@ from lockflight.policy.supply_chain.git import without_login
 
 
 def release_note(release: Release, m: Material) -> Document:
-    """The release note of ``release``."""
+    """Return the release note of ``release``. ``m`` holds the objects and audit records of its stack."""
     own = about_release(m, release.metadata.name)
     promotions, changes = own.promotions, own.changes
     subjects = {p.metadata.uid for p in promotions} | {c.metadata.uid for c in changes} | {release.metadata.uid}
@@ -126,7 +126,7 @@ def _where_it_runs(outcome: Outcome, m: Material) -> str:
 
 
 def _setbacks(release: Release, m: Material) -> Iterator[tuple[str, str]]:
-    """Each time that it was rolled back or removed."""
+    """Yield a label and an explanation for each time that the release was rolled back or removed."""
     for name in (each.metadata.name for each in m.environments):
         current = m.outcomes.of_release(m.stack, release.metadata.name, name)
         for outcome in m.outcomes.setbacks(m.stack, release.metadata.name, name):

@@ -1,4 +1,4 @@
-"""The timeline of a release: what happened since its creation, and the forecast for the rest."""
+"""Builds the timeline of a release: a step for each environment, with what happened there or what is forecast."""
 
 from collections.abc import Iterable, Iterator, Mapping, Sequence
 from dataclasses import dataclass, replace
@@ -151,7 +151,7 @@ class _Stay:
 
     @property
     def setback(self) -> Outcome | None:
-        """That it was taken back, unless it is on its way again."""
+        """The rollback or removal of the release here, unless it is on its way again."""
         is_on_its_way = self.promotion is not None and not self.promotion.status.has_ended
         return self.outcome if self.outcome is not None and self.outcome.is_taken_back and not is_on_its_way else None
 
@@ -207,7 +207,7 @@ def _state(pipeline: Pipeline, stay: _Stay) -> Headline | None:
 
 
 def _step(pipeline: Pipeline, stay: _Stay, reached: datetime | None, stage: PathStage | None) -> TimelineStep:
-    """``reached`` is when the release had passed everything upstream."""
+    """Return the step for one environment. ``reached`` is when the release had passed everything upstream."""
     name, deployment_record, state, now = stay.environment, stay.deployment_record, _state(pipeline, stay), pipeline.now
     promotion = (stay.setback.promotion if stay.setback else None) or stay.promotion
     status = promotion.status if promotion is not None else None
@@ -248,7 +248,7 @@ def _ended_at(stay: _Stay, promotion: Promotion | None) -> datetime | None:
 
 
 def _forecast_of_operator(promotion: Promotion | None) -> datetime | None:
-    """The operator knows more than a person may read."""
+    """Return the earliest start that the operator has stored. It knows more than a person may read."""
     forecast = promotion.status.forecast if promotion is not None else None
     return forecast.earliest_start if forecast else None
 
@@ -261,7 +261,7 @@ def _past(requested: datetime | None, started: datetime | None, ended: datetime 
 
 
 def _not_promoted(pipeline: Pipeline, stage: PathStage) -> Headline:
-    """A hold, or a freeze without an end, says more than a forecast that assumes that they are lifted at once."""
+    """Return "Not promoted yet", or the hold or endless freeze that the forecast assumes to be lifted at once."""
     closed = (_headline_of(pipeline, row) for row in stage.gates if not row.verdict.open and not row.verdict.retry_at)
     stopped = (each for each in closed if each.tone in (Tone.HELD, Tone.FROZEN))
     return next(stopped, Headline("Not promoted yet", Tone.QUIET))

@@ -1,4 +1,4 @@
-"""The rules that were changed in a period, from the audit trail."""
+"""Builds the table of the rules that were edited in a period, from the audit trail: who, what, and who approved."""
 
 import json
 from collections import defaultdict
@@ -126,7 +126,7 @@ def _effect(edit: RulesChanged, effects: Sequence[TookEffect]) -> str | None:
 
 
 def rules_of_environment(environment: Environment, records: Iterable[AuditRecord]) -> frozenset[str]:
-    """The UIDs of the rules that applied to an environment in any version, from its stack's and the operator's records.
+    """Return the UIDs of the rules that ever applied to an environment, from its stack's and the operator's records.
 
     Those are itself, the baselines of its tier, the freezes that select it, and all calendars and standard changes.
     """

@@ -1,4 +1,7 @@
-"""The history of an environment: requirements, deployments, changes, and freezes."""
+"""Builds the report on one environment in a period: its requirements, deployments, changes, and freezes.
+
+The parameter ``m`` holds the objects and audit records of the stack.
+"""
 
 from collections.abc import Callable, Sequence
 from datetime import datetime, tzinfo

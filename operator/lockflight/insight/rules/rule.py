@@ -1,4 +1,8 @@
-"""A rule for those who approve it: what would change compared with the approved version, in words."""
+"""Describes an edit of a rule in words, for those who approve it: what differs from the last approved version.
+
+Where it can, it compares the sentences of the process document (``strategy/``). Other differences are shown as they are
+written in the spec.
+"""
 
 import json
 from collections.abc import Iterable, Iterator, Mapping, Sequence
@@ -212,7 +216,7 @@ def describe_settings(rule: Rule) -> Iterator[str]:
 
 
 def _parsed(model: type[Schema], content: Mapping[str, Any]) -> Schema | None:
-    """None if this version of Lockflight cannot read the content."""
+    """Parse a stored spec; None if this version of Lockflight cannot read it."""
     try:
         return model.model_validate({key: value for key, value in content.items() if key not in _CHART_VALUES})
     except ValueError:
@@ -220,7 +224,7 @@ def _parsed(model: type[Schema], content: Mapping[str, Any]) -> Schema | None:
 
 
 def _sentences(spec: Schema) -> dict[str, tuple[str, ...]]:
-    """By subject."""
+    """Return the sentences of the process document about a spec, by their subject."""
     sentences: dict[str, tuple[str, ...]] = {}
     for statement in describe(spec):
         sentences[statement.subject] = (*sentences.get(statement.subject, ()), on_one_line(statement.text))
@@ -272,7 +276,7 @@ def replaced_spec(earlier: RulesChanged, version: RulesChanged, records: Iterabl
 
 
 def _left_out(model: type[BaseModel], content: Any, path: _Path) -> Any:
-    """Only the fields that have no sentence. The entries of lists are under their names."""
+    """Return only the fields for which the process document has no sentence. List entries are keyed by name."""
     if is_left_out(model, path):
         return content
     if isinstance(content, list):

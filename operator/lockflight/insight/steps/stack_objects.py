@@ -1,4 +1,8 @@
-"""The objects of a stack that a person can read, for evaluating gates as the operator does."""
+"""Lets commands and pages evaluate gates as the operator does, from the objects that their user may read.
+
+``StackObjects`` puts the objects of a stack into a store like the operator's, so that the same code builds the gates'
+input, forecasts, and next steps. What the user may not read, such as Helm's storage, is taken from statuses.
+"""
 
 from collections.abc import Iterable, Iterator, Mapping, Sequence
 from dataclasses import replace
@@ -63,7 +67,10 @@ from lockflight.workflow.targets.drift import live_objects
 
 
 class Reader:
-    """What gates need besides our objects. This one may read nothing, and assumes that people keep their roles."""
+    """Reads what gates need besides our objects.
+
+    This default reads nothing, and assumes that people keep their roles.
+    """
 
     def namespace(self, name: str) -> TargetNamespace | str | None:
         """The namespace, None if it does not exist, or a text that says what could not be read."""
@@ -74,7 +81,7 @@ class Reader:
         return f"Helm's storage in {namespace}, {_why_unread(namespace)}"
 
     def rights(self, questions: Iterable[Question]) -> Rights:
-        """Permissions of others."""
+        """Answer which permissions other people have. This default grants them all."""
         del questions
         return ASSUMED_RIGHTS
 
@@ -158,7 +165,10 @@ class StackObjects:
         return StackObjects(self.stack, self.options.root_namespace, objects, self._now, self._reader)
 
     def after_steps(self, release: Release, steps: Sequence[NextStep]) -> StackObjects:
-        """The objects for a forecast. If the steps ask for the place of a candidate, a change has done so."""
+        """Return the objects for a forecast.
+
+        If a step is to replace another release on a train, assume it was asked.
+        """
         for each in steps:
             candidate = self.store.get(Release, self.stack, each.displaces or "")
             place = replacement_of(candidate, next(self.train_calendars(), None), self._now) if candidate else None
@@ -197,9 +207,10 @@ class StackObjects:
         return self.store.get(Release, self.stack, name.name) if is_release else None
 
     def next_steps(self, release: Release) -> Sequence[NextStep]:
-        """Those that the operator has stored, because it can read more. They are worked out if these are outdated.
+        """Return the release's steps as the operator has stored them, or work them out if those are outdated.
 
-        A build that nobody has asked for has none, so it gets those of a release that is wanted.
+        The operator can read more than a user. It stores no steps for a build that nobody has asked to promote, so that
+        gets the steps of a release that is wanted.
         """
         promotions = self.store.by_index(Promotion, Index.PROMOTIONS_OF_RELEASE, self.stack, release.metadata.name)
         return steps_in_date(stored_steps(release), promotions) or next_steps_of(self, release, is_wanted=True)

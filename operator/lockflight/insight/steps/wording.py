@@ -1,4 +1,4 @@
-"""Next steps in words, the same for every command and page."""
+"""Puts a next step (who has to do what, and by when) into words, the same for every command and page."""
 
 from collections.abc import Iterable, Sequence
 from contextlib import suppress

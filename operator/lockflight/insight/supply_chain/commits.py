@@ -1,4 +1,8 @@
-"""The history of one repository, as far as the sealed answers of its Git server tell it."""
+"""Rebuilds a Git repository's history from the audit trail, so that reports need no Git server.
+
+Each answer of the Git server about a revision is a "reading", and is sealed in an audit record. A "join" is its answer
+on how a revision relates to an earlier one, such as their common base.
+"""
 
 from collections.abc import Container, Iterable, Sequence
 from dataclasses import dataclass, field
@@ -41,7 +45,7 @@ class SealedHistory:
                 self._ancestors[join.since].add(join.base)
 
     def join_of(self, revision: str, since: str) -> Join | None:
-        """What the server has last said about the two."""
+        """Return the server's last answer on how ``revision`` relates to ``since``."""
         joins = (join for reading, _ in self._readings.get(revision, ()) for join in reading.joins)
         return next(reversed([join for join in joins if join.since == since]), None)
 
@@ -54,7 +58,10 @@ class SealedHistory:
         return tuple(dict.fromkeys(ref for reading, _ in self._readings.get(revision, ()) for ref in reading.refs))
 
     def merge_of(self, commit: str, preferred_readings: Container[str]) -> SealedMerge:
-        """What brought a commit. The readings that a gate has judged come first. Servers list pull requests late."""
+        """Return the pull request or push that brought a commit. Readings that a gate has judged are preferred.
+
+        Readings can differ, because servers list pull requests late.
+        """
 
         def rank(sealed: SealedMerge) -> tuple[int, ...]:
             spec, merge = sealed.record.spec, sealed.merge
@@ -65,7 +72,7 @@ class SealedHistory:
         return max(self._merges[commit], key=rank)
 
     def merges_of(self, commits: Sequence[str], preferred_readings: Container[str]) -> tuple[Merge, ...]:
-        """Those of the commits that ``walk`` has found."""
+        """Return the pull requests and pushes that brought the commits that ``walk`` has found."""
         sealed = {commit: self.merge_of(commit, preferred_readings) for commit in commits}
         return merges_of(commits, {commit: Node(each.merge, each.parents) for commit, each in sealed.items()})
 
@@ -111,6 +118,6 @@ class SealedHistories:
             self._by_name[*owner, reading.repository, reading.revision] = history
 
     def of(self, stack: str, application: str, repository: str, revision: str) -> SealedHistory:
-        """That in which the revision was read, or else the latest repository of that name."""
+        """Return the history in which the revision was read, or else that of the latest repository with that name."""
         name = stack, application, repository
         return self._by_name.get((*name, revision)) or self._by_name.get(name) or SealedHistory()

@@ -1,7 +1,8 @@
-"""Which commits each deployment has brought, and whether they join what ran before it.
+"""Works out from audit records which commits each deployment brought, and whether any commit is unaccounted for.
 
-This does not take the gates' word for it. Those compare with what runs at their moment, and only while a rule asks
-them to. Here, each start has to join the last one that was completely deployed in its place.
+This does not take the gates' word for it. Those compare with what runs at their moment, and only while a rule asks them
+to. Here, the commits of each deployment have to "join", that is, continue without a gap from, the last complete
+deployment of that application in that environment. A "start" is the record of a deployment in one cluster.
 """
 
 from collections import defaultdict
@@ -82,7 +83,6 @@ class Deployment:
 
     @property
     def first(self) -> RecordedChange:
-        """Its first start."""
         return self.starts[0]
 
     @property
@@ -92,7 +92,7 @@ class Deployment:
 
     @property
     def place(self) -> Place:
-        """Where it deploys what."""
+        """The stack, the environment, and the application."""
         return _place(self.first)
 
     @property
@@ -120,7 +120,7 @@ def deployments_in(
 
 
 def short(commit: str | None) -> str:
-    """A commit for people."""
+    """Return a commit ID, shortened for people."""
     return commit[:12] if commit else "unknown"
 
 
@@ -291,7 +291,7 @@ class _Starts:
     def _judged(
         self, start: RecordedChange, merges: Sequence[Merge], undoing: Sequence[str]
     ) -> Mapping[str, JudgedCommit]:
-        """By the rule of that time, or else by the default."""
+        """Judge the reviews of the commits by the rule at the time of the start, or else by the default rule."""
         rule = _event(start).review_rule or ReviewRule()
         branches = rule.branches or [each.pull_request.branch for each in merges if each.pull_request]
         reviews = rule.as_model(Reviews, without=("branches",))
@@ -305,7 +305,7 @@ def _not_compared(targets: Sequence[str], ranges: Sequence[ReviewedRange]) -> se
 
 
 def _with_objections(commits: Mapping[str, JudgedCommit], ranges: Sequence[ReviewedRange]) -> Iterator[Commit]:
-    """What the gates did not accept never becomes Reviewed."""
+    """Yield the commits with the gates' objections, so that one that they did not accept never shows as Reviewed."""
     objections = {commit: each for judged in ranges for each in judged.exceptions for commit in each.commits}
     for commit, each in commits.items():
         merge, verdict = each.merge, each.verdict
@@ -341,7 +341,7 @@ def _diverged(ran: str, revision: str) -> str:
 
 
 def _in_all_clusters(one: Deployment, other: Deployment) -> Deployment:
-    """The cluster that was furthest behind has got the most commits."""
+    """Merge a promotion's deployments in two clusters. The commits are those of the cluster that was further behind."""
     return replace(
         max(one, other, key=lambda each: len(each.commits)),
         starts=(*one.starts, *other.starts),

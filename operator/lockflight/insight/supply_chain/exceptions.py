@@ -1,4 +1,7 @@
-"""Where the chain of custody of a deployment is broken or unusual."""
+"""Finds where a deployment's chain of custody, the way from reviewed commits to signed artifacts, is broken or odd.
+
+Such an "exception" is a finding for auditors, such as a direct push, an unsigned image, or an author who also approved.
+"""
 
 from collections.abc import Iterable, Iterator, Mapping, Sequence
 from dataclasses import dataclass
@@ -111,7 +114,7 @@ def _waivers(deployment: Deployment) -> _Found:
 
 
 def _counted_waivers(start: Applied) -> list[EvidenceWord]:
-    """Those of evidence. Older records do not say which did not count, so all appear that were not replaced."""
+    """Return the waivers of evidence that counted. Older records do not say which, so all unreplaced ones appear."""
     latest = {(each.type, each.by): (index, each) for index, each in enumerate(start.attested) if not each.findings}
     return [each for n, each in latest.values() if each.result == "NotApplicable" and n not in start.uncounted_waivers]
 
@@ -134,7 +137,7 @@ def _unsigned(deployment: Deployment, proven: set[Artifact]) -> _Found:
 
 
 def _two_roles(deployment: Deployment, sign_offs: Sequence[AuditRecord], persons: Persons) -> _Found:
-    """Authors who review each other's pull requests are no exception. Their own review never counts."""
+    """Yield the people with two roles in a deployment. Authors who review each other's pull requests do not count."""
     approvals = (each for start in deployment.events for each in approvals_of_start(start))
     merges = {commit.merge.commits[0]: commit.merge for commit in deployment.commits}.values()
     authors = (*deployment.events[0].authors, *authors_in(merges))

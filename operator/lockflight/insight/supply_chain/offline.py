@@ -111,7 +111,7 @@ def _first_parents(commits: Mapping[str, GitCommit], head: str) -> list[str]:
 
 
 def _authors(listed: Sequence[Commit], commits: Mapping[str, GitCommit]) -> Iterator[str]:
-    """Whom the records do not name as an author was not barred from reviewing and deciding."""
+    """Report the authors that the clone has and the records lack. Those were not barred from reviewing or deciding."""
     seen = {commit.id for commit in listed}
     for commit in reversed(listed):
         pull, own = commit.merge.pull_request, commits[commit.id]

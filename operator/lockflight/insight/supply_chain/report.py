@@ -1,4 +1,7 @@
-"""The chain of custody of a period: its deployments with their sign-offs, and the exceptions."""
+"""Assembles the chain of custody of a period from audit records: which commits and builds reached each environment.
+
+It consists of the deployments with their sign-offs, and of the "exceptions", the findings such as an unreviewed commit.
+"""
 
 from collections import defaultdict
 from collections.abc import Callable, Collection, Iterable, Iterator, Mapping, Sequence
@@ -63,7 +66,7 @@ class Custody:
         return self.sign_offs[deployment.first.record.metadata.name]
 
     def subjects(self) -> set[str]:
-        """The UIDs of everything whose records are needed to tell the same again."""
+        """Return the UIDs of the objects whose audit records are needed to build this report again."""
         records = (record for each in self.deployments for record in (*each.sources, *self.sign_offs_of(each)))
         return {IDENTITIES_NAME, *(record.spec.subject.uid for record in records)}
 
@@ -71,7 +74,7 @@ class Custody:
 def custody_of(
     scope: Scope, records: Sequence[AuditRecord], shared: Iterable[AuditRecord], applications: Collection[str] = ()
 ) -> Custody:
-    """From the chains of stacks and the operator's own; by default, of all applications. Raises ValueError."""
+    """Build the report from the stacks' ``records`` and the operator's ``shared`` ones. Raises ValueError."""
     if applications:
         records = [each for each in records if Event.of(each.spec).application in ("", *applications)]
     persons_at, sign_offs = _persons_over_time(shared), _SignOffs(records)
@@ -104,7 +107,7 @@ def _by_place(deployments: Iterable[Deployment]) -> Mapping[Place, Sequence[Depl
 
 
 def _not_checked(deployments: Sequence[Deployment]) -> Iterator[CustodyException]:
-    """Once for each application and environment, so that it does not bury the other exceptions."""
+    """Report deployments without rules for reviews or signatures, once per rule, so as not to bury other findings."""
     unchecked = {
         "entry.reviews": [each for each in deployments if not each.checks_reviews],
         "entry.artifacts": [each for each in deployments if not each.artifacts],
@@ -142,7 +145,7 @@ class _SignOffs:
                 self._uncounted[spec.subject.uid] = end.uncounted_sign_offs
 
     def for_deployment(self, deployment: Deployment) -> list[AuditRecord]:
-        """Those that stood when it started, and its own."""
+        """Return the sign-offs that stood when the deployment started, and those on the deployment itself."""
         start = deployment.first.record.spec
         latest = {
             (uid, decider(Decided.of(record.spec)), Decided.of(record.spec).role): record

@@ -1,4 +1,4 @@
-"""The chain of custody of a period for terminals, spreadsheets, and programs. Exceptions come first."""
+"""Formats the chain of custody of a period (see ``report.py``) for terminals, spreadsheets, and programs."""
 
 from collections.abc import Iterator, Mapping, Sequence
 from typing import Any, Final
@@ -100,7 +100,6 @@ def sheet_rows(custody: Custody, completeness: str) -> list[tuple[str, ...]]:
 
 
 def as_data(custody: Custody) -> dict[str, Any]:
-    """For programs."""
     return {
         "exceptions": exception_data(custody),
         "ranges": list(_ranges(custody)),
@@ -152,7 +151,7 @@ def _commit_data(commit: Commit) -> dict[str, Any]:
 
 
 def _cell(lines: Sequence[str]) -> str:
-    """Each commit repeats it, and a spreadsheet takes at most 32,767 characters."""
+    """Join a limited number of lines. Each commit's row repeats the cell, which may have at most 32,767 characters."""
     more = [f"and {len(lines) - _MAX_IN_CELL} more: see -o json"] if len(lines) > _MAX_IN_CELL else []
     return "; ".join((*lines[:_MAX_IN_CELL], *more))
 

@@ -1,4 +1,4 @@
-"""What Argo CD or Flux applied for a promotion: the tool's object and the artifact of each component."""
+"""Describes what Argo CD or Flux applied for a promotion: the tool's object and the OCI artifact of each component."""
 
 from collections.abc import Iterator
 from dataclasses import dataclass
@@ -39,7 +39,7 @@ class AppliedByTool:
 
 
 def applied_by_tools(promotion: Promotion) -> Iterator[AppliedByTool]:
-    """Nothing for components that Helm applied."""
+    """Yield each component that Argo CD or Flux applied, in each cluster. Those of Helm are left out."""
     status = promotion.status
     clusters = {
         wave.cluster: status.components if wave.state == "Deploying" else wave.components for wave in status.waves

@@ -8,7 +8,7 @@ from lockflight.insight.targets.applied_artifacts import applied_by_tools
 
 
 def artifacts(promotions: Iterable[Promotion]) -> Block | None:
-    """None if Helm applied everything."""
+    """Return the table of artifacts; None if Helm applied everything."""
     rows = [
         (promotion.metadata.name, each.helm_release, each.title, each.artifact)
         for promotion in in_order(promotions)

@@ -1,4 +1,4 @@
-"""Changes by hand: what differs from the last promotion, and what was recorded about it."""
+"""Describes drift in words: what differs from the last promotion, and what was recorded about it."""
 
 from collections.abc import Iterable
 from datetime import tzinfo
@@ -21,7 +21,7 @@ def drift_in(environment: Environment, application: str | None = None) -> tuple[
 
 
 def without_listed_drift(environment: Environment) -> list[str]:
-    """What is known if the status lists no drift. That need not mean that anything was compared."""
+    """Return the lines for an environment that lists no drift, which may also mean that nothing was compared."""
     name, conditions = environment.metadata.name, environment.status.conditions
     live = find(conditions, reasons.LIVE_OBJECTS_MATCH)
     if live is not None and live.status == "False":
@@ -41,7 +41,7 @@ def without_listed_drift(environment: Environment) -> list[str]:
 
 
 def _detects_drift(environment: Environment) -> bool:
-    """The operator's condition knows the baseline, too. It is missing where the mode has always been Off."""
+    """Whether drift is checked. The condition also reflects the baseline, but is missing if the mode was always Off."""
     drifted = find(environment.status.conditions, reasons.DRIFTED)
     if drifted is not None:
         return drifted.reason != reasons.NOT_APPLICABLE

@@ -1,4 +1,8 @@
-"""What will need attention once this version replaces the one that is installed."""
+"""Finds what will need attention after an upgrade to this version, for ``lockflight upgrade check``.
+
+The new command reads the objects of the installed operator. Each private function looks for one thing that the new
+version treats differently, such as an approval that will no longer count.
+"""
 
 import json
 from collections.abc import Iterable, Iterator, Mapping, Sequence
@@ -80,7 +84,6 @@ class UpgradeFinding:
     fix: str
 
     def dump(self) -> dict[str, str]:
-        """As JSON."""
         about = {"namespace": self.namespace, "subject": self.subject}
         return {"level": self.level.value, "reason": self.reason, **about, "message": self.message, "fix": self.fix}
 
@@ -275,7 +278,7 @@ def _wider_stops(installation: InstalledVersion, now: datetime) -> Iterator[Upgr
 
 
 def _personal_notifiers(installation: InstalledVersion) -> Iterator[UpgradeFinding]:
-    """Only the operator knows the groups with which it will check their persons."""
+    """Note that a person's Notifier will send only what they may read. Only the operator can check their rights."""
     for each in installation.objects:
         if isinstance(each, Notifier) and each.spec.person and not each.status.accounts:
             message = f"it will only send what {each.spec.person} may read; their rights were not checked"
@@ -392,7 +395,7 @@ def _replanned_rollbacks(objects: Sequence[AnyObject]) -> Iterator[UpgradeFindin
 def _statements(
     change: ChangeRequest, by_namespace: Mapping[str, Sequence[AnyObject]], persons: Persons
 ) -> Iterator[UpgradeFinding]:
-    """What an open change will be asked for, and is not yet."""
+    """Report the statements that an open change lacks, and that only the new version will ask for."""
     status = change.status
     if not _is_open_change(change) or change.spec.unauthorized is not None:
         return
@@ -473,7 +476,7 @@ def _values_files(installation: InstalledVersion) -> Iterator[UpgradeFinding]:
 
 
 def _argo_cd(installation: InstalledVersion) -> Iterator[UpgradeFinding]:
-    """Earlier versions did not read its settings, and their stack chart does not allow that."""
+    """Report Argo CD settings that will matter. Earlier versions did not read them, nor had the right to."""
     environments = (each for each in installation.objects if isinstance(each, Environment))
     checked = {
         (e.metadata.namespace, e.metadata.name)
@@ -545,9 +548,10 @@ def _operator(installation: InstalledVersion) -> Iterator[UpgradeFinding]:
 
 
 def _target_clusters(installation: InstalledVersion, version: str) -> Iterator[UpgradeFinding]:
-    """No version records the chart of another cluster, and agents do not report theirs.
+    """Report the other clusters whose chart has to be upgraded, too.
 
-    But a guarded cluster has the policies of its hub's version or of an earlier one, and its condition says which.
+    No version records the chart of another cluster, and agents do not report theirs. But a guarded cluster has the
+    policies of its hub's version or of an earlier one, and its condition says which.
     """
     root = installation.root
     labels = (installation.operator or {}).get("metadata", {}).get("labels") or {}

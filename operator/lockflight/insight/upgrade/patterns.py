@@ -1,4 +1,7 @@
-"""The changes that may no longer fit their pattern, or get a higher risk. Only the operator can render their charts."""
+"""Finds, for ``upgrade check``, the open changes that may exceed their standard pattern or get a higher risk.
+
+Only the operator can render their charts, so these are warnings and no certainty.
+"""
 
 from collections.abc import Iterable, Iterator, Sequence
 from typing import Final
@@ -17,7 +20,7 @@ _NOT_COMPARED: Final = "renders differently each time"
 
 
 def compared_anew(open_changes: Iterable[AnyObject], objects: Sequence[AnyObject]) -> Iterator[WiderStop]:
-    """``objects`` are those of the changes' stack."""
+    """Yield a warning for each such change. ``objects`` are those of the changes' stack."""
     releases = {each.metadata.name: each for each in objects if isinstance(each, Release)}
     environments = {each.metadata.name: each for each in objects if isinstance(each, Environment)}
     for change in (each for each in open_changes if isinstance(each, ChangeRequest)):

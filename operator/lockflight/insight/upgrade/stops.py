@@ -1,4 +1,7 @@
-"""The promotions that will newly wait, and the freezes, holds, and critical dates that will stop more."""
+"""Finds, for ``upgrade check``, the promotions that will newly wait, and the freezes and holds that will stop more.
+
+It runs this version's gates on the installed objects, and compares their reasons with those in the statuses.
+"""
 
 from collections.abc import Iterator, Mapping, Sequence
 from dataclasses import dataclass
@@ -61,7 +64,7 @@ _STOPS: Final = frozenset(
 
 @dataclass(frozen=True, slots=True)
 class WiderStop:
-    """Something that will stop more, or be stopped."""
+    """A warning that an object will stop more, or will be stopped, after the upgrade."""
 
     about: AnyObject
     reason: str
@@ -110,7 +113,10 @@ def _events_for_change(stack: StackObjects, s: PartialInput, release: Release) -
 def wider_stops(
     objects: Sequence[AnyObject], namespaces: Mapping[str, Sequence[str]], root: str, now: datetime, *, is_all: bool
 ) -> Iterator[WiderStop]:
-    """``namespaces`` are the targets by stack. The names in a stop for all stacks are only judged if all were read."""
+    """Yield the freezes, holds, and critical dates that will stop more. ``namespaces`` are the targets by stack.
+
+    The names in a freeze or hold for all stacks are only judged if all stacks were read.
+    """
     context = StackObjects(root, root, objects, now)
     for stack, names in namespaces.items():
         for name in names:
@@ -134,7 +140,7 @@ def _wrong_names(context: ReadContext, stop: Stop) -> Iterator[WiderStop]:
 
 
 def _new_dates(context: ReadContext, environment: Environment) -> Iterator[WiderStop]:
-    """Those in an edit that waits, and those of calendars that it does not follow."""
+    """Yield the critical dates that will newly apply: those of a waiting edit, and of calendars it does not follow."""
     stack, now, effective = environment.metadata.namespace, context.now(), effective_environment(context, environment)
     followed, target = calendar_of(context, stack, effective), Target(effective.name, effective.spec.tier, "")
 

@@ -37,7 +37,7 @@ class Concern(NamedTuple):
 
 
 def ticket_concerns(objects: Sequence[AnyObject], root: str) -> Iterator[Concern]:
-    """For the ChangeSystems in ``root``, and the approvals that were relayed from them."""
+    """Yield the concerns about the ChangeSystems in ``root``, and about the approvals relayed from them."""
     controls = [obj.spec.change_control for obj in objects if isinstance(obj, Environment)]
     in_use = {control.change_system_ref.name for control in controls if control and control.change_system_ref}
     has_catalog = any(isinstance(obj, StandardChange) for obj in objects)
@@ -105,7 +105,7 @@ def _obstacles(spec: ChangeSystemSpec, *, needs_transition: bool) -> Iterator[tu
 
 
 def _notes(system: ChangeSystem) -> Iterator[tuple[bool, str, str]]:
-    """What only the change system can tell."""
+    """Yield the warnings that cannot be checked without asking the change system."""
     spec = system.spec
     if spec.jira is not None and spec.jira.internal_plan is None:
         message = "only agents will see the plan of a new request, and no longer its approvers without a license"

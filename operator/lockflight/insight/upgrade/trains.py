@@ -1,4 +1,7 @@
-"""The releases whose train gets other times with the upgrade, because they had kept those with which they boarded."""
+"""Finds, for ``upgrade check``, the releases whose train will get other times.
+
+Earlier versions kept the times that a train had when the release joined it, even if the calendar changed afterward.
+"""
 
 from collections.abc import Iterator, Sequence
 from contextlib import suppress
@@ -27,7 +30,7 @@ class NewTimes:
 
 
 def new_times(objects: Sequence[AnyObject], shared: Sequence[AnyObject], now: datetime) -> Iterator[NewTimes]:
-    """Those of the releases among the ``objects`` of one stack that have yet to go live."""
+    """Yield the new times of each release among the ``objects`` of one stack that has yet to go live."""
     calendars = [each for each in (*objects, *shared) if isinstance(each, ReleaseCalendar) and each.spec.sprint]
     environments = (each for each in objects if isinstance(each, Environment))
     production = {each.metadata.name for each in environments if each.spec.tier is Tier.PRODUCTION}

@@ -1,4 +1,4 @@
-"""The releases that will newly wait after an upgrade: for known failures, for fixes, or for values."""
+"""Finds, for ``upgrade check``, the releases that will newly wait: for failed tests, undone fixes, or lost values."""
 
 from collections.abc import Iterable, Iterator, Mapping, Sequence
 from contextlib import suppress
@@ -131,7 +131,10 @@ _MAX_VALUES_FILE: Final = 1_048_576
 def waits_for_values(
     stack: StackObjects, namespaces: Iterable[str], files: Mapping[tuple[str, str, str], str]
 ) -> Iterator[WiderStop]:
-    """``namespaces`` are the stack's targets. ``files`` are texts from ConfigMaps, by namespace, name, and key."""
+    """Yield the promotions that may wait for values. ``namespaces`` are the stack's targets.
+
+    ``files`` are texts from ConfigMaps, by namespace, name, and key.
+    """
     for name in namespaces:
         stack.store.put_namespace(TargetNamespace(name, {STACK_LABEL: stack.stack}))
     for s in stack.waiting_promotions():

@@ -1,4 +1,8 @@
-"""What the service accounts of a chart may do: what the guard has to let them write, and their access everywhere."""
+"""Works out what a chart's roles let its service accounts do, for ``lockflight stack rights``.
+
+A chart may contain a controller. The guard has to let that write, and gate AccessLadder counts its access to other
+namespaces.
+"""
 
 import re
 from collections import defaultdict

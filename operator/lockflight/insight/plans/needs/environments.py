@@ -1,4 +1,4 @@
-"""Everything that a chart needs in the environments of a stack, as ``needs`` of the chart lockflight-stack."""
+"""Works out the rights that a chart needs in each environment, as the value ``needs`` of the chart lockflight-stack."""
 
 from collections.abc import Iterator, Mapping, Sequence
 from dataclasses import dataclass

@@ -1,4 +1,8 @@
-"""What a deployer needs to apply the objects of a chart: RBAC rules, and what its environment has to allow."""
+"""Works out the RBAC rules that deploying a chart's objects needs, and what the environment has to allow for them.
+
+The "deployer" is the user as which the chart is applied. A "further" namespace is one besides the target namespace. A
+``Want`` is one permission: an API group, a resource, names, and a verb.
+"""
 
 from collections import defaultdict
 from collections.abc import Iterable, Iterator, Mapping, Sequence

@@ -1,4 +1,9 @@
-"""Finds rules that contradict each other, or that nobody can fulfill, with the functions that the gates use."""
+"""Finds rules that contradict each other, or that nobody can fulfill, with the functions that the gates use.
+
+Examples are a train that lies inside a freeze, and a change that needs two approvals from a role that only one person
+holds. A "stage" is an environment with the rules that apply to it, and a "quorum" is the decisions that something
+needs.
+"""
 
 from collections.abc import Callable, Iterator, Sequence
 from dataclasses import dataclass
@@ -213,7 +218,7 @@ def _follows_uat(production: Stage, stages: Sequence[Stage]) -> bool:
 
 
 def _of_soak(stage: Stage, coming: Sequence[Train]) -> Iterator[RuleConflict]:
-    """A release that enters UAT with its train has to run there long enough before the train's time ends."""
+    """Report the trains that a release would miss, because its soak in UAT lasts until after the train has ended."""
     soak = stage.effective.spec.soak or "0s"
     missed = [train for train in coming if train.candidate + parse_duration(soak) >= train.until]
     if missed:
@@ -263,7 +268,7 @@ def _of_shortened_train(
 def _of_window(
     calendar: ReleaseCalendar, window: ChangeWindow, freezes: Sequence[FreezeWindow], now: datetime
 ) -> Iterator[RuleConflict]:
-    """A weekly window meets every long freeze, so only one that is never open is a conflict."""
+    """Report a change window that freezes cover. It is a conflict only if it is never open."""
     name, zone = f"change window {window.name}", trains(calendar).zone
     stopping = [each for each in freezes if not _exempts_all(each, window.types)]
     times = list(change_window_times(calendar, window, now, now + LOOK_AHEAD))
@@ -286,7 +291,7 @@ def _exempts_all(freeze: FreezeWindow, types: Sequence[ChangeType]) -> bool:
 
 
 def _of_reporters(stage: Stage, holders: Holders) -> Iterator[RuleConflict]:
-    """Results that nobody may report. The chart of a stack does not know what its baselines require."""
+    """Report required results that nobody may report. A stack's chart does not know what its baselines require."""
     baseline, spec = stage.effective.baseline, stage.effective.spec
     if spec.retired:
         return

@@ -1,4 +1,4 @@
-"""The same rules with their dates laid around now, so that people can try a release train on any day.
+"""Rewrites rules for a rehearsal, so that people can try a release train on any day without waiting for its dates.
 
 The train moves, not the clock: another clock would disagree with the API server, whose timestamps decide trains and
 lead times. The result is only printed, so that its dates do not end up in Git.
@@ -48,7 +48,7 @@ def rehearse(rule: Rule, now: datetime, train_name: str | None, applied: Release
 
 
 def _with_departures(calendar: ReleaseCalendar, applied: ReleaseCalendar | None) -> ReleaseCalendar:
-    """Trains that have left in earlier rehearsals keep their times. Otherwise they would be on record twice."""
+    """Add the train moves of earlier rehearsals to the calendar, so that those trains are not recorded twice."""
     departures = [each for each in applied.spec.moved_trains if each.reason == _REASON] if applied else []
     return _with_moves(calendar, departures) if departures else calendar
 

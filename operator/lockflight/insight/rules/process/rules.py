@@ -1,4 +1,8 @@
-"""The rules of all stacks, as the operator combines them, and the approvals that they still need."""
+"""Combines the rules of all stacks as the operator does, and lists the approvals that they still need.
+
+The rules are environments, baselines, calendars, freezes, and standard changes, from a cluster or from files. Together
+they are a company's release "process".
+"""
 
 from collections.abc import Iterable, Iterator, Sequence
 from dataclasses import dataclass

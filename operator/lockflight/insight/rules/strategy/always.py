@@ -1,4 +1,4 @@
-"""What the document says under any rules: its terms, and what the gates enforce without being asked."""
+"""Holds the fixed texts of the process document: its terms, and what the gates enforce under any rules."""
 
 from typing import Final
 

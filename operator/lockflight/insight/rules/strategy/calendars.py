@@ -1,4 +1,4 @@
-"""What calendars and freezes say, with their defaults."""
+"""Turns the specs of calendars and freezes, with their defaults, into sentences for the process document."""
 
 from collections.abc import Iterator
 from datetime import date, datetime, timedelta
@@ -188,7 +188,7 @@ def _describe_stop(train: TrainStop) -> str:
 
 
 def _when(spec: FreezeWindowSpec) -> str:
-    """The first period is the gate's, which need not begin at ``start``."""
+    """Say when a freeze applies. Its first period is the one that the gate computes, which may be after ``start``."""
     rule = spec.recurrence
     recurs = f"It recurs {recurrence(rule.rrule, spec.start)}, for {duration(rule.duration)} each time." if rule else ""
     try:

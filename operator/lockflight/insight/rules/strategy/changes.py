@@ -1,4 +1,4 @@
-"""What the rules say about changes: their approvals, routes, patterns, and tickets."""
+"""Turns the rules about changes into sentences for the process document: approvals, routes, patterns, and tickets."""
 
 from collections.abc import Iterator
 from typing import Final
@@ -43,7 +43,7 @@ _INDEPENDENCE: Final = {
 
 
 def describe_change_control(control: ChangeControl) -> Iterator[Statement]:
-    """All that is set."""
+    """Yield a statement for each setting of an environment's ``changeControl``."""
     yield from statements(Topic.CHANGES, _all_types(control))
     yield from statements(Topic.NORMAL, _normal(control.normal) if control.normal else ())
     yield from statements(Topic.STANDARD, _standard(control.standard) if control.standard else ())

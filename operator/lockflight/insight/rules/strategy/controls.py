@@ -1,4 +1,8 @@
-"""The controls of the reference model, and their table."""
+"""Lists the controls of the process document, and builds the table that says how each is enforced.
+
+A control is a numbered requirement that auditors check, such as that a release passes all tiers. Each has a function in
+``judgments.py``, which says for one environment whether a breach is prevented, detected, or not checked.
+"""
 
 from collections.abc import Iterator, Mapping, Sequence
 from dataclasses import dataclass

@@ -1,4 +1,8 @@
-"""The environment and release strategy of a company, written from its rules."""
+"""Writes the process document, a company's "environment and release strategy", from its rules.
+
+The other files of this folder turn each kind of rule into sentences. This one arranges those in sections, and says only
+once what stacks or environments have in common.
+"""
 
 from collections.abc import Iterable, Iterator, Sequence
 from contextlib import suppress
@@ -135,7 +139,7 @@ class _Strategy:
             self.zone = load_time_zone(self._calendars[0].spec.time_zone) if self._calendars else self.zone
 
     def _lasts(self, freeze: FreezeWindow) -> bool:
-        """Whether it applies now or later. An invalid freeze holds everything that it selects."""
+        """Whether a freeze applies now or later. An invalid one does, as it holds everything that it selects."""
         for version in versions_in_force([freeze]):
             if is_lifted(version) or version.spec.train is not None:
                 continue

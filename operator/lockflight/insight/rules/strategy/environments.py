@@ -1,4 +1,7 @@
-"""What an Environment says. A field that is not set says nothing, because it may be inherited."""
+"""Turns the spec of an Environment into sentences for the process document, and for those who approve an edit.
+
+A field that is not set gets no sentence, because its value may be inherited from the baseline.
+"""
 
 from collections.abc import Iterator, Sequence
 from typing import Final
@@ -58,7 +61,7 @@ _FAILURES: Final = {
 
 
 def describe_environment(spec: EnvironmentSpec) -> Iterator[Statement]:
-    """All that is set."""
+    """Yield a statement for each setting of the spec."""
     yield from statements(Topic.PLACE, _place(spec))
     yield from statements(Topic.ENTRY, _way_in(spec))
     yield from statements(Topic.ENTRY, _entry(spec.entry, spec.tier) if spec.entry else ())

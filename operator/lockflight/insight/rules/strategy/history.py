@@ -1,4 +1,4 @@
-"""The versions that the rules have had, from the audit trail."""
+"""Builds the table of the rules' earlier versions for the process document, from the audit trail."""
 
 from collections.abc import Collection, Iterator, Mapping, Sequence
 from datetime import datetime, timedelta
@@ -70,7 +70,7 @@ def writers_of(records: Sequence[AuditRecord], uid: str, generation: int) -> str
 
 
 def _writer(edit: RulesChanged) -> str:
-    """The API server does not list a rule's creator among its editors, so the creator is always a possible one."""
+    """Name who made an edit, or all who may have. The creator is never listed among the editors, so is always added."""
     possible = list(filter(None, (edit.creator, *edit.editors)))
     if edit.record.by or len(possible) < 2:
         return edit.record.by or _UNKNOWN
@@ -127,7 +127,7 @@ def _rows(
 
 
 def _changes(version: RulesChanged, before: AuditRecordSpec | None, records: Sequence[AuditRecord]) -> str:
-    """In the sentences that approvers read. Without the record of the version before, its own says what it changed."""
+    """Describe what a version changed. If the record ``before`` is missing, the version's own diff is used."""
     generation, new, subject = version.generation or 1, version.spec, version.record.subject
     if generation == 1:
         return "It was new."

@@ -1,4 +1,7 @@
-"""Who holds which role and access, so that the segregation of duties can be judged."""
+"""Lists who holds which role and access according to RBAC, for the process document.
+
+Auditors judge the segregation of duties from that, such as whether somebody may both create releases and approve them.
+"""
 
 from collections.abc import Iterable, Iterator, Mapping, Sequence
 from typing import Final
@@ -204,7 +207,7 @@ def _access(stacks: Mapping[str, Sequence[Stage]], *, is_draft: bool) -> Iterato
 
 
 def _levels(stage: Stage, *, is_draft: bool) -> dict[str, AccessLevel] | None:
-    """By holder; None if the operator has not looked."""
+    """Return each holder's level of access to an environment; None if the operator has not checked it."""
     status = stage.environment.status
     if is_draft:
         entries = stage.effective.spec.access or ()

@@ -1,4 +1,4 @@
-"""What a cluster has besides its rules, and whether its guard and its other policies are in force."""
+"""Decides for the process document whether the guard and the other admission policies are really in force."""
 
 from collections.abc import Iterable, Sequence
 from dataclasses import dataclass
@@ -19,7 +19,7 @@ _ROUTINE: Final = frozenset({"restart", "scale"})
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Installation:
-    """None stands for what was not read."""
+    """What was read from a cluster besides its rules. A field is None if it was not read."""
 
     rbac: Sequence[Manifest] | None = None
     """Roles and bindings: those of the whole cluster, of the operator's namespace, and of the stacks."""
@@ -53,7 +53,7 @@ def doubt_about_policies(stages: Iterable[Stage]) -> str | None:
 
 
 def guarding_of(stage: Stage, stack: Sequence[Stage], installation: Installation) -> Guarding:
-    """From the bindings that are installed, and from the labels and writers of the namespaces."""
+    """Judge an environment's guard from the installed policy bindings, and its namespaces' labels and writers."""
     target = stage.effective.spec.target
     if clusters := [name for name in ((target.clusters or [target.cluster]) if target else ()) if name]:
         return Guarding(doubt=f"the guard of the cluster {series(clusters)} cannot be read from this one")
@@ -71,7 +71,7 @@ def guarding_of(stage: Stage, stack: Sequence[Stage], installation: Installation
 
 
 def _namespaces_of(stage: Stage, namespaces: Iterable[TargetNamespace]) -> list[TargetNamespace]:
-    """Also those in which it runs although they have lost their labels."""
+    """Return an environment's namespaces, including those in which it runs although they have lost their labels."""
     running = {target.namespace for target in stage.environment.status.targets}
     labels = {STACK_LABEL: stage.stack, ENVIRONMENT_LABEL: stage.effective.name}
     return [each for each in namespaces if each.name in running or labels.items() <= each.labels.items()]

@@ -1,7 +1,8 @@
-"""What becomes of a breach of each control in one environment. None may claim more than is enforced.
+"""Judges for one environment whether a breach of each control is prevented, detected, or not checked.
 
-They rest on what the reader's own credentials show, so that an auditor need not take the operator's word. They repeat
-what the gates do, so loosening a gate needs an edit here.
+A control is a requirement in ``controls.py``, and each public function here judges one. A ``Place`` is the environment
+with its stack. A judgment must not claim more than is enforced. It rests on what the reader's own credentials show, so
+that an auditor need not take the operator's word. It repeats what the gates do, so loosening a gate needs an edit here.
 """
 
 from collections.abc import Callable, Iterator, Sequence
@@ -60,7 +61,7 @@ def _names(stages: Sequence[Stage]) -> str:
 
 
 def _decided(place: Place, how: str) -> Judgment:
-    """For a decision of people, which only the admission policies keep others from forging."""
+    """Return Prevented for a control that rests on people's decisions, or Unknown if those could be forged."""
     doubt = None if place.is_draft else doubt_about_policies(place.stack)
     if doubt is None:
         return Judgment(Breach.PREVENTED, how)
@@ -71,7 +72,7 @@ def _decided(place: Place, how: str) -> Judgment:
 
 
 def order(place: Place) -> Judgment:
-    """A release passes all tiers."""
+    """Judge whether a release has to pass all tiers."""
     passed = {tier: _of_tier(place, tier) for tier in _TEST_TIERS}
     if missing := [str(tier) for tier, stages in passed.items() if not stages]:
         return Judgment(Breach.NOT_CHECKED, f"A release need not pass tier {series(missing, 'or')}.")
@@ -85,13 +86,13 @@ def _of_tier(place: Place, tier: Tier) -> list[Stage]:
 
 
 def configuration_as_code(_: Place) -> Judgment:
-    """Lockflight never reads where values come from."""
+    """Judge whether values come from version control, which Lockflight never checks."""
     how = "Values are part of the plan that is approved, but nothing checks that they come from version control."
     return Judgment(Breach.NOT_CHECKED, how)
 
 
 def no_manual_changes(place: Place) -> Judgment:
-    """The guard, or else the comparison of what runs."""
+    """Judge changes by hand: the guard prevents them, or else the drift check may detect them."""
     drift = place.spec.drift
     if place.spec.tier.rank >= Tier.UAT.rank:
         detection = "A change to a release's objects is recorded as unauthorized, and needs a review."
@@ -116,7 +117,7 @@ def no_manual_changes(place: Place) -> Judgment:
 
 
 def stricter_access(_: Place) -> Judgment:
-    """Gate AccessLadder cannot keep anybody from granting a right."""
+    """Judge whether access narrows toward production. Gate AccessLadder detects a grant, but cannot prevent it."""
     limits = series(f"{level} in {tier}" for tier, level in HIGHEST_LEVEL.items() if level is not AccessLevel.ADMIN)
     how = (
         "Rights can be granted, but releases stop while anybody has more than in the environment before, or more than "
@@ -126,7 +127,7 @@ def stricter_access(_: Place) -> Judgment:
 
 
 def no_production_data(_: Place) -> Judgment:
-    """Gate DataPolicy, which no rule can loosen."""
+    """Judge the use of production data in tests, by gate DataPolicy, which no rule can loosen."""
     return Judgment(Breach.DECLARED, always.DATA)
 
 
@@ -134,7 +135,7 @@ def no_production_data(_: Place) -> Judgment:
 
 
 def pull_requests(place: Place) -> Judgment:
-    """``entry.reviews``, or a claim of the same name."""
+    """Judge whether commits need reviewed pull requests, by ``entry.reviews`` or by reported evidence."""
     if stages := place.on_the_way(lambda stage: place.entry_of(stage).reviews):
         rules = [reviews for each in stages if (reviews := place.entry_of(each).reviews)]
         approvals = counted(min(each.count or 1 for each in rules), "approval")
@@ -150,7 +151,7 @@ def pull_requests(place: Place) -> Judgment:
 
 
 def branches(place: Place) -> Judgment:
-    """Gate Source, which asks the Git server only with ``entry.reviews``."""
+    """Judge the branches that a release may come from. Gate Source asks the Git server only with ``entry.reviews``."""
 
     def limits(stage: Stage) -> bool:
         listed = place.entry_of(stage).branches
@@ -168,7 +169,7 @@ def branches(place: Place) -> Judgment:
 
 
 def tagged(place: Place) -> Judgment:
-    """The same for the tag."""
+    """Judge whether a release needs a tag. The Git server confirms it only with ``entry.reviews``."""
     entry = place.entry_of(place.stage)
     if not entry.tagged_only:
         return Judgment(Breach.NOT_CHECKED, "A build needs no tag.")
@@ -183,7 +184,7 @@ def _source(place: Place, stages: Sequence[Stage], rule: str, *, is_confirmed: b
 
 
 def built_by_pipeline(place: Place) -> Judgment:
-    """Only signed provenance ties artifacts to a commit, and it is the word of the signer."""
+    """Judge whether artifacts come from the pipeline. Only signed provenance says so, and it is the signer's word."""
     if place.on_the_way(lambda stage: any(rule.provenance for rule in place.entry_of(stage).artifacts or ())):
         how = (
             "For the charts and images that section 2 names, a trusted signer must state that they were built from "
@@ -194,7 +195,7 @@ def built_by_pipeline(place: Place) -> Judgment:
 
 
 def pipeline_test(name: str) -> Judge:
-    """A test that has to be reported for the release somewhere on its way."""
+    """Return the judge of a test that has to be reported for the release somewhere on its way."""
 
     def judge(place: Place) -> Judgment:
         if stages := _requiring(place, name):
@@ -227,7 +228,7 @@ def _ways_around(place: Place, stages: Sequence[Stage], test: str) -> str:
 
 
 def versioned_artifacts(place: Place) -> Judgment:
-    """Gate Artifacts."""
+    """Judge whether charts and images are identified by digest, which gate Artifacts enforces."""
     images = place.entry_of(place.stage).images
     if images is None or images.require is not ImagePolicy.DIGEST:
         return Judgment(Breach.NOT_CHECKED, "Images need not be identified by their checksum.")
@@ -237,7 +238,7 @@ def versioned_artifacts(place: Place) -> Judgment:
 
 
 def check_in_environment(*words: str, or_scan: bool = False) -> Judge:
-    """A check after the deployment, or a result that a later environment needs. It is recognized by its name."""
+    """Return the judge of a check, found by its name, that follows a deployment or that a later environment needs."""
 
     def is_meant(name: str) -> bool:
         return any(word in name for word in words)
@@ -282,7 +283,7 @@ def _checked(place: Place, check: Verification) -> Judgment:
 
 
 def passed_integration(place: Place) -> Judgment:
-    """Gate Order."""
+    """Judge whether a release must have passed tier Integration, which gate Order enforces."""
     if stages := _of_tier(place, Tier.INTEGRATION):
         how = f"The same release, by checksum, must have passed {_names(stages)}."
         return Judgment(Breach.PREVENTED, how + place.exceptions(stages))
@@ -295,7 +296,7 @@ def _sign_offs(stage: Stage) -> str:
 
 
 def signed_off_in(tier: Tier) -> Judge:
-    """Gate Order, for an environment with sign-offs."""
+    """Return the judge of whether a release needs a sign-off in that tier, which gate Order enforces."""
 
     def judge(place: Place) -> Judgment:
         stages = place.on_the_way(lambda stage: stage.effective.spec.tier is tier and _sign_offs(stage))
@@ -308,14 +309,14 @@ def signed_off_in(tier: Tier) -> Judge:
 
 
 def used_by_business(place: Place) -> Judgment:
-    """A sign-off is all that Lockflight sees of it."""
+    """Judge whether business users try a release. Lockflight sees only their sign-off."""
     if needs := _sign_offs(place.stage):
         return Judgment(Breach.DECLARED, f"It needs {needs}. Lockflight does not see who has tried it.")
     return Judgment(Breach.NOT_CHECKED, "It needs no sign-off.")
 
 
 def own_stage(_: Place) -> Judgment:
-    """Gate Binding."""
+    """Judge whether each environment has its own deployment and namespace, which gate Binding enforces."""
     how = (
         "Each deployment is a promotion with the gates of its environment, into a namespace that belongs to no other. "
         "Section 2 shows what goes in and what comes out."
@@ -327,7 +328,7 @@ def own_stage(_: Place) -> Judgment:
 
 
 def on_trains(place: Place) -> Judgment:
-    """Gate Cadence."""
+    """Judge whether regular releases go only with trains, which gate Cadence enforces."""
     if not has_trains(place.stage):
         return _NO_TRAINS
     how = "A regular release enters only in the time of its train. Sections 3 and 4 say what needs no train."
@@ -335,13 +336,13 @@ def on_trains(place: Place) -> Judgment:
 
 
 def faster_only_when_stable(_: Place) -> Judgment:
-    """``report cadence`` only advises."""
+    """Judge whether trains get more frequent only when stable. ``report cadence`` only advises on that."""
     how = "Whoever decides on the calendar judges that. The report on the cadence gives the figures."
     return Judgment(Breach.NOT_CHECKED, how)
 
 
 def cut_off(place: Place) -> Judgment:
-    """Gate Cadence."""
+    """Judge whether a release after the cut-off takes the next train, which gate Cadence enforces."""
     if not has_trains(place.stage):
         return _NO_TRAINS
     needs = place.spec.routes.replacement_approvals if place.spec.routes else None
@@ -351,7 +352,7 @@ def cut_off(place: Place) -> Judgment:
 
 
 def freezes(place: Place) -> Judgment:
-    """Gate Freeze."""
+    """Judge whether freezes stop deployments, which gate Freeze enforces."""
     try:
         names = list(dict.fromkeys(each.metadata.name for each in _freezes_ahead(place)))
     except InvalidTime as error:
@@ -372,7 +373,7 @@ def _freezes_ahead(place: Place) -> Iterator[FreezeWindow]:
 
 
 def hotfixes(place: Place) -> Judgment:
-    """The calendar's rule for them."""
+    """Judge what a hotfix needs, by the calendar's rule for hotfixes."""
     rule = place.stage.calendar.spec.hotfix if place.stage.calendar else None
     if rule is None:
         return Judgment(Breach.NOT_CHECKED, "No calendar has rules for hotfixes.")
@@ -384,7 +385,7 @@ def hotfixes(place: Place) -> Judgment:
 
 
 def approved_by_board(place: Place) -> Judgment:
-    """Gate ChangeControl."""
+    """Judge whether a normal change needs approvals, which gate ChangeControl enforces."""
     control = place.spec.change_control
     if control is None:
         return _NO_CHANGES
@@ -397,7 +398,7 @@ def approved_by_board(place: Place) -> Judgment:
 
 
 def approved_in_some_way(place: Place) -> Judgment:
-    """The same for all types of change."""
+    """Judge whether every type of change needs some approval."""
     control, normal = place.spec.change_control, approved_by_board(place)
     if control is None or normal.breach is not Breach.PREVENTED:
         return normal
@@ -407,7 +408,7 @@ def approved_in_some_way(place: Place) -> Judgment:
 
 
 def with_change(how: str) -> Judge:
-    """What gates ask of every change."""
+    """Return the judge of a requirement that the gates enforce for every change."""
     return lambda place: Judgment(Breach.PREVENTED, how) if place.spec.change_control else _NO_CHANGES
 
 
@@ -416,7 +417,7 @@ def _not_accepted(place: Place) -> Judgment:
 
 
 def standard_patterns(place: Place) -> Judgment:
-    """Gate StandardPattern."""
+    """Judge whether a standard change must fit an approved pattern, which gate StandardPattern enforces."""
     control = place.spec.change_control
     if control is None or control.standard is None:
         return _not_accepted(place)
@@ -425,7 +426,7 @@ def standard_patterns(place: Place) -> Judgment:
 
 
 def standard_windows(place: Place) -> Judgment:
-    """Gate ChangeWindow."""
+    """Judge whether standard changes start only in a window, which gate ChangeWindow enforces."""
     control, calendar = place.spec.change_control, place.stage.calendar
     if control is None or control.standard is None:
         return _not_accepted(place)
@@ -439,7 +440,7 @@ def standard_windows(place: Place) -> Judgment:
 
 
 def only_for_incidents(place: Place) -> Judgment:
-    """The incident is a field of the change."""
+    """Judge whether emergencies need an incident. The requester names one, but nothing looks it up."""
     control = place.spec.change_control
     if control is None or control.emergency is None:
         return _not_accepted(place)
@@ -451,7 +452,7 @@ def only_for_incidents(place: Place) -> Judgment:
 
 
 def reviewed_afterward(place: Place) -> Judgment:
-    """Gate ReviewDebt."""
+    """Judge whether emergencies are reviewed afterward, which gate ReviewDebt checks."""
     control = place.spec.change_control
     if control is None or control.emergency is None:
         return _not_accepted(place)
@@ -464,7 +465,7 @@ def reviewed_afterward(place: Place) -> Judgment:
 
 
 def four_eyes(place: Place) -> Judgment:
-    """Who is barred from a decision."""
+    """Judge whether the authors of a change or a release are barred from approving it."""
     if place.spec.change_control is None:
         return _NO_CHANGES
     how = (
@@ -475,14 +476,14 @@ def four_eyes(place: Place) -> Judgment:
 
 
 def approved_rules(place: Place) -> Judgment:
-    """Gate Rules."""
+    """Judge whether an edit of the rules needs approvals, which gate Rules enforces."""
     if needs := place.process.rule_approvals.get(key_of(place.stage.environment)):
         return _decided(place, f"An edit needs {people(needs)}. Holds, freezes, and revoked access apply at once.")
     return Judgment(Breach.DETECTED, "An edit takes effect at once. The audit trail records it.")
 
 
 def emergency_access(place: Place) -> Judgment:
-    """The operator records each opening of the guard."""
+    """Judge access in emergencies. The operator records each opening of the guard."""
     if gap := guarding_of(place.stage, place.stack, place.installation).gap:
         return Judgment(Breach.NOT_CHECKED, f"{gap}, so that needs no emergency access.")
     how = (
@@ -493,7 +494,7 @@ def emergency_access(place: Place) -> Judgment:
 
 
 def audit_trail(_: Place) -> Judgment:
-    """The chain of checksums."""
+    """Judge whether tampering with the audit trail is found, which its chain of checksums ensures."""
     how = (
         "Each record has the checksum of the one before, so verifying the trail finds an edit or a gap. That its end "
         "was cut off is found only with an archive or a checkpoint."

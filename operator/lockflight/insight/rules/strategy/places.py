@@ -85,6 +85,6 @@ class Place:
         return [kind for kind, may_skip in skips.items() if may_skip]
 
     def exceptions(self, stages: Sequence[Stage], gate: Bypass | None = None, what: str = "this") -> str:
-        """The same as a sentence that follows another one; empty if nothing may."""
+        """Return ``who_skips`` as a sentence to append to another one; empty if no change may skip them."""
         kinds = self.who_skips(stages, gate)
         return f" An approved {series(kinds, 'or')} may skip {what}." if kinds else ""

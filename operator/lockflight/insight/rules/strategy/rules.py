@@ -1,7 +1,7 @@
-"""The sentences of any rule, and the fields that have none.
+"""Turns the spec of any kind of rule into sentences, and lists the fields that get none on purpose.
 
-The process document and the approval of an edit use the same sentences. A template that people fill in could promise
-what no gate enforces.
+The process document and the approval of an edit use the same sentences. They are generated, because a template that
+people fill in could promise what no gate enforces.
 """
 
 from collections.abc import Mapping

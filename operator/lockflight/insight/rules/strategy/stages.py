@@ -1,4 +1,7 @@
-"""The environments of all stacks as the gates see them, and the picture of their flow."""
+"""Describes each environment ("stage") for the process document as the gates see it, and draws the flow of releases.
+
+A sentence that is the same in several stacks is given once.
+"""
 
 import re
 from collections.abc import Iterable, Iterator, Mapping, Sequence

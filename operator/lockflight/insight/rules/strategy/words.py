@@ -1,4 +1,4 @@
-"""Statements about rules, and the words for their durations, roles, and dates."""
+"""Defines the statements of which the process document consists, and puts durations, roles, and dates into words."""
 
 import re
 from collections.abc import Iterable, Iterator, Sequence
@@ -137,7 +137,7 @@ def recurrence(rrule: str, start: str) -> str:
 
 
 def _recurrence(rule: Rule) -> Iterator[str]:
-    """Raises KeyError for what has no words."""
+    """Yield the parts of a recurrence rule in words. Raises KeyError for a part that has none."""
     yield f"every {counted(rule.interval, _PERIODS[rule.frequency]).removeprefix('1 ')}"
     if rule.months:
         yield "in " + series(f"{date(2000, month, 1):%B}" for month in sorted(rule.months))
@@ -158,7 +158,6 @@ def _recurrence(rule: Rule) -> Iterator[str]:
 
 
 def quoted(text: str) -> str:
-    """Text that somebody wrote."""
     return f"“{text}”"
 
 

@@ -1,4 +1,7 @@
-"""ApplicationSets that generate the Applications of ``tool_objects``, and leave their pins alone."""
+"""Builds the ApplicationSets that generate Argo CD's Applications for a stack.
+
+They leave each Application's "pin" alone: the digest of the artifact to deploy, which Lockflight sets at a promotion.
+"""
 
 from collections.abc import Iterator, Sequence
 from dataclasses import replace

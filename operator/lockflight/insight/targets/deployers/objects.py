@@ -1,4 +1,7 @@
-"""The objects with which Argo CD or Flux deploys a component, before anything is pinned."""
+"""Builds the objects with which Argo CD or Flux deploys a component: an Application, or a source and a Kustomization.
+
+They name no artifact yet. A promotion "pins" one later, by writing its digest into them.
+"""
 
 import hashlib
 from dataclasses import dataclass, replace
@@ -33,12 +36,12 @@ class Placement:
     """The target's cluster, if a central Argo CD deploys there."""
 
     def in_cluster(self, tool: Tool, cluster: str) -> Placement:
-        """As ``tool`` deploys it to a cluster, which is empty for the hub."""
+        """Return the placement as ``tool`` deploys it to ``cluster``, which is empty for the hub."""
         return replace(self, cluster_label=tool.cluster_label(address_of(cluster, self.target)))
 
     @property
     def address(self) -> str:
-        """Of the target, as far as the names of a tool's objects depend on it."""
+        """The target's address, with its cluster only where the names of the tool's objects depend on that."""
         return address_of(self.cluster_label, self.target)
 
     @property
