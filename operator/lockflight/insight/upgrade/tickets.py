@@ -1,4 +1,4 @@
-"""What a ChangeSystem has to say in this version, which earlier ones took on trust."""
+"""Finds, for ``upgrade check``, what this version newly requires of a ChangeSystem (ServiceNow or Jira)."""
 
 from collections.abc import Iterator, Sequence
 from typing import Final, NamedTuple

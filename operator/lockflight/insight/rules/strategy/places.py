@@ -1,4 +1,4 @@
-"""An environment within its stack, as a control sees it: what lies before it, and who may skip that."""
+"""Gives ``judgments.py`` one environment within its stack: which environments lie before it, and who may skip them."""
 
 from collections.abc import Callable, Iterator, Sequence
 from dataclasses import dataclass
