@@ -1,4 +1,4 @@
-"""Reads what the change advisory board (CAB) decides on, for the commands and the pages."""
+"""Reads the changes and rules for the agenda of the change advisory board (CAB), for the commands and the pages."""
 
 from collections.abc import Iterable, Sequence
 from dataclasses import dataclass
@@ -21,7 +21,7 @@ ALL_NAMESPACES: Final = ""
 
 
 class ObjectLister(Protocol):
-    """What a person may read: from the API server for a command, and from the watched objects for a page."""
+    """Lists what a person may read: from the API server for a command, and from the watched objects for a page."""
 
     def all[T: AnyObject](self, model: type[T], namespaces: Iterable[str]) -> Sequence[T]:
         """Objects of a kind in these namespaces, sorted by namespace and name."""

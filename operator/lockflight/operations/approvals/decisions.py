@@ -1,9 +1,10 @@
-"""Approves, ratifies, rejects, defers, withdraws, confirms, signs off, and reviews, for the commands and the pages.
+"""Checks and records a person's decision, such as an approval, a sign-off, or a review, for commands and pages.
 
-The API server has the last word. What is refused here is refused earlier, and in plain words.
+Start with ``Decider``. A ``ToDecide`` is the object, and a ``Vote`` or an ``Assessment`` is what the person says about
+it. The API server has the last word: what is refused here is only refused earlier, and in plain words.
 
-Unlike the pages, a command with ``--yes`` may reject without a reason. Failing would leave a change open
-to approval that a script rejects, and a default text would record words that nobody said.
+Unlike the pages, a command with ``--yes`` may reject without a reason. Failing would leave a change open to approval
+that a script rejects, and a default text would record words that nobody said.
 """
 
 from collections.abc import Iterable, Mapping, Sequence
@@ -96,7 +97,7 @@ class Vote:
 
     @property
     def errors(self) -> dict[str, str]:
-        """What is wrong, by field."""
+        """Return a message for each invalid field."""
         if self.condition and self.choice != APPROVED:
             return {"condition": "Only an approval can have a condition. Remove it, or approve."}
         demanded = self.comment if self.choice in (REJECTED, DEFERRED) else ""
@@ -111,7 +112,7 @@ class Vote:
         return {}
 
     def fields(self, digest: str) -> dict[str, Any]:
-        """The entry for the plan or rule with this digest, still unsigned."""
+        """Return the entry for the plan or rule with this digest. It does not name its author yet."""
         return decision_fields(
             self.role,
             self.choice,
@@ -140,7 +141,7 @@ class Assessment:
 
     @property
     def errors(self) -> dict[str, str]:
-        """What is wrong, by field."""
+        """Return a message for each invalid field."""
         if not self.summary.strip():
             return {"summary": "Say what happened. It is kept permanently."}
         if len(self.summary) > MAX_COMMENT:
@@ -150,7 +151,7 @@ class Assessment:
         return _placeholders(summary=self.summary, security=self.security_impact)
 
     def fields(self) -> dict[str, Any]:
-        """The entry, still unsigned."""
+        """Return the entry for ``status.review``. It does not name its author yet."""
         to_revert = self.drift if self.reverts else None
         security = {"securityImpact": self.security_impact} if self.security_impact.strip() else {}
         return review_fields(self.role, self.outcome.value, self.summary, self.accepts, to_revert) | security
@@ -175,7 +176,6 @@ class Decider:
 
     @property
     def name(self) -> str:
-        """The user name."""
         return self._user.user
 
     def read(self, kind: Kind, name: str, field: str) -> ToDecide:
@@ -188,7 +188,7 @@ class Decider:
         return self.to_decide(subject, field, release)
 
     def to_decide(self, subject: Decidable, field: str, release: Release | None) -> ToDecide:
-        """The subject of objects that were just read."""
+        """Wrap an object that was just read, together with the environments that have its rules."""
         environments = self._environments
         return ToDecide(subject, field, release, environments, persons_of(environments) if environments else None)
 
@@ -205,7 +205,7 @@ class Decider:
         return (to_decide.persons or BUILT_IN).identify(self.name).kind is NameKind.PROGRAM
 
     def check(self, to_decide: ToDecide, vote: Vote) -> Vote:
-        """The vote with its role. Raises CliError if it would not count, and InputError if the role is ambiguous."""
+        """Return the vote with its role. Raises CliError if it would not count, and InputError for several roles."""
         if closed := why_closed(to_decide, vote.choice):
             raise CliError(closed + self._where_to_look(to_decide))
         if vote.choice == APPROVED:
@@ -406,7 +406,7 @@ class Decider:
         return [role for role in dict.fromkeys(roles) if self._may(verb, APPROVAL_ROLES, role) is not False]
 
     def _may(self, verb: str, resource: str, name: str = "") -> bool | None:
-        """None if the API server does not tell. It still checks the decision itself."""
+        """Whether the person has a permission; None if the API server does not tell. It still checks the decision."""
         key = (verb, resource, name)
         if key not in self._rights:
             self._rights[key] = may(self._app, verb, resource, name)
@@ -425,7 +425,7 @@ def _candidates(to_decide: ToDecide, vote: Vote) -> list[list[str]]:
 
 
 def _is_answered(to_decide: ToDecide, deferral: Decision) -> bool:
-    """An answered deferral stops nothing, so its author may defer again."""
+    """Whether the deferral was answered. Then it stops nothing, so its author may defer again."""
     deferrals = standing_deferrals(to_decide.subject) if isinstance(to_decide.subject, ChangeRequest) else ()
     return any(each.answers for each in deferrals if each.entry is deferral)
 

@@ -1,4 +1,4 @@
-"""Reads the delegations that count in a stack."""
+"""Reads the delegations that count in a stack. A delegation lets a deputy decide for somebody else for a time."""
 
 from lockflight.api.delegation import Delegation
 from lockflight.operations.common.errors import ForbiddenError
@@ -9,7 +9,7 @@ from lockflight.policy.approvals.persons import BUILT_IN
 
 
 def read_delegations(app: Session) -> tuple[list[Delegation], list[str]]:
-    """Those of the stack and those for all stacks, and the namespaces in which the person may not read them."""
+    """Return the stack's and the company's delegations, and the namespaces in which the person may not read them."""
     delegations, unread = list[Delegation](), list[str]()
     for namespace in dict.fromkeys((app.namespace, app.root)):
         try:

@@ -1,4 +1,7 @@
-"""Who can end a rejected sign-off, and how: for the commands and the pages. No I/O."""
+"""Decides who can end a rejected sign-off, and how, for the commands and the pages. It does no I/O.
+
+A rejection stays with the release until its author takes it back, or an approver of a change accepts it.
+"""
 
 from collections.abc import Sequence
 
@@ -42,7 +45,7 @@ def check_withdrawal(to_decide: ToDecide, user: str, role: str) -> None:
 
 
 def _has_ended_without_success(promotion: Promotion) -> bool:
-    """Whether it has ended without success, so that its sign-offs count for nothing anyway."""
+    """Whether the promotion has ended without success, so that its sign-offs count for nothing anyway."""
     phase = promotion.status.phase
     return phase is not None and phase.final and phase is not Phase.SUCCEEDED
 
@@ -54,7 +57,7 @@ def rejections_to_accept(to_decide: ToDecide) -> list[SignOffRejection]:
 
 
 def without_rejections(to_decide: ToDecide, names: Sequence[str]) -> list[str]:
-    """The names that are those of fixes. Raises CliError for a rejection that cannot be accepted with this change."""
+    """Return the ``--accept-loss`` names that are fixes. Raises CliError for a rejection that cannot be accepted."""
     acceptable = rejections_to_accept(to_decide)
     others = [name for name in names if all(each.name != name for each in acceptable)]
     for name in (name for name in others if name.startswith(REJECTION_PREFIX)):

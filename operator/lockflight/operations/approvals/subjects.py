@@ -1,4 +1,7 @@
-"""What people decide on: a change, a sign-off, a review, or a rule. Who may not, and when nobody can. No I/O."""
+"""Gives one interface, ``ToDecide``, to all that people decide on: a change, a sign-off, a review, or a rule.
+
+It tells which roles are asked, who is barred from deciding, and why nobody can decide right now. It does no I/O.
+"""
 
 from collections.abc import Collection, Iterator, Mapping, Sequence
 from dataclasses import dataclass
@@ -72,12 +75,10 @@ class ToDecide:
 
     @property
     def kind(self) -> Kind:
-        """The kind of the object."""
         return BY_NAME[self.subject.kind]
 
     @property
     def name(self) -> str:
-        """The name of the object."""
         return self.subject.metadata.name
 
     @property
@@ -93,7 +94,7 @@ class ToDecide:
         return None if self.field == REVIEW else self.subject.status.plan_digest
 
     def is_no(self, choice: str) -> bool:
-        """Whether this decision counts for whatever the object has become since it was shown."""
+        """Whether the choice is no approval, and so counts even if the object has changed since it was shown."""
         return self.policy.is_versioned and choice != APPROVED
 
     def digest_for(self, choice: str, shown: str | None) -> str | None:
@@ -201,7 +202,7 @@ class ToDecide:
 
 
 def review_warning(change: ChangeRequest, user: str) -> str | None:
-    """That the audit will list this person's review, because their approval has counted for a start."""
+    """Return a warning if the reviewer's own approval counted for a start, since the audit will list that."""
     status, approvals = change.status, change.status.approvals
     counted = {n for use in status.used_by for n in status.approvals_of(use, {each.role for each in approvals})}
     given = (each for n, each in enumerate(approvals) if n in counted and each.choice == APPROVED)
@@ -217,7 +218,7 @@ def lacked_approval(change: ChangeRequest) -> bool:
 
 
 def release_name(subject: Decidable) -> str | None:
-    """The release whose authors may not decide."""
+    """Return the name of the subject's release, whose authors may not decide; None if it has none."""
     if isinstance(subject, Promotion):
         return subject.spec.release_ref.name
     return subject.spec.release or None if isinstance(subject, ChangeRequest) else None

@@ -1,4 +1,8 @@
-"""Warns of a vote that stops less, or more, than it seems to. It decides nothing."""
+"""Warns a person whose vote will stop less, or more, than it seems to. It decides nothing.
+
+For example, withdrawing an approval does not stop a change that has enough others, and approving a rule can void the
+approvals of changes.
+"""
 
 from collections.abc import Iterator
 from contextlib import suppress

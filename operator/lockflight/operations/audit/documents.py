@@ -1,4 +1,8 @@
-"""Reads what a release note, a change record, or the history of an environment is made from, and nothing else."""
+"""Reads only the objects and audit records that one report needs: on a release, a change, or an environment.
+
+They come from the cluster and, if they were pruned, from files in the archive. The result is a ``Material``, called
+``m``, from which ``insight`` builds the document.
+"""
 
 from collections import defaultdict
 from collections.abc import Callable, Collection, Iterable, Sequence
@@ -85,7 +89,7 @@ class Sources:
         return self._completed(self._in_cluster({}), records, list(self._files(records).objects(lambda _: True)))
 
     def of_release(self, name: str) -> tuple[Release, Material]:
-        """A release, with the other releases of its application, which tell what became of it."""
+        """Return a release and its material, with the application's other releases, which tell what became of it."""
         in_cluster = self._find(Release, name)
         m = self._of_application(in_cluster.spec.application) if in_cluster else None
         subjects = _subjects(about_release(m, name), in_cluster) if m and in_cluster else ()
@@ -99,7 +103,7 @@ class Sources:
         return next((each for each in m.releases if each.metadata.name == name), release), m
 
     def of_change(self, name: str) -> tuple[ChangeRequest, Material]:
-        """A change, with what else was deployed to its environments."""
+        """Return a change and its material, with what else was deployed to its environments."""
         change = self._find(ChangeRequest, name)
         read_for = change or self._last_copy(name)
         records = self._records_of_change(name, read_for)
@@ -131,7 +135,7 @@ class Sources:
         return change, m
 
     def of_environment(self, name: str, start: datetime | None, end: datetime) -> tuple[Environment, Material]:
-        """An environment, with what was deployed to it."""
+        """Return an environment and its material, with what was deployed to it."""
         environment, since = get(self._app, Environment, name), start - _LEAD if start and self._archive else None
         in_cluster = self._of_environments([name])
         while True:
@@ -167,7 +171,7 @@ class Sources:
         return _first_created(objects) if any(isinstance(each, Release) for each in objects) else None
 
     def _deleted_change(self, name: str, records: Sequence[AuditRecord] | None) -> _Deleted | None:
-        """As its records have it. Only without those, or if an earlier version wrote them, as its copy has it."""
+        """Rebuild a deleted change from audit records; from its archived copy if those are missing or too old."""
         described = described_change(records or (), self._stack, name)
         if described and self._archive is None and not without_moved([described.record], records or (), self._stack):
             described = None
@@ -184,7 +188,7 @@ class Sources:
         return _Deleted(described.change, [*objects, described.change], remarks, described.release)
 
     def _sealed_outcomes(self, change: ChangeRequest, m: Material) -> list[str]:
-        """Without the promotions, only the records tell that a deployment was taken back after its change had ended."""
+        """Return a sentence for each of the change's deployments that the audit trail says was taken back later."""
         choice = record_choice.about_change(self._stack, change.metadata.name, with_outcomes=True)
         created = change.metadata.creation_timestamp or m.now
         done = recorded_changes(self._records(choice, since=self._since) or (), created, m.now + timedelta(seconds=1))
@@ -192,14 +196,14 @@ class Sources:
         return [f"According to the audit trail, {text}." for text in describe_taken_back(outcomes, m.zone, m.now)]
 
     def _last_copy(self, name: str) -> ChangeRequest | None:
-        """It only tells which records to read first, so a damaged one does not matter here."""
+        """Return the change's archived copy. It only tells which records to read first, so damage is ignored."""
         with suppress(CliError):
             if self._archive is not None and (copy := copied_change(self._archive, self._stack, name)):
                 return copy[0]
         return None
 
     def _records_of_change(self, name: str, change: ChangeRequest | None) -> Sequence[AuditRecord] | None:
-        """From when the change or its release was created. Those of a bulk change are in the stacks, too."""
+        """Read the records since the change or its release was created; for a bulk change, of its stacks, too."""
         choice = record_choice.about_change(self._stack, name)
         if change is None or self._archive is None:
             return self._records(choice)
@@ -217,7 +221,7 @@ class Sources:
             return None
 
     def _last_uid(self, change: str, records: Sequence[AuditRecord] | None) -> str | None:
-        """That of the last change with this name that is on record."""
+        """Return the UID of the last change with this name in the records."""
         subjects, wanted = (
             (each.spec.subject for each in reversed(records or ())),
             ("ChangeRequest", self._stack, change),
@@ -261,7 +265,7 @@ class Sources:
         return self._in_cluster({Release: releases, Promotion: promotions, ChangeRequest: changes})
 
     def _of_environments(self, environments: Collection[str], release: str | None = None) -> Material:
-        """With all promotions of ``release``, and all under a change."""
+        """Read what was deployed to these environments, all promotions of ``release``, and all under a change."""
 
         def is_needed(item: Manifest) -> bool:
             is_there = at(item, "spec", "environmentRef", "name") in environments
@@ -282,7 +286,7 @@ class Sources:
         return list(stream_all(self._app, model, self._stack, is_needed))
 
     def _in_cluster(self, narrowed: dict[type, Sequence[Any]]) -> Material:
-        """The objects, with the permissions of the user. Of the ``narrowed`` kinds, only these."""
+        """Read the stack's objects with the user's rights. For the kinds in ``narrowed``, take the given ones."""
         app = self._app
 
         def listed[S: Source](model: type[S], namespace: str) -> Sequence[S] | None:
@@ -361,7 +365,7 @@ class Sources:
     def _promotions_in(
         self, stack: str, change: ChangeRequest, records: Sequence[AuditRecord] | None
     ) -> list[Promotion]:
-        """Those in another stack that can concern a bulk change."""
+        """Return the promotions in another stack that can concern a bulk change."""
 
         def is_needed(item: Manifest) -> bool:
             return at(item, "spec", "environmentRef", "name") in change.spec.environments
@@ -432,7 +436,7 @@ def _extent(change: ChangeRequest) -> object:
 
 
 def _first_created(objects: Iterable[Pruned | None]) -> datetime | None:
-    """None if that is not known of all of them."""
+    """Return the earliest creation time of the objects; None unless it is known for all of them."""
     times = [each.metadata.creation_timestamp if each else None for each in objects]
     return min(filter(None, times), default=None) if all(times) else None
 
@@ -456,7 +460,7 @@ def _needed_since(m: Material, environment: Environment, start: datetime, end: d
 
 
 def _last_replaced(release: Release, promotions: Iterable[Promotion]) -> datetime | None:
-    """When it had left all environments; None if that is not known."""
+    """Return when the release had left all environments; None if that is not known."""
     replaced = {each.name: each.replaced_at for each in release.status.environments}
     started = (each.spec.environment_ref.name for each in promotions if each.status.execution is not None)
     times = [replaced.get(name) for name in (*replaced, *started)]

@@ -48,12 +48,12 @@ class Comparison:
 
 
 def about_tables(outside: Iterable[Place] = ()) -> dict[str, Any]:
-    """For the manifest. ``outside`` is what the records in the pack do not give."""
+    """Return the manifest's entry on the tables. ``outside`` are the cells that rest on records outside the pack."""
     return {"writtenBy": version("lockflight"), "restOnOtherRecords": [list(place) for place in outside]}
 
 
 def is_by_this_version(files: Mapping[str, bytes]) -> bool:
-    """Whether its cells can be compared."""
+    """Whether this version wrote the pack, so that its cells can be compared."""
     return (packs.tables_of(files) or {}).get("writtenBy") == version("lockflight")
 
 
@@ -106,7 +106,7 @@ def _column(rows: Iterable[Mapping[str, str]], name: str) -> list[str | None]:
 
 
 def _rows(files: Mapping[str, bytes]) -> dict[tuple[str, str], list[dict[str, str]]]:
-    """By table, and by their record or else their first cell."""
+    """Return the rows of all tables, keyed by the table and by the row's audit record, or else its first cell."""
     found: dict[tuple[str, str], list[dict[str, str]]] = {}
     for table, lines in _tables(files):
         headers = next(lines, [])

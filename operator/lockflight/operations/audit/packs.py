@@ -1,7 +1,7 @@
-"""Collects the files of an evidence pack.
+"""Collects the files of an evidence pack: audit records, objects, and reports that an auditor can verify offline.
 
-The pack of a period has an unbroken part of each chain, with all tiers. Leaving some out would break the links, and
-their hashes alone would not show that nothing in production is missing.
+The pack of a period has an unbroken part of each stack's hash chain, with all tiers. Leaving some records out would
+break the links, and their hashes alone would not show that nothing in production is missing.
 """
 
 import asyncio
@@ -93,11 +93,11 @@ class Pack:
         self.sums[name], self._places[name] = (size, digest.hexdigest()), places
 
     def pieces(self, name: str) -> Iterator[bytes]:
-        """The content of a file."""
+        """Return the content of a file in pieces."""
         return map(self._spool.get, self._places[name])
 
     def read(self, name: str) -> bytes:
-        """The same at once."""
+        """Return the whole content of a file."""
         return b"".join(self.pieces(name))
 
     def write_tar(self, target: IO[bytes]) -> None:
@@ -162,7 +162,7 @@ def pack_period(  # noqa: PLR0913
     is_signed: bool = False,
     registries: OpenRegistries | None = None,
 ) -> Pack:
-    """The same for the changes in a scope, with what ``audit_report`` says about them. Raises CliError."""
+    """Return the pack for a period, with what ``audit_report`` says about its changes. Raises CliError."""
     trail = _readable(survey_trail(app, root, archive, scope.stacks or chosen_stacks(app, also), everything))
     choice = about_tier(scope.tier)
     needed_chains = {stack: chosen(chain, choice, trail.unreadable) for stack, chain in trail.chains.items()}
@@ -196,7 +196,7 @@ def pack_period(  # noqa: PLR0913
 
 
 def _report_from(chains: Mapping[str, Sequence[AuditRecord]], scope: Scope) -> AuditReport:
-    """From the records of a pack alone."""
+    """Build the audit report from the records of a pack alone."""
     unreadable: list[Finding] = []
     needed = [r for _, chain in sorted(chains.items()) for r in chosen(chain, about_tier(scope.tier), unreadable)]
     shared = [record for record in needed if record.spec.stack == record.metadata.namespace]
@@ -341,7 +341,7 @@ def _with_records(
 def _objects(
     app: Session, files: PrunedFiles, needed: set[Named] | None, gaps: list[str]
 ) -> Iterator[Mapping[str, Any]]:
-    """Those in the cluster, and the needed ones that have left it, each once. It adds lines to ``gaps``."""
+    """Yield the objects in the cluster and the needed archived ones, each once. Add what is missing to ``gaps``."""
     uids, names = set[str](), set[Named]()
     for kind in _OBJECTS:
         for item in stream_manifests(app, kind, files.stack):
@@ -376,7 +376,7 @@ def _objects(
 
 
 def _uid(item: Mapping[str, Any]) -> str:
-    """After a restore, the one that the records name."""
+    """Return the UID that audit records name, which for a restored object is its original one."""
     return str((item.get("restored") or item["metadata"]).get("uid"))
 
 

@@ -1,4 +1,7 @@
-"""Reads the releases, promotions, and changes that have left the cluster. All reports use this one reader."""
+"""Reads pruned releases, promotions, and changes: those that have moved from the cluster to files in the archive.
+
+An audit record names each such file with its digest, against which the file is checked. All reports use this reader.
+"""
 
 import asyncio
 from collections.abc import Callable, Iterable, Iterator, Sequence
@@ -42,12 +45,12 @@ _AT_ONCE: Final = 16
 
 
 def is_pruned(spec: AuditRecordSpec) -> bool:
-    """The choice of the records that name files in the archive."""
+    """Whether the record names files of pruned objects in the archive."""
     return spec.action is AuditAction.PRUNED
 
 
 def is_about_files(spec: AuditRecordSpec) -> bool:
-    """The same with those that say which files are lost."""
+    """Whether the record names such files, or says which of them are lost."""
     return is_pruned(spec) or spec.action in LISTING_ACTIONS
 
 
@@ -80,7 +83,7 @@ class PrunedFiles:
         _refuse(self.stack, findings)
 
     def checked_objects(self, is_needed: Callable[[PrunedEntry], bool], findings: list[Finding]) -> Iterator[Pruned]:
-        """The same, a few files at a time. It adds to ``findings`` instead. Raises CliError for the archive itself."""
+        """Like ``objects``, but add damaged files to ``findings``. Raises CliError only if the archive fails."""
         if self.archive is None:
             return
         remaining = self._needed(is_needed, findings)
@@ -94,7 +97,7 @@ class PrunedFiles:
     def _needed(
         self, is_needed: Callable[[PrunedEntry], bool], findings: list[Finding]
     ) -> Iterator[tuple[str, PrunedEntry, bool]]:
-        """With the name of their record, and whether their loss was accepted."""
+        """Yield each needed file with the name of its record, and whether its loss was accepted."""
         losses = losses_in(self.records, self.stack)
         for record in (each for each in self.records if each.spec.stack == self.stack and is_pruned(each.spec)):
             name, actual = record.metadata.name, hash_of(record.spec)
@@ -133,9 +136,10 @@ class PrunedFiles:
 
 
 def pruned_files(app: Session, root: str, stack: str, archive: Archive, since: datetime | None = None) -> PrunedFiles:
-    """For a report that needs no other records. Whoever may not read those in the cluster gets the archived ones.
+    """Return a stack's files, for a report that needs no other records. Raises CliError.
 
-    Files that were written before ``since`` can be left out. Raises CliError.
+    Whoever may not read the records in the cluster gets the archived ones. Files that were written before ``since`` can
+    be left out.
     """
     try:
         trail = read_trail(app, root, archive, (stack,), is_about_files, since=since, withheld=set())
@@ -188,7 +192,7 @@ def described_change(records: Iterable[AuditRecord], stack: str, name: str) -> D
 
 
 def described_changes(records: Iterable[AuditRecord]) -> Iterator[Description]:
-    """What these records Described hold. Raises CliError."""
+    """Yield the copy of a change that each record of action Described holds. Raises CliError."""
     try:
         yield from map(read_description, records)
     except UnreadableRecordError as error:

@@ -1,4 +1,7 @@
-"""Holds many audit records in little memory. A parsed one takes about 25 KB, and one on a spool half a kilobyte."""
+"""Holds many audit records in little memory, by moving most of them to a temporary file (a spool).
+
+A parsed record takes about 25 KB, and the stand-in for one on the spool half a kilobyte.
+"""
 
 import json
 import sys
@@ -38,10 +41,7 @@ class RecordSpool:
         self.load = lru_cache(_RECENT)(lambda place: AuditRecord.model_validate(read_json(spool.get(place))))
 
     def put(self, record: AuditRecord) -> AuditRecord:
-        """What to keep instead of the record. It can be read like one; ``whole`` makes it one again.
-
-        Raises CliError.
-        """
+        """Return the record, or a stand-in that reads like it, and that ``whole`` turns back. Raises CliError."""
         try:
             content = record.model_dump_json(by_alias=True, exclude_none=True).encode()
         except ValueError:
@@ -55,7 +55,7 @@ class RecordSpool:
 
 
 def whole(record: AuditRecord) -> AuditRecord:
-    """The record itself, if it was put on a spool."""
+    """Return the real record for a stand-in from a spool, and any other record as it is."""
     held: object = record
     return held.spec.load() if isinstance(held, _ShelvedRecord) else record
 

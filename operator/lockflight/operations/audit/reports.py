@@ -1,4 +1,8 @@
-"""Reads what change records, release notes, and the reports for auditors are made from."""
+"""Reads and verifies the audit records of a period, and builds the reports for auditors from them.
+
+Start with ``audit_report``. A "scope" is the period, the tier, and the stacks. A "survey" verifies one stack's chain of
+records while it is read, and is then compared with the objects and with Helm's storage.
+"""
 
 import re
 from collections.abc import Iterable, Sequence
@@ -55,7 +59,7 @@ class AuditReport:
 
     @classmethod
     def of(cls, scope: view.Scope, period: view.Period, shared: SharedRecords) -> Self:
-        """From the records that were checked for this scope."""
+        """Build the report from the records that were checked for this scope."""
         changes = recorded_changes(period.records, scope.begin, scope.end, scope.tier)
         return cls(scope, period, shared, changes, Ratifications([*period.records, *shared.records]))
 
@@ -135,7 +139,10 @@ def check_trail(  # noqa: PLR0913
     also: Sequence[str],
     earlier: _Comparisons | None = None,
 ) -> tuple[view.Period, SharedRecords]:
-    """From ``survey_trail``: the stacks of the scope, else of the session and ``also``; and the operator's chain."""
+    """Check the result of ``survey_trail``. Return the period's records of the stacks, and those of the operator.
+
+    The stacks are those of the scope, or else those of the session and ``also``.
+    """
     names = sorted(set(scope.stacks or (*stacks(app, trail.chains), *also)) - {root})
     shared = shared_records(trail.chains, root, scope.begin, survey=trail.surveys.get(root))
     return _checked_period(app, trail, names, scope.begin, scope.end, archive, earlier), shared

@@ -1,4 +1,4 @@
-"""Reads what retention decides on, and creates pruned releases again."""
+"""Reads the objects from which retention decides what to archive, and restores a release from the archive."""
 
 import asyncio
 from collections.abc import Iterator
@@ -46,10 +46,10 @@ def read_stack_for_retention(app: Session) -> Stack:
 
 
 def restore_release(app: Session, archive: Archive, name: str) -> list[tuple[Manifest, str]]:
-    """Create the bases that are missing, and last the release, each with ``created`` or ``unchanged``.
+    """Create an archived release again, after the missing ones that it is based on. Raises CliError.
 
-    Only the spec comes from here. The operator takes the proofs from the file that the audit trail names, and the
-    images from that or from the one in the annotation. Raises CliError.
+    Returns each with ``created`` or ``unchanged``. Only the spec comes from here. The operator takes the deployment
+    records from the file that the audit trail names, and the images from that or from the one in the annotation.
     """
     with suppress(NotFoundError):
         return [(app.api.get(RELEASE, app.namespace, name), "unchanged")]
@@ -69,7 +69,7 @@ def restore_release(app: Session, archive: Archive, name: str) -> list[tuple[Man
 
 
 def _with_secrets(app: Session, archived: Release) -> Release:
-    """The archive keeps no secrets, but retention keeps a release that has the same ones. Raises CliError."""
+    """Fill in the secret values, which the archive lacks, from a release that has the same ones. Raises CliError."""
 
     def donors() -> Iterator[Release]:
         for manifest in stream_manifests(app, RELEASE, app.namespace):
@@ -86,7 +86,7 @@ def _with_secrets(app: Session, archived: Release) -> Release:
 
 
 def wait_until_proven(app: Session, name: str, timeout: timedelta) -> Release:
-    """The release once it has its digest, which comes with its proofs. Raises CliError."""
+    """Wait until the operator has restored the release's digest and deployment records. Raises CliError."""
     state = [f"the operator has not processed {name} yet"]
 
     def look() -> Release | None:
@@ -108,9 +108,9 @@ def _exists(app: Session, name: str) -> bool:
 
 
 def _archived_release(app: Session, archive: Archive, name: str) -> Release | None:
-    """If several have had that name: the last one that was verified somewhere, or else the last one.
+    """Return the archived release with this name, with an annotation that names its file.
 
-    Its only annotation names its file.
+    If several have had that name, it is the last one that was verified somewhere, or else the last one.
     """
 
     def from_file(release: Release, digest: str) -> Release:

@@ -1,4 +1,4 @@
-"""Collects the signed documents on which deployments have relied, for an evidence pack."""
+"""Collects the signed documents, such as provenance, on which deployments have relied, for an evidence pack."""
 
 from collections.abc import Callable, Collection, Iterable
 from dataclasses import dataclass, field
@@ -34,7 +34,7 @@ class _Wanted:
 
 @dataclass(slots=True)
 class Documents:
-    """By their names in the pack."""
+    """The documents that were found and those that are missing, by their file names in the pack."""
 
     found: dict[str, bytes] = field(default_factory=dict)
     missing: dict[str, str] = field(default_factory=dict)
@@ -44,7 +44,7 @@ class Documents:
 async def collect_documents(
     deployments: Iterable[Deployment], archive: Archive | None, open_registries: OpenRegistries | None
 ) -> Documents:
-    """From the archive, or else from the registry. Raises PortError if the archive fails."""
+    """Read each document from the archive, or else from its registry. Raises PortError if the archive fails."""
     signatures = [(d.first.record.spec.stack, a, s) for d in deployments for a in d.artifacts for s in a.signatures]
     # If not all fit, SBOMs are left out: they are the largest, and prove the least.
     signatures.sort(key=lambda each: is_sbom(each[2].predicate_type))
@@ -68,7 +68,7 @@ async def collect_documents(
 
 
 class _Registries:
-    """Remembers the last answer, and the hosts that give none."""
+    """Reads documents from registries. It remembers the last answer, and the hosts that give none."""
 
     def __init__(self, signatures: ArtifactSignatures | None) -> None:
         self._signatures = signatures

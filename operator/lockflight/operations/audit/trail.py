@@ -1,5 +1,6 @@
-"""Reads audit records, the archive, Helm's storage, and the objects to compare them with.
+"""Reads audit records from the cluster and the archive, and the objects and Helm releases to compare them with.
 
+Start with ``read_trail``. Each stack's records form a numbered hash chain, whose older part may be only in the archive.
 Reports select records by the label of their stack. Verification reads all, because no hash covers a label, so a forged
 record could hide behind a wrong one.
 """
@@ -250,7 +251,7 @@ def _is_denied(archive: Archive, stack: str) -> bool:
 
 
 def _up_to(end: datetime | None, archived: Iterable[AuditRecord]) -> Iterator[AuditRecord]:
-    """With the first record after that time, which shows that none is missing before it."""
+    """Yield the records up to ``end`` and the first one after it, which shows that none is missing before."""
     for record in archived:
         yield record
         if end is not None and record.spec.instant >= end:
@@ -265,7 +266,7 @@ def _was_sealed_meanwhile(app: Session, root: str, difference: Finding) -> bool:
 
 
 def _of_stack(stack: str, archived: Iterable[AuditRecord], findings: list[Finding]) -> Iterator[AuditRecord]:
-    """Without the records of other stacks in its folder."""
+    """Yield the records of this stack, and add a finding for each record of another one in its folder."""
     for record in archived:
         spec = record.spec
         if spec.stack == stack:
@@ -309,7 +310,7 @@ def delivery_records(app: Session, root: str, archive: Archive | None) -> Delive
 
 
 def findings_about(stack: str, findings: Iterable[Finding]) -> list[Finding]:
-    """Those that name a record of this stack, in the cluster or by its path in the archive."""
+    """Return the findings that name a record of this stack, in the cluster or by its path in the archive."""
     return [each for each in findings if stack_of_record(each.record.rpartition("/")[2]) == stack]
 
 
@@ -364,7 +365,7 @@ def _in_cluster(
 
 
 def _is_about_other(item: Manifest, subjects: Collection[str]) -> bool:
-    """Whether its label would have excluded it, if it had one."""
+    """Whether the record is about an object outside ``subjects``. For records that lack the label to select by."""
     match item:
         case {"spec": {"subject": {"kind": str(kind), "uid": str(uid)}}}:
             return kind in LABELED_KINDS and uid not in subjects
@@ -382,11 +383,11 @@ def stacks(app: Session, chains: dict[str, list[AuditRecord]]) -> Sequence[str]:
 
 
 def wait_for_records(app: Session, root: str, compared: Sequence[tuple[ChainSurvey, Observed]]) -> None:
-    """Look again for the records of what has none.
+    """Wait briefly for the records of deployments and decisions that have none yet. Raises CliError.
 
-    The operator records a decision a moment later, and a deployment can have begun since the records were read.
-    Like the operator's own comparison, this believes a difference that it sees twice. No time in an object excuses
-    one, because people can influence those. Raises CliError.
+    The operator records a decision a moment later, and a deployment can have begun since the records were read. Like
+    the operator's own comparison, this believes a difference that it sees twice. No time in an object excuses one,
+    because people can influence those.
     """
     for seconds, awaited in _LOOKS_FOR_RECORDS:
         incomplete = {
@@ -404,7 +405,7 @@ def wait_for_records(app: Session, root: str, compared: Sequence[tuple[ChainSurv
 
 @dataclass(frozen=True)
 class _Objects[O: (Promotion, ChangeRequest)]:
-    """Reads them page by page whenever it is iterated, and adds to ``problems`` if that fails."""
+    """A stack's objects, read page by page at each iteration. A failure is added to ``problems``."""
 
     app: Session
     model: type[O]

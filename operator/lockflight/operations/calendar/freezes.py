@@ -1,4 +1,7 @@
-"""Declares and lifts freezes, and puts releases on hold."""
+"""Declares and lifts freezes, and sets and ends holds on releases, for the commands and the pages.
+
+A "stop" is a FreezeWindow that holds a whole train, or that drops applications from it.
+"""
 
 from collections.abc import Hashable, Iterator, Sequence
 from contextlib import suppress
@@ -110,7 +113,7 @@ def _next_span(freeze: FreezeWindow, now: datetime) -> Span | None:
 
 
 def environments_in_scope(app: Session) -> Sequence[Environment]:
-    """Those of the session's stack; in the operator's namespace, those of all stacks."""
+    """Return the environments of the session's stack; in the operator's namespace, those of all stacks."""
     if app.namespace != app.root:
         return list_all(app, Environment, app.namespace)
     return [each for each in list_all(app, Environment, None) if each.metadata.namespace != app.root]
@@ -140,7 +143,7 @@ def still_covering(app: Session, freeze: FreezeWindow) -> list[ActiveFreeze]:
 
 
 def _overlap(freeze: FreezeWindow, other: FreezeWindow, environments: Sequence[Environment], root: str) -> bool:
-    """Whether both select one target. Without ``environments``, whether they could."""
+    """Whether both freezes select the same target. Without ``environments``, whether they could."""
     applications = (*freeze.spec.applications, *other.spec.applications) or ("",)
     in_scope = (each for each in environments if other.metadata.namespace in (root, each.metadata.namespace))
     targets = [Target.of(*each) for each in product(in_scope, applications)]
@@ -151,7 +154,7 @@ def _overlap(freeze: FreezeWindow, other: FreezeWindow, environments: Sequence[E
 
 
 def calendars_in_scope(app: Session, environments: Sequence[Environment]) -> Sequence[ReleaseCalendar]:
-    """Those that the environments follow; in the operator's namespace, those for all stacks."""
+    """Return the calendars that the environments follow; in the operator's namespace, those for all stacks."""
     if app.namespace == app.root:
         return list_all(app, ReleaseCalendar, app.root)
     return calendars_of_stack(app, None, app.root, environments)

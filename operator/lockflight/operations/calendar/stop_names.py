@@ -1,6 +1,7 @@
-"""Refuses the names in a freeze, a hold, or an override that nothing has, and corrects those that were stored.
+"""Catches misspelled names in a freeze, a hold, or an override, and corrects those that were already stored.
 
-Whoever may not read what a name could stand for is not refused. The operator checks it then, and stops more.
+A freeze for the environment "prodution" would stop nothing, so it is refused. Whoever may not read what a name could
+stand for is not refused. The operator checks the name then, and stops more to be safe.
 """
 
 from collections.abc import Collection, Iterable, Iterator, Mapping, Sequence
@@ -111,7 +112,7 @@ def freezes_to_ask_for(app: Session, earlier: Sequence[str], wanted: Sequence[st
 
 
 def _overridable_names(app: Session) -> set[str]:
-    """A change in the operator's namespace is one for several stacks."""
+    """Return the names of the freezes and critical dates. In the operator's namespace, those of all stacks count."""
     names = set[str]()
     for namespace in (None,) if app.namespace == app.root else (app.namespace, app.root):
         names.update(each.metadata.name for each in list_all(app, FreezeWindow, namespace) if each.spec.train is None)
@@ -123,7 +124,7 @@ def _overridable_names(app: Session) -> set[str]:
 
 
 def _environments_of_stack(app: Session) -> Sequence[Environment]:
-    """Raises InputError if the session's namespace is neither a stack nor the operator's."""
+    """Return the environments in scope. Raises InputError if the namespace is neither a stack nor the operator's."""
     environments = environments_in_scope(app)
     if environments or app.namespace == app.root:
         return environments
@@ -176,7 +177,7 @@ def _require_selected(freeze: FreezeWindow, names: Iterable[str]) -> None:
 
 
 def _refuse(mistakes: Sequence[Mistake], known: Collection[KnownName], advice: str) -> None:
-    """Raise InputError for the first of them."""
+    """Raise InputError for the first mistake, if there is one."""
     for mistake in mistakes[:1]:
         field, names = _FIELDS[mistake.kind], sorted({each.name for each in known if each.kind is mistake.kind})
         choices = "" if mistake.nearest else f" (known: {listed(names, _MAX_LISTED) or 'none'})"

@@ -1,4 +1,4 @@
-"""Tells whoever stops something which deployments have got too far for that."""
+"""Warns a person who sets a hold, a freeze, or a rejection of the deployments that have got too far to be stopped."""
 
 from collections.abc import Callable, Iterator
 from contextlib import suppress
@@ -30,7 +30,7 @@ def note_too_late(app: Session, is_meant: Callable[[Promotion], bool], *, in_all
 
 
 def note_too_late_for_change(app: Session, change: ChangeRequest) -> None:
-    """The same for the deployments under a change."""
+    """Warn of the unfinished deployments under a change that can no longer be stopped."""
     if uids := {use.promotion_uid for use in change.status.used_by if not use.finished}:
         note_too_late(app, lambda each: each.metadata.uid in uids, in_all_stacks=change.spec.releases is not None)
 
@@ -62,14 +62,14 @@ def left_by_abort(app: Session, promotion: Promotion) -> str | None:
 
 
 def _what_stays(promotion: Promotion, where: str = "") -> str:
-    """That the release stays, with the command that rolls it back."""
+    """Say that the release stays deployed, with the command that rolls it back."""
     stack, environment = promotion.metadata.namespace, promotion.spec.environment_ref.name
     rollback = f"lockflight -n {stack} rollback {promotion.application} --env {environment}"
     return f"the release stays deployed{where}: to undo that, run {rollback}"
 
 
 def _strategy_of(app: Session, promotion: Promotion) -> Strategy | None:
-    """That of the rollback plan of its change; None if the person cannot tell."""
+    """Return the rollback strategy of the promotion's change; None if there is none, or it cannot be read."""
     namespace, _, name = (promotion.status.change or "").rpartition("/")
     with suppress(CliError):
         if name:

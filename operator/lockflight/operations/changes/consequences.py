@@ -1,4 +1,8 @@
-"""Reads what the consequences of an order depend on, as far as the person may."""
+"""Tells a person what an order would entail, such as the fixes that a rollback would undo, before they give it.
+
+An "order" is a request to deploy, roll back, or remove a release. This file reads the objects, as far as the person
+may, and ``policy`` works out the consequences.
+"""
 
 from collections.abc import Callable, Iterable
 from contextlib import suppress
@@ -42,5 +46,5 @@ def read_consequences(app: Session, order: Order) -> list[Consequence]:
 
 
 def consequences_in(app: Session, objects: StackObjects, order: Order, zone: tzinfo | None = UTC) -> list[Consequence]:
-    """The same for a stack that was read already."""
+    """Return the consequences of an order in a stack that was read already."""
     return consequences_of(order, StoredSurroundings(objects, objects.stack, app.command), objects.now(), zone)

@@ -1,4 +1,7 @@
-"""Raises an emergency change together with its promotion."""
+"""Checks and creates an emergency change, and the promotions to the test environments that it cannot skip.
+
+Repeating the request creates nothing twice, and one that could only be rejected is refused before anybody is asked.
+"""
 
 import re
 from collections.abc import Mapping, Sequence
@@ -57,7 +60,7 @@ def ensure_emergency_change(app: Session, request: Emergency) -> tuple[Manifest,
 
 
 def check_emergency(app: Session, request: Emergency) -> None:
-    """Raise CliError or InputError if it could only be rejected. Its release need not exist yet."""
+    """Raise CliError or InputError if the emergency could only be rejected. Its release need not exist yet."""
     (name, spec), release = _change_for(app, request), request.release
     # Check this first: a promotion under another change would block the new one.
     if check_existing_promotion(app, release, request.target, request.action, name) is not None:
@@ -127,7 +130,7 @@ def _change_for(app: Session, request: Emergency) -> tuple[str, ChangeRequestSpe
 
 
 def _usable_name(app: Session, name: str) -> str:
-    """After a restore, the incident may need the same emergency again, beside the one that only has its debts."""
+    """Number the name if a change that has it was restored only for its debts, as the incident may need it again."""
     changes = list_all(app, ChangeRequest, app.namespace)
     return numbered(name, {each.metadata.name for each in changes if each.debts_only})
 

@@ -1,4 +1,8 @@
-"""Raises, edits, and cancels changes, and answers their deferrals."""
+"""Drafts, edits, and cancels changes, and answers approvers who have deferred one, for the commands and the pages.
+
+"Statements" are the fields of the spec that a person fills in. A "spent" change is one under which nothing can start
+anymore.
+"""
 
 from collections.abc import Iterator, Mapping, Sequence
 from datetime import datetime

@@ -1,4 +1,4 @@
-"""What the author of a change may still do with it. Pages ask that without loading the gates."""
+"""Says why a change can no longer be edited, answered, or canceled. Pages can ask that without loading the gates."""
 
 from lockflight.api.changerequest import BEGUN, ENDED, ChangePhase, ChangeRequest
 from lockflight.policy.approvals.answers import inherited_holds, standing_deferrals

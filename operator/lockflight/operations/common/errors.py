@@ -1,4 +1,7 @@
-"""Why an operation failed. The command line exits with their codes, and the web pages show them in the form."""
+"""Defines the errors of operations.
+
+The command line exits with their codes, and the web pages show them in the form.
+"""
 
 from typing import IO, Any
 

@@ -1,4 +1,4 @@
-"""The requests that create and edit objects, signed as the admission policies require it."""
+"""Builds the request bodies that create and edit objects, with the author's name, as the admission policies require."""
 
 from collections.abc import Mapping, Sequence
 from typing import TYPE_CHECKING, Any, Final
@@ -40,7 +40,7 @@ def manifest(
 
 
 def trial_promotion(environment: str, user: str) -> Manifest:
-    """For a dry run, which tells whether the user may promote there."""
+    """Return a promotion for a dry run, which tells whether the user may promote to that environment."""
     metadata = {"generateName": "dry-run-", "annotations": {CREATOR_ANNOTATION: user}}
     spec = {"releaseRef": {"name": "dry-run"}, "environmentRef": {"name": environment}}
     return {"apiVersion": API_VERSION, "kind": PROMOTION.name, "metadata": metadata, "spec": spec}

@@ -1,4 +1,4 @@
-"""Reads, writes, and waits for Lockflight objects."""
+"""Reads, writes, and waits for Lockflight objects with a person's rights, and turns manifests into models."""
 
 from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence, Sized
 from contextlib import contextmanager, suppress
@@ -62,7 +62,6 @@ _ADVICE = {
 
 
 def kind_of[T: AnyObject](model: type[T]) -> Kind:
-    """The kind of a model."""
     return BY_NAME[model.__name__]
 
 
@@ -147,7 +146,7 @@ def listing_once() -> Iterator[None]:
 
 
 def selectable(app: Session, selector: str) -> str | None:
-    """A selector that only saves work; None if the API knows nothing but ``key=value``."""
+    """Return a selector that only saves work, or None if this API knows no selectors but ``key=value``."""
     return selector if isinstance(app.api, StreamingApi) else None
 
 

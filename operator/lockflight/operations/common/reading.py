@@ -89,7 +89,7 @@ def readable_objects[T: AnyObject](app: Session, model: type[T], namespace: str 
 def readable[T: AnyObject](
     app: Session, model: type[T], namespace: str | None, read: Callable[[], Sequence[T]]
 ) -> Sequence[T]:
-    """The same for the objects that ``read`` chooses."""
+    """Return the objects that ``read`` returns. If that fails, tell the person, and return none."""
     try:
         return read()
     except ForbiddenError:
@@ -101,14 +101,14 @@ def readable[T: AnyObject](
 
 
 def readable_release(app: Session, name: str) -> Release | None:
-    """None if it was deleted, or if the caller may not read it."""
+    """Return the release; None if it was deleted, or if the caller may not read it."""
     with suppress(NotFoundError, ForbiddenError):
         return parse(app, Release, app.api.get(RELEASE, app.namespace, name))
     return None
 
 
 def releases_behind(app: Session, name: str) -> Iterator[Release]:
-    """At least the release with this name, or after which an automatic promotion would have it. Raises CliError."""
+    """Yield the releases that ``name`` may mean, as their own name or that of a promotion. Raises CliError."""
     yield from list_present(app, Release, app.namespace)
     words = name.split("-")
     prefixes = ("-".join(words[:count]) for count in range(len(words), 0, -1))

@@ -1,4 +1,7 @@
-"""Whom an operation acts for, and where."""
+"""Defines the protocols through which operations reach the API server as the person for whom they act.
+
+Operations take a ``Session`` as their parameter ``app``. The command line and the web pages each implement it.
+"""
 
 from collections.abc import Callable, Iterator, Mapping, Sequence
 from datetime import datetime

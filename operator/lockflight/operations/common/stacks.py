@@ -32,7 +32,7 @@ def calendars_of_stack(
 def calendars_with_dates(
     app: Session, name: str | None, root: str, environments: Iterable[Environment]
 ) -> tuple[list[ReleaseCalendar], list[ReleaseCalendar]]:
-    """The same, and those with critical dates for the tier of an environment that follows none."""
+    """Return ``calendars_of_stack``, and the calendars with critical dates for environments that follow none."""
     own = {c.metadata.name: c for c in list_all(app, ReleaseCalendar, app.namespace)}
     root_calendars = {c.metadata.name: c for c in objects_in_root(app, ReleaseCalendar, root)}
     if name is not None:

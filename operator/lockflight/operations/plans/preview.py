@@ -100,7 +100,7 @@ class StackPreview:
         }
 
     async def run(self) -> None:
-        """Raises CliError if the API server does not answer."""
+        """Add all findings and plans to the preview. Raises CliError if the API server does not answer."""
         self._check_edits()
         # A fix needs the digests of its base, which may be new, too.
         releases = await asyncio.gather(*map(self._resolved, self._new))
@@ -136,7 +136,7 @@ class StackPreview:
                 )
 
     def _with_new_values(self) -> Iterator[tuple[Release, str]]:
-        """What runs, where the files give it other values or another place, and no new release."""
+        """Yield each running release with its environment, where the files only change its values or its target."""
         renewed, stack = {each.spec.application for each in self._new}, self._before.stack
         for name, effective in self._places.items():
             for running in dict.fromkeys(row.release for row in self._environments[name].status.targets):
@@ -317,7 +317,7 @@ def _subject(obj: Release | Environment) -> str:
 
 
 def _as_created(release: Release, objects: StackObjects) -> Release:
-    """Whoever applies the file is not known, and is assumed to have the rights that its evidence needs."""
+    """Return the release as if it were created, by somebody who has the rights that its evidence needs."""
     metadata = release.metadata.with_fields(
         uid=_subject(release),
         generation=1,

@@ -152,14 +152,14 @@ class _Hub(_Refusing):
 
 
 class _NoLookups(Lookups):
-    """Only the operator has the roots of trust with which signatures are verified."""
+    """Looks up no signatures, because only the operator has the roots of trust with which they are verified."""
 
     def is_due(self, *_args: object, **_options: object) -> bool:
         return False
 
 
 class _Helm(_Refusing):
-    """Charts see the hub's version and APIs, also in other clusters."""
+    """A Helm for previews. Charts see the hub's version and APIs, also in other clusters."""
 
     def __init__(self, helm: OwnHelm) -> None:
         self._helm = helm
@@ -172,7 +172,7 @@ class _Helm(_Refusing):
 
 
 class _OneRendering(_Helm):
-    """For what runs, which Helm has rendered once, either as an installation or as an upgrade."""
+    """A Helm for what runs, which was rendered only once, either as an installation or as an upgrade."""
 
     def __init__(self, helm: OwnHelm) -> None:
         super().__init__(helm)
@@ -265,7 +265,7 @@ class _AsDeployed(_Refusing):
 
 
 class _NoRegistries:
-    """What runs has the digests in the status of its release, and no others."""
+    """Asks no registry, because what runs has the digests in the status of its release, and no others."""
 
     def needs_resolving(self, image: str) -> bool:
         return bool(image)

@@ -1,4 +1,4 @@
-"""Resumes a canary, or skips its analysis."""
+"""Records a person's decision to resume a paused canary (a gradual rollout), or to skip its analysis."""
 
 from collections.abc import Iterable
 

@@ -1,4 +1,8 @@
-"""Finds out whether what a promotion has deployed is still what runs, with the values that it would get now."""
+"""Finds out whether what a promotion has deployed still runs, with the values that it would get now.
+
+Promoting a release again creates no new promotion unless that would change something, which is decided here. "Peers"
+are the other promotions of the application.
+"""
 
 from collections.abc import Sequence
 from contextlib import suppress
@@ -166,7 +170,7 @@ def _ask_operator(
 
 
 def _why_by_status(application: str, environment: Environment) -> str | None:
-    """The same from what the operator last wrote. What it may not have seen counts as changed."""
+    """Answer ``configuration_change`` from the stored status. What the operator may not have seen counts as changed."""
     status = environment.status
     pending = find(status.conditions, reasons.CONFIGURATION_PENDING)
     states = {entry.application: entry.state for entry in status.configuration}

@@ -1,4 +1,8 @@
-"""Refuses to create a promotion or a change that could only be rejected, and warns of one that would wait."""
+"""Refuses to create a promotion or a change that could only be rejected, and warns of one that would wait.
+
+``DryRun`` evaluates the operator's gates in the command, on the objects that the person may read. A "spent" change is
+one under which the promotion cannot start, for example because it was used already.
+"""
 
 from collections.abc import Mapping
 from contextlib import suppress
@@ -83,7 +87,7 @@ class DryRun:
             self._objects, self._is_planned = self._objects.including(resolved), True
 
     def foreseen(self, change: str | None = None) -> DryRunResult:
-        """For a promotion under ``change``, or else under the one that the operator finds."""
+        """Return what is certain about a promotion under ``change``, or else under the one that the operator finds."""
         s = self._gate_input(change)
         if s is None:
             return DryRunResult()
@@ -151,7 +155,7 @@ class DryRun:
         return waiting[0] if has_spent_others else change
 
     def _note_if_missing(self, change: str) -> None:
-        """A change may be created after its promotion, so this is no error. Few people may read a bulk change."""
+        """Warn if the change does not exist. That is no error, as it may be created after its promotion."""
         if "/" in change:
             return
         try:
@@ -289,7 +293,7 @@ def read_for_gates(app: Session, release: Release | None) -> StackObjects | None
 
 
 def _is_operator_elsewhere(app: Session, root: str) -> bool:
-    """Then so are the baselines, which may permit more than an environment does without them."""
+    """Whether no operator has run in ``root``. Then the baselines, which may permit more, were not read."""
     try:
         with suppress(ForbiddenError):
             app.api.lease(root, LEASE)

@@ -49,7 +49,10 @@ class Standstills:
         """Whether the user could read everything that decides it. Otherwise, only the recorded refusals are found."""
 
     def find(self, release: Release, destination: str | None, progress: Hashable = None) -> Sequence[NextStep]:
-        """Those up to ``destination``; with None, up to where it should go. ``progress`` is what else may move."""
+        """Return the steps up to ``destination``, or for None up to where the release should go.
+
+        They are worked out again when the release or ``progress``, any value that the caller watches, has changed.
+        """
         status, now = release.status, self._app.now()
         state = (destination, progress, release.metadata.generation, status.digest, status.passed, status.refusals)
         if self._read is None or self._read[0] != state or now - self._read[1] >= _READ_AGAIN_AFTER:

@@ -1,4 +1,4 @@
-"""Creates and aborts promotions."""
+"""Creates and aborts promotions. Asking for the same promotion twice creates only one."""
 
 from collections.abc import Sequence
 from functools import partial
@@ -161,7 +161,7 @@ def check_existing_promotion(
 
 
 def _not_following_others(peers: Sequence[Promotion], change: str | None) -> list[Promotion]:
-    """A promotion that waits because of another change does not stand in the way, for example of an emergency."""
+    """Leave out the promotions that wait because of another change, so that they do not block an emergency."""
     return [p for p in peers if not (change and p.spec.follows and not p.status.execution and change_of(p) != change)]
 
 
@@ -282,7 +282,7 @@ def free_name(release: str, environment: str, action: Action, taken_names: set[s
 
 
 def abort_promotion(app: Session, name: str) -> tuple[Manifest, str]:
-    """Returns the promotion with ``aborted`` or ``unchanged``. Raises CliError if it has ended."""
+    """Abort a promotion, and return it with ``aborted`` or ``unchanged``. Raises CliError if it has ended."""
     get(app, Promotion, name)  # For a wrong name, this lists the similar ones.
     manifest = app.api.get(PROMOTION, app.namespace, name)
     if _still_open(app, manifest).spec.abort:
@@ -294,7 +294,7 @@ def abort_promotion(app: Session, name: str) -> tuple[Manifest, str]:
 
 
 def _still_open(app: Session, manifest: Manifest) -> Promotion:
-    """The promotion. Raises CliError if it has ended."""
+    """Parse the promotion. Raises CliError if it has ended."""
     promotion = parse(app, Promotion, manifest)
     if promotion.status.phase and promotion.status.phase.final:
         msg = f"promotion {promotion.metadata.name} has ended already: {promotion.status.phase.value}"

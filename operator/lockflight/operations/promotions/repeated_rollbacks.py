@@ -1,4 +1,7 @@
-"""Notices that a rollback was ordered already, so that a second order does no more than the first."""
+"""Notices that a rollback was ordered already, so that a second order does no more than the first.
+
+In an incident, two people may order a rollback at once. The second must not go back by another release.
+"""
 
 import shlex
 from contextlib import suppress

@@ -1,4 +1,8 @@
-"""Rolls back or removes an application, and creates a change if one is required."""
+"""Chooses how to roll back or remove an application, and finds or creates the change that this requires.
+
+Start with ``choose_retreat``. A "retreat" is the way back: an earlier release, earlier values, or an uninstall. The
+change of a deployment also "covers" the rollback that it has planned, which then needs no new approval.
+"""
 
 from collections.abc import Iterable
 from contextlib import suppress
@@ -77,7 +81,7 @@ class Retreat:
     """The change that has only changed values, if an emergency goes back further than that."""
 
     def order(self, target: Environment) -> Order:
-        """For finding its consequences."""
+        """Return the retreat as an order, whose consequences can be looked up."""
         return Order(
             action=self.action,
             release=self.release,
@@ -153,7 +157,7 @@ def choose_retreat(
 def _is_undone_by_uninstalling(
     history: HelmHistory, target: Environment, running: TargetStatus, change: ChangeRequest | None
 ) -> bool:
-    """``change`` is None if it may not be read. Then the gate decides."""
+    """Whether going back means uninstalling. ``change`` is None if it may not be read; the gate decides then."""
     if change is None:
         deployment = history.promotions.by_uid.get(running.promotion_uid)
         is_deployment = deployment is not None and deployment.spec.action is Action.DEPLOY

@@ -1,4 +1,7 @@
-"""Brings back to the test environments what fixes have displaced."""
+"""Promotes again the releases that a fix has displaced from the test environments.
+
+For example, 1.5.0 returns to UAT after the hotfix 1.4.1 was tested there in its place.
+"""
 
 from collections.abc import Iterator, Sequence
 from dataclasses import dataclass

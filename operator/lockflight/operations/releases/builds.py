@@ -1,6 +1,7 @@
-"""Reads releases and promotions, without the past builds that a question is not about.
+"""Reads releases and promotions, without the many old ones that a question is not about.
 
-Whatever has no label is read, so the labels of the operator only save work.
+A "build" is a release with its promotions. The operator labels those that are "past"; the "present" ones include all
+that are open, and each application's latest. Whatever has no label is read, so the labels only save work.
 """
 
 import re
@@ -47,7 +48,6 @@ class Builds:
     releases: Sequence[Release]
 
     def __iter__(self) -> Iterator[Promotion | Release]:
-        """All objects."""
         yield from self.promotions
         yield from self.releases
 
@@ -63,7 +63,7 @@ class Scope:
 
 
 def train_scope(day: str | None) -> Scope | None:
-    """Any build may have been on a train that is chosen by its day or name."""
+    """Return the scope for the next train. For a chosen day it is None, as any build may have been on that train."""
     return Scope(for_train=True) if day is None else None
 
 
@@ -86,13 +86,13 @@ def list_for_application[B: (Release, Promotion)](
 
 
 def releases_of_application(app: Session, application: str) -> dict[str, Release]:
-    """All of them, by name. Raises CliError."""
+    """Return all releases of the application, by name. Raises CliError."""
     releases = list_for_application(app, Release, application)
     return {each.metadata.name: each for each in releases if each.spec.application == application}
 
 
 def application_of(app: Session, release: str) -> str | None:
-    """None if the release does not exist, or may not be read. Raises CliError."""
+    """Return a release's application; None if it does not exist, or may not be read. Raises CliError."""
     with suppress(ForbiddenError):
         return _application_of(app, app.namespace, release)
     return None
@@ -162,7 +162,7 @@ def _with_past[B: (Release, Promotion)](
 
 
 def _application_of(app: Session, namespace: str, release: str) -> str | None:
-    """None if the release does not exist."""
+    """Return a release's application; None if the release does not exist."""
     with suppress(NotFoundError):
         return str(app.api.get(RELEASE, namespace, release)["spec"]["application"])
     return None

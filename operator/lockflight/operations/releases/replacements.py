@@ -1,4 +1,7 @@
-"""Asks for a release to take the place of a train's candidate after the cut-off."""
+"""Prepares a change with which a late fix takes the place of another release, the candidate, on a train.
+
+That is how a release that was built after the train's cut-off can still go with it.
+"""
 
 from collections.abc import Iterator
 

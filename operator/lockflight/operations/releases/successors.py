@@ -1,4 +1,4 @@
-"""Tells whoever holds a release which later ones contain it, and go on regardless."""
+"""Tells a person who puts a release on hold which later releases contain it, and are not stopped by that hold."""
 
 from collections.abc import Iterator
 
@@ -51,7 +51,7 @@ def _successors(objects: StackObjects, release: Release) -> Iterator[str]:
 
 
 def _waiting_releases(objects: StackObjects) -> set[str]:
-    """Those with an open deployment or change."""
+    """Return the names of the releases that have an open deployment or change."""
     promotions = (each for each in objects.store.list(Promotion, objects.stack) if not each.status.has_ended)
     changes = (each for each in objects.store.list(ChangeRequest, objects.stack) if each.is_open)
     return {

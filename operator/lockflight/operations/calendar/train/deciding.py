@@ -1,4 +1,7 @@
-"""The items of the steps in which people decide: sign-offs and reviews."""
+"""Lists what ``train sign-off`` and ``train review`` would do for each release on a train.
+
+Each ``Item`` (see ``listing.py``) has the action that records the decision, or says why that is not possible.
+"""
 
 from collections.abc import Iterator, Sequence
 from dataclasses import replace
@@ -30,7 +33,7 @@ from lockflight.policy.releases.routes.status import route_warnings
 
 
 def _deciders(train: Train) -> dict[str, Decider]:
-    """One for each stack, because it remembers the person's rights there."""
+    """Return a ``Decider`` for each stack, which remembers the person's rights there."""
     return {stack: Decider(app) for stack, app in {each.app.namespace: each.app for each in train.members}.items()}
 
 
@@ -55,7 +58,7 @@ def to_sign_off(train: Train, answers: Answers) -> Iterator[Item]:
 
 
 def _sign_off(member: Member, promotion: Promotion, item: Item, decider: Decider, role: str) -> Item:
-    """Raises CliError and InputError if the person's sign-off would not count."""
+    """Return the item that signs off a promotion. Raises CliError and InputError if that would not count."""
     to_decide = decider.to_decide(promotion, SIGN_OFFS, member.release)
     own, environment = to_decide.own_decision(decider.name), promotion.spec.environment_ref.name
     if own is not None and own.choice == APPROVED:
@@ -111,7 +114,7 @@ def to_review(train: Train, answers: Answers) -> Iterator[Item]:
 
 
 def _review(member: Member, change: ChangeRequest, item: Item, decider: Decider, role: str) -> Item:
-    """Raises CliError and InputError if the person's review would not count."""
+    """Return the item that reviews a change. Raises CliError and InputError if that would not count."""
     if change.status.phase is ChangePhase.CLOSED:
         return replace(item, text=f"is closed as {change.status.outcome}", is_done=True)
     to_decide, passenger = decider.to_decide(change, REVIEW, member.release), member.passenger

@@ -1,4 +1,8 @@
-"""The items of the steps that move releases: promote them, raise their changes, and roll them back."""
+"""Lists what it would take to promote the releases on a train, to raise their changes, or to roll them back.
+
+Each ``Item`` (see ``listing.py``) has the action for one release, or says why there is none. A "group" is releases
+whose changes list each other in ``spec.together``, so that none starts until all may.
+"""
 
 from collections import defaultdict
 from collections.abc import Collection, Iterator, Sequence
@@ -37,7 +41,7 @@ def on_board(train: Train) -> Iterator[Member]:
 
 
 def to_promote(train: Train, answers: Answers) -> Iterator[Item]:
-    """Each release whose stack has the environment. Raises NotFoundError if none has."""
+    """Return an item for each release whose stack has the environment. Raises NotFoundError if none has."""
     environment, members = answers["env"], list(on_board(train))
     names = dict.fromkeys(name for each in members for name in each.objects.effective_environments)
     if members and environment not in names:
@@ -97,7 +101,7 @@ def _why_retired(member: Member, environment: str) -> str | None:
 
 
 def to_raise(train: Train, answers: Answers) -> Iterator[Item]:
-    """Each release, for each production environment."""
+    """Yield an item that raises a change for each release and each production environment."""
     members = list(on_board(train))
     for member in members:
         others = [each.name for each in members if each.app.namespace == member.app.namespace and each is not member]
@@ -106,7 +110,7 @@ def to_raise(train: Train, answers: Answers) -> Iterator[Item]:
 
 
 def _outside_of_group(member: Member, change: ChangeRequest, environment: str, others: Sequence[str]) -> str:
-    """What to add about an existing change, if it should belong with ``others`` and does not."""
+    """Return a hint to append if an existing change is in no group, but should be in one with ``others``."""
     is_listed = change.spec.together or any(
         member.name in (each.spec.together or ()) for each in _raised_together(member, environment)
     )
@@ -276,7 +280,7 @@ def _rollback(
     retreat: rollbacks.Retreat,
     along: Collection[tuple[str, str, str]],
 ) -> Item:
-    """``along`` has the stack, the release, and the environment of each rollback on the list."""
+    """Return the item that rolls back one release. ``along`` has the stack, release, and environment of all others."""
     app, application, target = member.app, member.release.spec.application, _environment(member, environment)
     release, change = retreat.release, retreat.change
     needs_change = change is None and requires_change(target)

@@ -1,7 +1,7 @@
-"""The items of the steps that put a train on hold, and end the hold.
+"""Lists what it would take to put a train on hold, or to end the hold, as the items of ``listing.py``.
 
-The hold is a FreezeWindow with ``spec.train``. So besides its releases, each stack has an item for the train itself,
-which stands for everything that joins it later.
+The hold (a "stop") is a FreezeWindow with ``spec.train``. So besides its releases, each stack has an item for the train
+itself, which stands for everything that joins it later.
 """
 
 import re
@@ -63,9 +63,9 @@ def ensure_stop(
 
 
 def to_hold(train: Train, _answers: Answers) -> Iterator[Item]:
-    """Each release that is not in production yet, and the train itself.
+    """Yield an item for each release that is not in production yet, and one for the train itself.
 
-    A hold is never too late to be wanted, so it relies on nothing.
+    The items have no ``basis``, because a hold is still wanted if a release has changed in the meantime.
     """
     waiting = not_live(train)
     for view in train.views:
@@ -137,7 +137,7 @@ def _reasons(member: Member) -> set[str]:
 
 
 def _usual_reason(members: Sequence[Member]) -> set[str]:
-    """Releases that were held together have the same reason."""
+    """Return the most common reason of the holds, if one stands out. Releases that were held together share it."""
     reasons = Counter(reason for each in members for reason in _reasons(each))
     (usual, count), *others = reasons.most_common(2) or [("", 0)]
     return {usual} if count > 1 and all(other < count for _, other in others) else set()

@@ -1,6 +1,8 @@
-"""What all steps have in common: a list, one confirmation, and a result for each item.
+"""Runs a step, such as "promote" or "sign off", for all releases on a train: a list, one confirmation, and results.
 
-A step keeps no state. Its list says what is done already, so it can be taken again after an interruption.
+``read_listing`` asks the step for its items, one for each thing that it would do. The person chooses among them, and
+``carry_out`` acts on those that have not changed since they were shown. A step keeps no state. Its list says what is
+done already, so it can be taken again after an interruption.
 """
 
 from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
@@ -78,12 +80,12 @@ class Item:
 
     @property
     def key(self) -> str:
-        """Unique in its list."""
+        """A name for the item that is unique in its list."""
         return f"{self.stack}/{self.name}"
 
     @property
     def fingerprint(self) -> str:
-        """Changes with anything that was shown or is relied on."""
+        """A digest of all that was shown or is relied on, to notice that the item has changed."""
         return canonical_digest([self.key, self.text, list(self.topics), list(self.basis)])
 
 
@@ -99,7 +101,6 @@ class Member:
 
     @property
     def name(self) -> str:
-        """The name of the release."""
         return self.release.metadata.name
 
     @cached_property
@@ -233,7 +234,7 @@ def read_listing(
 
 
 def _permitted(step: Step, items: Iterable[Item], in_namespace: Callable[[str], Session]) -> Iterator[Item]:
-    """The items, of which those that the API server would forbid cannot be done. Decisions check their own roles."""
+    """Yield the items, without the action where the API server would forbid it. Decisions check their own roles."""
 
     @cache
     def is_forbidden(stack: str, verb: str, resource: str) -> bool:

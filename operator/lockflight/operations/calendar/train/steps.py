@@ -1,4 +1,7 @@
-"""The steps, in the order in which a train needs them. Each becomes a command and a form."""
+"""Defines the steps that people take for a whole train, in their usual order. Each becomes a command and a web form.
+
+``listing.py`` runs them, and the other files of this folder say what each would do.
+"""
 
 from dataclasses import replace
 from typing import Final

@@ -1,4 +1,7 @@
-"""The items of the steps that delay releases: take them off the train, and move the train."""
+"""Lists what it would take to drop releases from a train, or to move the train, as the items of ``listing.py``.
+
+A "late fix" is a release that replaces another one, the candidate, on the train after the cut-off.
+"""
 
 from collections.abc import Callable, Iterator, Sequence
 from contextlib import suppress
@@ -39,7 +42,7 @@ _NO_REVIEW: Final = "whoever edits these changes cannot review them: leave this 
 
 
 def to_drop(train: Train, _answers: Answers) -> Iterator[Item]:
-    """Each release that is not in production yet, or that others wait for."""
+    """Return an item for each release that is not in production yet, or that the changes of others wait for."""
     aboard = not_live(train)
     waiting = [*aboard, *(each for each in train.members if each.passenger.standing is Standing.DROPPED)]
     is_reviewer = cache(lambda stack: bool(may(train.in_namespace(stack), "review", APPROVAL_ROLES, RELEASE_MANAGER)))
@@ -161,7 +164,7 @@ def _drop(member: Member, dependents: Sequence[str], is_reviewer: Callable[[str]
 
 
 def to_move(train: Train, answers: Answers) -> Iterator[Item]:
-    """The train of each calendar. Raises InputError."""
+    """Return an item that moves the train of each calendar. Raises InputError."""
     try:
         to = parse_wall_time(answers["to"])
     except InvalidTime as error:
@@ -174,7 +177,7 @@ def to_move(train: Train, answers: Answers) -> Iterator[Item]:
 
 
 def _left_out_by_schedule(members: Sequence[Member], move: Move) -> Iterator[str]:
-    """A change without a schedule of its own follows the train."""
+    """Warn of changes whose own schedule lies outside the train's new time. The others follow the train."""
     names = [
         f"{change.metadata.namespace}/{change.metadata.name}"
         for member in members

@@ -1,4 +1,7 @@
-"""What has to be discussed before a release goes on with the others."""
+"""Finds the reasons to discuss a release before a step for its whole train includes it, such as a hold or a failure.
+
+An item that has such "topics" is not chosen by default.
+"""
 
 from collections.abc import Iterable, Iterator
 
@@ -11,7 +14,7 @@ from lockflight.policy.targets.health.text import TROUBLE
 
 
 def topics_of(member: Member) -> Iterator[str]:
-    """That somebody has stopped it, that it has failed or crashes, or that it may lose its place."""
+    """Yield the release's holds, and then its ``objections_to``."""
     if (hold := member.release.hold) is not None:
         yield f"is on hold: {hold.reason}"
     # While the whole train is held, its releases are still tested and approved.
@@ -20,7 +23,7 @@ def topics_of(member: Member) -> Iterator[str]:
 
 
 def objections_to(member: Member) -> Iterator[str]:
-    """The same without its holds."""
+    """Yield what speaks against the release besides holds, such as a rejection, a rollback, or a replacement."""
     passenger, last = member.passenger, member.changes[-1] if member.changes else None
     yield from filter(None, [passenger.left_behind])
     yield from passenger.rejections
@@ -38,7 +41,7 @@ def objections_to(member: Member) -> Iterator[str]:
 
 
 def health_topics(member: Member, names: Iterable[str]) -> Iterator[str]:
-    """Where the release runs in these environments, and is not healthy right now."""
+    """Yield a line for each of these environments in which the release runs, and is not healthy right now."""
     environments = (member.objects.store.get(Environment, member.app.namespace, name) for name in names)
     for environment in filter(None, environments):
         targets = (each for each in environment.status.targets if each.release == member.name)
