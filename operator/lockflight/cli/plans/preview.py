@@ -1,7 +1,9 @@
 """``diff -f``: reads the files of a pull request, and prints what they would do."""
 
 import asyncio
+import sys
 from collections.abc import Iterator, Sequence
+from contextlib import redirect_stdout
 from dataclasses import dataclass, field, replace
 from functools import partial
 from pathlib import Path
@@ -51,7 +53,8 @@ def show_preview(app: App, options: PreviewOptions) -> None:
     preview = Preview()
     examples = read_values(options.example_values, "--example-values") if options.example_values else {}
     files = _read_files(app, options, preview)
-    with TemporaryDirectory() as folder:
+    # The planner's log must not get into the JSON or the comment.
+    with TemporaryDirectory() as folder, redirect_stdout(sys.stderr):
         helm, from_cluster = own_helm(app, options, Path(folder)), partial(app.api.config, "ConfigMap")
         inputs = Inputs(helm, files.config_maps, from_cluster, write_values_file(examples))
         asyncio.run(_preview_stacks(app, files, inputs, preview))

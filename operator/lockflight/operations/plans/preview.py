@@ -207,7 +207,7 @@ class StackPreview:
         effective, now = self._places[name], self._after.now()
         denials = list(release_refusals(self._after.forecast_input(release, name).gate_input, now))
         for each in denials:
-            # On its route, a fix displaces a higher version that is being tested.
+            # Under an emergency, a fix displaces a higher version that is being tested.
             may_displace = (
                 each.gate in OF_TARGET and release.spec.based_on and effective.spec.tier is not Tier.PRODUCTION
             )
