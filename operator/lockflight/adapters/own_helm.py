@@ -17,6 +17,7 @@ from lockflight.adapters.helm_program import Capabilities
 from lockflight.adapters.helm_render import HelmRenderer, may_look_up
 from lockflight.adapters.images import ImageRegistries
 from lockflight.adapters.process import Finished, program, run
+from lockflight.api import reasons
 from lockflight.api.address import namespace_in
 from lockflight.api.release import Chart
 from lockflight.memory import MIB
@@ -55,7 +56,11 @@ class OwnHelm:
         transport = ["--plain-http"] if self._plain_http and chart.oci else []
         result = await self._run(["pull", *reference, *transport, "--destination", str(folder)], caches)
         if result.code:
-            raise failure_of_pull(chart, result, advice)
+            error = failure_of_pull(chart, result, advice)
+            if error.reason == reasons.CHART_NOT_FOUND and digest and chart.oci:
+                # If the version exists, the caller says which digest it has.
+                return await self.download(chart, None)
+            raise error
         return pulled_archive(chart, folder, result, _MAX_BYTES)
 
     async def _alias(self, url: str) -> str | None:

@@ -5,6 +5,7 @@ from typing import Any
 
 import pytest
 
+from tests.workflow.plans import test_cluster_values as regions
 from tests.workflow.played_once import played_once
 from tests.workflow.previews import manifest, preview
 from tests.workflow.test_standard import CONTROLLED, PATTERN, approve
@@ -151,6 +152,21 @@ async def test_an_edit_of_values_shows_what_promoting_again_changes(fake: FakeWo
     await fake.settle()
     assert plan["changes"] == (await fake.status("ChangeRequest", "next"))["plans"][0]["changes"] != []
     assert "earlier edits of values" in messages(await found(fake, release(fake)), "notChecked")
+
+
+async def test_each_cluster_is_previewed_with_its_own_values(fake: FakeWorld) -> None:
+    await regions.running(fake)
+    edited = await edit(fake, clusters=regions.clusters(us=7))
+
+    data = await found(fake, edited)
+
+    ((change,),) = (each["changes"] for each in data["plans"])
+    assert (change["object"], change["old"], change["new"]) == ("us: Deployment payments-app", "5", "7")
+    assert "the values in Secret eu-db" in messages(data, "notChecked")
+    await fake.edit("Environment", "production", clusters=edited["spec"]["clusters"])
+    await fake.change("next", "payments-1.0.0", "HelmRollback")
+    await fake.settle()
+    assert (await fake.status("ChangeRequest", "next"))["plans"][0]["changes"] == [change]
 
 
 async def test_a_value_that_the_chart_ignores_gets_a_warning(fake: FakeWorld) -> None:

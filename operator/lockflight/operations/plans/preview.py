@@ -143,11 +143,12 @@ class StackPreview:
                 release = self._after.store.get(Release, stack, running)
                 if release is None or release.spec.application in renewed:
                     continue
-                sources = (each for each in effective.spec.all_sources() if each.kind == "ConfigMap")
-                has_new_source = any((stack, each.name) in self._inputs.config_maps for each in sources)
-                if has_new_source or _inputs_of(release, effective) != _inputs_of(
-                    release, self._before.effective_environments[name]
-                ):
+                sources = effective.spec.all_sources(release.spec.application)
+                in_files = {(stack, each.name) for each in sources if each.kind == "ConfigMap"} & set(
+                    self._inputs.config_maps
+                )
+                earlier = self._before.effective_environments[name]
+                if in_files or _inputs_of(release, effective) != _inputs_of(release, earlier):
                     yield release, name
 
     async def _resolved(self, release: Release) -> Release:
@@ -243,8 +244,8 @@ class StackPreview:
         ]
 
     def _unread_sources(self, release: Release, effective: EffectiveEnvironment) -> str:
-        sources = (each for spec in _by_cluster(effective) for each in spec.spec.sources(release.spec.application))
-        names = {(each.kind, each.name) for each in sources} & self._gaps.sources
+        names = {(each.kind, each.name) for each in effective.spec.all_sources(release.spec.application)}
+        names &= self._gaps.sources
         return ", ".join(map(" ".join, sorted(names)))
 
     def _without_plan(self, release: Release, name: str, problem: PlanProblem, unread: str) -> Finding:
@@ -294,7 +295,7 @@ class StackPreview:
             return shown
         # A refusal is among the findings.
         notes = list(removal_notes(assessed.removals))[bool(describe_refusal(assessed.removals)) :]
-        summary = "; ".join(dict.fromkeys(each.summary for each in deltas))
+        summary = "; ".join(dict.fromkeys(part for each in deltas for part in each.summary_parts))
         shown = replace(shown, summary=summary, changes=tuple(changes), notes=tuple(notes))
         if effective.spec.change_control is None:
             return shown
@@ -337,10 +338,6 @@ def _as_edited(environment: Environment, objects: StackObjects) -> Environment |
     return None if stored.spec == environment.spec else as_written(stored).with_fields(spec=environment.spec)
 
 
-def _by_cluster(effective: EffectiveEnvironment) -> Sequence[EffectiveEnvironment]:
-    return [effective]
-
-
 def _inputs_of(release: Release, effective: EffectiveEnvironment) -> object:
     """All that an environment adds to the objects of a release."""
     return [
@@ -348,5 +345,5 @@ def _inputs_of(release: Release, effective: EffectiveEnvironment) -> object:
             (each.spec.target, each.spec.deployer, each.spec.sources(release.spec.application)),
             [merge_layers(release, part, each.name, each.spec, ()).values for part in release.spec.parts()],
         )
-        for each in _by_cluster(effective)
+        for each in effective.by_cluster()
     ]
