@@ -134,7 +134,7 @@ def _rows(w: World, applications: Sequence[str], chosen: argparse.Namespace) -> 
     if "commands" in chosen.only:
         yield from commands.measure(w, applications)
     if "preview" in chosen.only:
-        yield from preview.measure(w, applications[-1])
+        yield from preview.measure(w)
     if "start" in chosen.only or "approvals" in chosen.only:
         proposed = applications[: pages.TOGETHER]
         propose(w, proposed, "5.0.0")
