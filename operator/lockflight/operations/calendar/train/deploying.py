@@ -280,7 +280,7 @@ def _rollback(
     retreat: rollbacks.Retreat,
     along: Collection[tuple[str, str, str]],
 ) -> Item:
-    """Return the item that rolls back one release. ``along`` has the stack, release, and environment of all others."""
+    """Return the item for one rollback. ``along`` has the stack, release, and environment of each one on the list."""
     app, application, target = member.app, member.release.spec.application, _environment(member, environment)
     release, change = retreat.release, retreat.change
     needs_change = change is None and requires_change(target)
