@@ -83,7 +83,7 @@ def downloaded(helm: str, chart: str, options: Sequence[str], *, in_repository: 
 
 
 def _check(file: str, limit: int) -> None:
-    """Helm reads a file whole, and once for each rendering."""
+    """Refuse a file that is too large, because Helm reads it whole, once for each rendering."""
     try:
         check(Path(file), limit)
     except OSError as error:

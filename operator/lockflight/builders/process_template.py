@@ -1,4 +1,7 @@
-"""The commented files of a new release process, which follow the reference model."""
+"""Generates the commented YAML files with which ``lockflight process init`` starts a company's release process.
+
+They include a release calendar, the baselines, and the values of each team's stack. Start with ``write_setup``.
+"""
 
 import json
 import re
@@ -88,7 +91,7 @@ class Freeze:
 
 @dataclass(frozen=True, slots=True)
 class Company:
-    """What companies differ in."""
+    """The answers in which companies differ, from which the files are generated."""
 
     teams: Mapping[str, Sequence[str]]
     """The applications of each team."""
@@ -126,7 +129,7 @@ def default_first_release(now: datetime, time_zone: str, country: str | None, su
 
 
 def write_setup(company: Company, now: datetime) -> Setup:
-    """The files. Trains of the next 12 months that lie inside the freeze are moved behind it, with a warning."""
+    """Return the files. Trains of the next 12 months that lie inside the freeze are moved behind it, with a warning."""
     calendar = ReleaseCalendar.model_validate(read_document(_calendar(company, ())))
     moves, warnings = [], []
     for frozen in frozen_trains(calendar, (), now):

@@ -1,4 +1,4 @@
-"""``--set`` and ``--set-json``: single values on top of all others of a release."""
+"""Applies the options ``--set`` and ``--set-json`` to a release's spec: single Helm values on top of all others."""
 
 import json
 import re

@@ -235,7 +235,7 @@ class _History:
         return ((release, commits[revision]) for release, revision in revisions if revision in commits)
 
     def _revision(self, release: Release) -> str:
-        """A Config release has the code of its base, whatever was checked out to create it."""
+        """Return a release's commit. A Config release has that of its base, whatever was checked out to create it."""
         spec, version = release.spec, self._new.spec.version
         if spec.type is ReleaseType.CONFIG and without_config(version) == version:
             bases = (each.spec for each in self._earlier if each.spec.version == without_config(spec.version))

@@ -75,7 +75,7 @@ def chart_from(reference: str, version: str, *, explicit: bool, repository: str 
 
 
 def pair(text: str, option: str) -> tuple[str, str]:
-    """``name=rest``. Raises click.UsageError."""
+    """Split an option's value ``name=rest``. Raises click.UsageError."""
     name, equals, value = text.partition("=")
     if not (name and equals and value):
         msg = f"{option} {text!r}: write name=…"

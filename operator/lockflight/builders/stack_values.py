@@ -1,4 +1,4 @@
-"""Values of the chart lockflight-stack: those of a new stack, and what commands read from existing ones."""
+"""Builds the values of the chart lockflight-stack for a new stack, and reads existing values for commands."""
 
 from collections.abc import Mapping, Sequence
 from typing import Annotated, Any

@@ -1,4 +1,4 @@
-"""Reads and copies the archive of a chart. Every function raises click.ClickException."""
+"""Reads files from a Helm chart's archive, and copies it with another version. Each raises click.ClickException."""
 
 import gzip
 import io
@@ -17,7 +17,7 @@ from lockflight.policy.plans.values.file import write_values_file
 
 
 def with_version(archive: Path, version: str) -> bytes:
-    """The same archive whenever the command is repeated."""
+    """Return the archive with another version in Chart.yaml. The same input always gives the same bytes."""
     metadata, packed = write_values_file({**chart_metadata(archive), "version": version}), io.BytesIO()
     with (
         tarfile.open(archive) as files,
@@ -38,7 +38,7 @@ def chart_metadata(archive: Path) -> Mapping[str, Any]:
 
 
 def file_in_chart(archive: Path, path: str) -> bytes | None:
-    """None if there is none."""
+    """Return the content of a file in the chart; None if there is no such file."""
     with tarfile.open(archive) as files:
         member = next((each for each in files if each.name.partition("/")[2] == os.path.normpath(path)), None)
         content = files.extractfile(member) if member else None
@@ -46,7 +46,7 @@ def file_in_chart(archive: Path, path: str) -> bytes | None:
 
 
 def templates_in(archive: Path) -> dict[str, str]:
-    """By their path in the chart, also those of subcharts."""
+    """Return the text of each template, also those of subcharts, by its path in the chart."""
     with tarfile.open(archive) as files:
         members = ((each.name, files.extractfile(each)) for each in files if "/templates/" in each.name)
         found = ((name.partition("/")[2], content_of(file, name)) for name, file in members if file)
@@ -54,7 +54,7 @@ def templates_in(archive: Path) -> dict[str, str]:
 
 
 def content_of(file: Path | IO[bytes], name: str | None = None) -> bytes:
-    """Of a file that is not too large."""
+    """Read a file from an archive. Raises CliError if it is too large."""
     try:
         return bounded.read(file, 128 * MIB)
     except OSError as error:

@@ -38,7 +38,7 @@ _IMAGE: Final = re.compile(r"(?:(?P<name>[^=]+)=)?(?P<newName>.+?)(?::(?P<newTag
 
 
 def read_application(obj: Manifest, lookup: Lookup) -> Origin:
-    """The sources as they were last synced. Raises CliError and click.UsageError."""
+    """Return the Application's sources as they were last synced. Raises CliError and click.UsageError."""
     resources = at(obj, "status", "resources") or ()
     inventory = [(each.get("group", ""), each["kind"], each["name"]) for each in resources if not each.get("hook")]
     check_adoptable(obj, inventory)
@@ -95,7 +95,7 @@ def check_pause_lasts(obj: Manifest, applications: Sequence[Manifest]) -> None:
 
 
 def _synced_sources(obj: Manifest) -> Sequence[Manifest]:
-    """Each with the commit or chart version that runs. The spec may name a branch or a range, or be ahead."""
+    """Return each source with the revision that runs. The spec may name a branch or a range, or be ahead."""
     if obj.get("operation"):
         raise refusal(obj, "is being synced: wait until that has ended")
     history = at(obj, "status", "history")
@@ -166,7 +166,7 @@ def _values(
 
 
 def _expanded(obj: Manifest, source: Manifest, text: str) -> str:
-    """With the variables of Argo CD's build environment. Those that it does not know are empty."""
+    """Substitute the variables of Argo CD's build environment in ``text``. Unknown ones become empty."""
     variables = {
         "ARGOCD_APP_NAME": obj["metadata"]["name"],
         "ARGOCD_APP_NAMESPACE": obj["spec"]["destination"].get("namespace", ""),

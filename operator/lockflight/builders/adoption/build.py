@@ -1,4 +1,8 @@
-"""Builds on this machine what the tool builds from a source: with Git, Kustomize, and Helm."""
+"""Builds on this machine, with Git, Kustomize, and Helm, the objects that Argo CD or Flux builds from a source.
+
+``lockflight adopt`` needs them to draft a release that matches what already runs. A ``Part`` is one source, and a
+"record" is the revision that Helm has stored for it.
+"""
 
 import hashlib
 import os
@@ -60,14 +64,14 @@ class Built:
     """Where it is not what the source says, or not what runs."""
 
     def withhold(self, secrecy: Secrecy) -> tuple[dict[str, Any], dict[str, str]]:
-        """The values for the Release, and the secrets among them by path."""
+        """Return the values for the Release, with placeholders for secrets, and those secrets by path."""
         secrecy = replace(secrecy, secret=[*secrecy.secret, *text_paths(self.part.secret_values)])
         return secrecy.withhold(merged([self.values, self.part.secret_values]), self.objects)
 
 
 @dataclass(frozen=True, slots=True)
 class Builder:
-    """Every method raises click.ClickException."""
+    """Builds sources in the folder ``scratch``. Every method raises click.ClickException."""
 
     scratch: Path
     helm: str = "helm"
@@ -175,7 +179,7 @@ class Builder:
         return built
 
     def _like_record(self, built: Built, record: HelmRecord, namespace: str, archive: Path) -> tuple[Built, str]:
-        """With the values that render what Helm has recorded, and why the operator would refuse them."""
+        """Fit the values to Helm's record. Also return why the operator would still refuse them, if it would."""
         comparison = Comparison(LocalChart(self.helm, str(archive), self.template_options), record, namespace)
         fit = comparison.fit(merged([built.values, built.part.secret_values]))
         secrets = dict(leaves(built.part.secret_values))
@@ -186,7 +190,7 @@ class Builder:
         return built, comparison.problem(fit.values, *built.withhold(self.secrecy))
 
     def _like_live_objects(self, built: Built, namespace: str, archive: Path) -> Built:
-        """Argo CD keeps no record, but it also renders with Helm 3, and passes parameters with ``--set``."""
+        """Fit the values to the live objects. Argo CD keeps no record, but also uses Helm 3 and ``--set``."""
         local, namespace = LocalChart(self.helm, str(archive), self.template_options), namespace or "default"
         running: list[Manifest] = []
         for obj in built.objects:
@@ -269,7 +273,7 @@ class Builder:
 
 
 def _manifests(folder: Path, part: Part) -> list[Manifest]:
-    """Both tools write their options into the kustomization itself, and Flux generates one if there is none."""
+    """Build a folder's objects. Like both tools, write the options into its kustomization, or generate one."""
     file = next((folder / name for name in KUSTOMIZATIONS if (folder / name).is_file()), None)
     entries = [] if file else list(_entries(folder, folder, part.folder))
     if file is None and not part.kustomize:
@@ -329,7 +333,7 @@ def _finished(obj: Manifest, part: Part) -> Manifest:
 
 
 def _recorded_manifests(record: HelmRecord) -> list[Manifest]:
-    """With the chart's tests, and without the labels that name the HelmRelease."""
+    """Return the objects and tests in Helm's record, without the labels that name the HelmRelease."""
     objects: list[Manifest] = []
     for obj in (*record.objects, *filter(is_test_hook, record.hooks)):
         labels = at(obj, "metadata", "labels") or {}
@@ -339,12 +343,12 @@ def _recorded_manifests(record: HelmRecord) -> list[Manifest]:
 
 
 def _without_secrets(objects: Sequence[Manifest]) -> list[Manifest]:
-    """Those that would be released as manifests."""
+    """Return the objects that would be released as manifests: no Secrets, and no hooks but tests."""
     return [obj for obj in objects if obj["kind"] != "Secret" and (is_test_hook(obj) or not is_hook(obj))]
 
 
 def _altered(value: Any) -> Any:
-    """Other values of the same types."""
+    """Return a copy in which each value is replaced by a different one of the same type."""
     match value:
         case Mapping():
             return {key: _altered(member) for key, member in value.items()}
@@ -366,7 +370,7 @@ def _has_commit(clone: Path, revision: str) -> bool:
 
 
 def _run(*command: str) -> str:
-    """What the program prints. Git may only use transports that run nothing."""
+    """Run a program, and return what it prints. Git may only use transports that run nothing."""
     name = Path(command[0]).name
     try:
         result = subprocess.run(

@@ -1,4 +1,8 @@
-"""Compares a chart with Helm's record as the operator will, and finds the cause of a difference."""
+"""Checks for ``lockflight adopt`` that a chart renders what Helm has stored, and explains any difference.
+
+The operator makes the same comparison before it adopts a release. The "record" is Helm's stored revision, and
+"withheld" values are secrets that the drafted Release has only placeholders for.
+"""
 
 import json
 import re
@@ -35,7 +39,7 @@ _SHOWN: Final = 80
 
 @dataclass(frozen=True, slots=True)
 class Comparison:
-    """Of one chart with one revision."""
+    """Compares one chart with one revision that Helm has stored."""
 
     chart: LocalChart
     record: HelmRecord
@@ -90,7 +94,7 @@ class Comparison:
             return Mismatch(error.message)
 
     def _with_values(self, mismatch: Mismatch, secrets: Mapping[str, str]) -> str:
-        """The first line in which both differ, unless that may have a secret."""
+        """Describe the mismatch with the first line in which both sides differ, unless that may hold a secret."""
         if mismatch.obj is None or mismatch.obj["kind"] == "Secret":
             return mismatch.summary
         pairs = zip_longest(_lines(mismatch.rendered), _lines(mismatch.running), fillvalue="")
@@ -139,7 +143,7 @@ def drafted_values(
 
 
 def _lines(value: Any) -> list[str]:
-    """Those of a text, or the items of a list."""
+    """Return the lines of a text, or the items of a list as JSON."""
     if isinstance(value, str):
         return value.splitlines()
     return [json.dumps(item) for item in (value if isinstance(value, list) else [value]) if item is not None]

@@ -1,4 +1,8 @@
-"""Turns the built sources into the components of a release, and finds what does not come along."""
+"""Drafts the components of the release with which ``lockflight adopt`` takes over what Argo CD or Flux deploys.
+
+An ``Origin`` is the tool's object, such as an Application, and each of its sources becomes a component. The "losses"
+are the settings and objects that cannot be carried over.
+"""
 
 import json
 import re
@@ -137,7 +141,7 @@ def draft_components(origins: Sequence[Origin], builder: Builder, goal: Goal) ->
 
 
 def _check_source(origin: Origin, built: Built, target: str, deployer: DeployerType) -> None:
-    """Raises CliError. Only a generated chart gets Helm's annotations on the hooks of Argo CD."""
+    """Raise CliError if the source cannot be adopted, as when a chart's Argo CD hooks would be lost under Helm."""
     check_adoptable(origin.obj, [(group_of(obj), obj["kind"], name_of(obj)) for obj in built.objects])
     if built.chart is None:
         return
@@ -149,7 +153,7 @@ def _check_source(origin: Origin, built: Built, target: str, deployer: DeployerT
 
 
 def secret_values_of(origins: Sequence[Origin]) -> Mapping[str, Any]:
-    """Those of all sources, because all charts of an application get its valuesFrom. Raises CliError."""
+    """Merge the secret values of all sources, as an application's charts share ``valuesFrom``. Raises CliError."""
     parts = [(origin, part) for origin in origins for part in origin.parts]
     values = merged([part.secret_values for _, part in parts])
     shared = dict(leaves(values))
@@ -180,7 +184,7 @@ def _keyed_checksums(objects: Sequence[Manifest], deployer: DeployerType) -> Ite
 
 
 def _exposed_secrets(objects: Sequence[Manifest], values: Mapping[str, Any], deployer: DeployerType) -> Iterator[str]:
-    """Only a hint before anything is paused. The gate Binding has the exact check."""
+    """Warn of secret values in objects that the tool would get. It is an early hint: gate Binding checks exactly."""
     artifact = json.dumps(applied_by_tool(objects, deployer))
     texts = ((path, value) for path, value in leaves(values) if isinstance(value, str) and len(value) >= _MIN_SECRET)
     if exposed := [path for path, text in texts if json.dumps(text)[1:-1] in artifact]:
@@ -263,7 +267,7 @@ def images_by_tag(objects: Sequence[Manifest], pods: Sequence[Manifest]) -> Mapp
 
 
 def restart_warning(images: Mapping[str, str]) -> str:
-    """For the result of ``images_by_tag``."""
+    """Warn that the next release will restart the pods of these images, which ``images_by_tag`` has found."""
     pinned = (f"{image}@{digest}" if digest else image for image, digest in images.items())
     return (
         f"the next release pins the digest of {join_names(pinned, 8)}, which replaces the pods that have only the tag"

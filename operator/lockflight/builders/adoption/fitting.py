@@ -53,7 +53,10 @@ def fitted(
     archive: Path,
     defaults: Values | None = None,
 ) -> Fit:
-    """``defaults`` are those in Helm's record. ``render`` may raise click.ClickException."""
+    """Return the values whose rendering is closest to ``running``. ``defaults`` are those that Helm has stored.
+
+    ``render`` may raise click.ClickException.
+    """
     search = _Search(values, render, running)
     if not search.distance:
         return Fit(values)
@@ -123,7 +126,7 @@ def _edited(values: Values, edits: Sequence[_Edit]) -> Values:
 
 
 def _other_defaults(recorded: Values, published: Values, given: Values, path: _Path = ()) -> Iterator[_Edit]:
-    """A null removes a default that only the published chart has."""
+    """Yield the edits that restore the recorded defaults. A null removes one that only the published chart has."""
     for key in {**recorded, **published}:
         old, new, own = recorded.get(key), published.get(key), given.get(key, {})
         if old == new or not isinstance(own, Mapping):
@@ -151,7 +154,7 @@ def _nulls(defaults: Values, given: Values, path: _Path = ()) -> Iterator[_Edit]
 
 
 def _words(objects: Sequence[Manifest]) -> _Words:
-    """Texts are split, because one file in a ConfigMap may need several edits."""
+    """Count the words in the objects by path. Texts are split, as one file in a ConfigMap may need several edits."""
     words: _Words = Counter()
     for obj in objects:
         for path, value in _leaves(_decoded(obj), identity_of(obj)):

@@ -115,7 +115,7 @@ def read_helm_release(obj: Manifest, lookup: Lookup) -> Origin:
 
 
 def _record(deployed: Manifest, storage: str, lookup: Lookup) -> HelmRecord | None:
-    """It has the values as Flux merged them, and the spec may be ahead of it after a failed upgrade."""
+    """Read Helm's stored revision, if allowed. It has the values that run; the spec may be ahead after a failure."""
     if "version" in deployed:
         with suppress(ForbiddenError, NotFoundError):
             return read_record(
@@ -136,7 +136,7 @@ def _losses_without_record(secrets: Sequence[str], storage: str, target: str) ->
 
 
 def _remarks_on_values(secrets: Sequence[str], others: Mapping[str, Any]) -> Iterator[str]:
-    """``others`` are the values that run, but are neither in the spec nor in a ConfigMap."""
+    """Say where ``others`` go: the values that run, but are neither in the spec nor in a ConfigMap."""
     paths = join_names((path for path, _ in leaves(others)), 8)
     if others and secrets:
         yield (
@@ -158,12 +158,12 @@ def _referenced(obj: Manifest, reference: Manifest, lookup: Lookup) -> Manifest:
 
 
 def _commit(revision: str) -> str:
-    """Flux writes ``main@sha1:COMMIT``, and wrote ``main/COMMIT`` before version 2.0."""
+    """Return the commit of a revision, which is ``main@sha1:COMMIT``, or ``main/COMMIT`` before Flux 2.0."""
     return re.split("[:/]", revision)[-1]
 
 
 def _config_map(obj: Manifest, reference: Manifest, lookup: Lookup) -> Mapping[str, str]:
-    """Its data; nothing for a Secret."""
+    """Return the data of a referenced ConfigMap; nothing if the reference is to a Secret."""
     try:
         return (_referenced(obj, reference, lookup).get("data") or {}) if reference["kind"] == "ConfigMap" else {}
     except NotFoundError:

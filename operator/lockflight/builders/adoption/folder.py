@@ -1,4 +1,4 @@
-"""Writes the files of an adoption, so that an interrupted run can be repeated."""
+"""Writes the output folder of ``lockflight adopt``, in such a way that an interrupted run can be repeated."""
 
 from collections.abc import Mapping
 from pathlib import Path
@@ -14,7 +14,7 @@ STEPS: Final = "steps.txt"
 
 
 def check_folder(folder: Path) -> None:
-    """Raise click.UsageError if it has files, and is not from an earlier run."""
+    """Raise click.UsageError if the folder has files, and is not from an earlier run."""
     if folder.exists() and any(folder.iterdir()) and not any(folder.glob(f"{STEPS}*")):
         msg = f"--output-dir {folder} has files that adopt did not write: name a new folder"
         raise click.UsageError(msg)

@@ -1,6 +1,7 @@
-"""Helm's record of a deployed revision: the values and objects that really run, whatever a HelmRelease says now.
+"""Reads Helm's record of a deployed revision: the values and objects that really run, whatever a HelmRelease says now.
 
-Starting from the HelmRelease would mean imitating how each version of Flux merges values and patches objects.
+``lockflight adopt`` starts from this record, which is a Secret. Starting from the HelmRelease would mean imitating how
+each version of Flux merges values and patches objects.
 """
 
 import base64
@@ -45,7 +46,7 @@ class HelmRecord:
 
     @property
     def rendered_as(self) -> int:
-        """The number with which its objects were rendered."""
+        """The revision number that the chart saw when these objects were rendered."""
         return rendered_as(int(at(self.secret, "metadata", "labels", "version") or 1), self.description)
 
 
@@ -110,5 +111,5 @@ def restarted_workloads(objects: Sequence[Manifest], record: HelmRecord) -> list
 
 
 def _pod_templates(obj: Manifest) -> list[Any]:
-    """Each with its labels and annotations."""
+    """Return the object's pod templates, each with its labels and annotations."""
     return [normalize(at(obj, *map(str, path[:-1])) if len(path) > 1 else spec) for path, spec in pod_specs(obj)]

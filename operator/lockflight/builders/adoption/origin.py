@@ -1,4 +1,7 @@
-"""What an Application, a Kustomization, or a HelmRelease deploys, in terms that both tools share."""
+"""Describes what an Application, a Kustomization, or a HelmRelease deploys, in terms that Argo CD and Flux share.
+
+``argocd.py`` and ``flux.py`` read such an object into an ``Origin``, from which ``lockflight adopt`` drafts a release.
+"""
 
 from collections.abc import Callable, Iterable, Mapping, Sequence
 from dataclasses import dataclass, field
@@ -113,7 +116,7 @@ class Origin:
 
     @property
     def deployer(self) -> DeployerType:
-        """Its tool."""
+        """The tool that the object belongs to."""
         return DeployerType.ARGO_CD if self.obj["kind"] == "Application" else DeployerType.FLUX
 
     @property
@@ -123,7 +126,7 @@ class Origin:
 
 
 def title(obj: Manifest) -> str:
-    """The object in a message."""
+    """Return the object's kind, namespace, and name, for a message."""
     return f"{obj['kind']} {obj['metadata']['namespace']}/{obj['metadata']['name']}"
 
 
@@ -147,5 +150,5 @@ def check_adoptable(obj: Manifest, contents: Iterable[tuple[str, str, str]]) -> 
 
 
 def lost_fields(obj: Manifest, losses: Mapping[str, str]) -> list[str]:
-    """Those of ``losses`` whose field, such as ``spec.dependsOn``, the object has."""
+    """Return a line for each of ``losses`` whose field, such as ``spec.dependsOn``, the object has."""
     return [f"{path}: {text}" for path, text in losses.items() if at(obj, *path.split("."))]

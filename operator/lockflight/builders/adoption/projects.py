@@ -1,7 +1,8 @@
-"""Carries over from an Application and its AppProject what teams need to keep their view in Argo CD.
+"""Carries roles, sync windows, and labels over from an old AppProject, so that teams keep their view in Argo CD.
 
-Of a role's rights, only reading, logs, and syncing come along: a sync can only apply what Lockflight has pinned. The
-form of policies and windows is that of argoproj/argo-cd: pkg/apis/application/v1alpha1/types.go.
+``lockflight adopt`` moves Applications to a new project. Of a role's rights, only reading, logs, and syncing come
+along: a sync can only apply the artifact that Lockflight has set. The form of policies and windows is that of
+argoproj/argo-cd: pkg/apis/application/v1alpha1/types.go.
 """
 
 import re
@@ -48,7 +49,7 @@ class OldProject:
     """The data of the ConfigMap argocd-rbac-cm; empty if it cannot be read."""
 
     def entry(self) -> dict[str, Any]:
-        """For the values ``argoCD.projects`` of the stack's chart."""
+        """Return this project's entry for the value ``argoCD.projects`` of the stack's chart."""
         roles = {
             role["name"]: {"groups": groups, "allow": rights}
             for role in self._roles
@@ -100,7 +101,7 @@ class OldProject:
         return list(dict.fromkeys((*(role.get("groups") or ()), *assigned)))
 
     def _rights(self, policies: Sequence[_Policy], objects: Sequence[str] = ()) -> list[str]:
-        """Those that hold for all ``objects``, by default for all Applications, because they share the new project."""
+        """Return the rights that hold for all ``objects``; by default for all Applications, as they share a project."""
 
         def allows(resource: str, action: str, obj: str) -> bool:
             return {each.effect for each in policies if self._decides(each, (resource, action, obj))} == {"allow"}
@@ -112,12 +113,12 @@ class OldProject:
         return regex(text) if self.rbac.get("policy.matchMode") == "regex" else glob(text)
 
     def _decides(self, policy: _Policy, request: Sequence[str]) -> bool:
-        """A pattern that is not understood denies everything, and allows nothing."""
+        """Whether a policy applies to a request. A pattern that is not understood denies all, and allows nothing."""
         matches = Pattern.matches if policy.effect == "allow" else Pattern.may_match
         return all(map(matches, map(self._pattern, (policy.resource, policy.action, policy.obj)), request, strict=True))
 
     def _role_note(self, role: Manifest, carried: Manifest | None) -> str:
-        """Empty for a role that has nothing to do with the Applications."""
+        """Say which rights a role keeps and loses; empty if it has nothing to do with the Applications."""
         granted = dict.fromkeys(
             (policy.resource, policy.action)
             for policy in _policies(role.get("policies") or ())

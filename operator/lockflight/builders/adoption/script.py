@@ -1,4 +1,7 @@
-"""The steps that all forms of ``adopt`` share, and their text, which a shell reads as comments and commands."""
+"""Builds the steps that all forms of ``lockflight adopt`` share, and prints steps as a shell script with comments.
+
+A "context" is the kubeconfig context of a cluster; the empty one is the current context.
+"""
 
 import shlex
 import textwrap
@@ -29,12 +32,12 @@ class Step:
 
 
 def kubectl_in(context: str) -> tuple[str, ...]:
-    """The start of a command; for the current context if that is empty."""
+    """Return the start of a kubectl command for that context."""
     return ("kubectl", f"--context={context}") if context else ("kubectl",)
 
 
 def keep_open(namespaces: Mapping[str, Sequence[str]]) -> Iterator[Step]:
-    """For namespaces by context. The selector leaves out those that are guarded already, also if it is repeated."""
+    """Yield the step that makes the guard only warn in these namespaces (by context), unless it is on already."""
     selectors = {
         context: f"!{STACK_LABEL},kubernetes.io/metadata.name in ({','.join(names)})"
         for context, names in namespaces.items()
@@ -50,7 +53,7 @@ def keep_open(namespaces: Mapping[str, Sequence[str]]) -> Iterator[Step]:
 
 
 def close_guard(namespaces: Mapping[str, Sequence[str]]) -> Iterator[Step]:
-    """For namespaces by context."""
+    """Yield the step that turns the guard on in these namespaces, which are given by context."""
     if namespaces:
         yield Step(
             "Only once everything there is adopted, turn the guard on. It locks out the old deployers.",
@@ -59,12 +62,12 @@ def close_guard(namespaces: Mapping[str, Sequence[str]]) -> Iterator[Step]:
 
 
 def stays_open(namespace: str, services: Sequence[str]) -> str:
-    """The note for a namespace that no step closes."""
+    """Return the note for a namespace whose guard no step turns on."""
     return f"no step turns on the guard of {namespace}, because {join_names(services, 5)} is not adopted yet"
 
 
 def apply_stack(stack: str, files: Sequence[str], root: str, contexts: Mapping[str, str]) -> Step:
-    """``contexts`` are by cluster. Helm has to take over the target namespaces, and what kubectl has applied."""
+    """Return the step that applies the stack's chart in each cluster, taking over existing namespaces and objects."""
     command = ["helm", "upgrade", "--install", stack, _CHART, "-n", root, "--take-ownership", "--force-conflicts"]
     command += (word for file in files for word in ("-f", file))
     commands = [
@@ -75,7 +78,7 @@ def apply_stack(stack: str, files: Sequence[str], root: str, contexts: Mapping[s
 
 
 def script_of(notes: Sequence[str], steps: Sequence[Step], closing: str) -> str:
-    """With numbers."""
+    """Return the script: the notes, the numbered steps, and the closing remark."""
     lines = ["# Read this first:", *(_comment("- ", note) for note in notes), ""] if notes else []
     for number, step in enumerate(steps, 1):
         lines.append(_comment(f"{number}. ", step.text if step.commands else f"BY HAND: {step.text}"))

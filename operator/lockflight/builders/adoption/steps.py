@@ -1,7 +1,8 @@
-"""The steps of an adoption, in the order in which nothing is pruned or uninstalled.
+"""Lists the commands that hand workloads over from Argo CD or Flux, in an order in which nothing gets deleted.
 
-The old object is paused after the approval and deleted last, and new objects with other names follow it. Changed in
-place, it would prune whatever the release lacks, such as the Namespace, and Git would write its source back.
+``lockflight adopt`` prints them. The tool's old object is paused after the approval and deleted last, and new objects
+with other names follow it. Changed in place, it would prune whatever the release lacks, such as the Namespace, and Git
+would write its source back.
 
 Argo CD still does the work that it had queued for a paused Application, which can take minutes. So the pause also has
 to keep its owner from deleting it while it has a finalizer: that work would then delete the workloads.
@@ -111,7 +112,7 @@ def _stack(goal: Goal, folder: Path, *, is_new: bool) -> Step:
 
 
 def _through_pipe(draft: Draft, goal: Goal, document: str, kubectl: Sequence[str]) -> tuple[str, ...]:
-    """Applies a document with secrets, which is in no file."""
+    """Return the command that prints a document with secrets and pipes it to kubectl, so that it is in no file."""
     objects = [origin.obj for origin in draft.origins]
     return (
         *("lockflight", "-n", goal.stack, "adopt", objects[0]["metadata"]["namespace"]),
@@ -177,7 +178,7 @@ def _has_options_that_prune(origin: Origin) -> bool:
 
 
 def _paused(origin: Origin) -> dict[str, Any]:
-    """Annotations that Git does not have, so that whoever delivers the object does not undo the pause."""
+    """Return the patch that pauses the object. It uses annotations that Git lacks, so that no sync undoes it."""
     annotations = {}
     if at(origin.obj, "metadata", "labels", "kustomize.toolkit.fluxcd.io/name"):
         annotations["kustomize.toolkit.fluxcd.io/reconcile"] = "disabled"
@@ -201,7 +202,7 @@ def _undone(before: Any, patch: Any) -> Any:
 
 
 def _protection_in_git(origin: Origin) -> str:
-    """Empty unless Git has a field that the pause needs, and so would write it back."""
+    """Return the edit to make in Git if that would write back a field that the pause needs; else empty."""
     if origin.application_set is not None and _other_ignored_differences(origin):
         entry, files = json.dumps(_IGNORE_FINALIZERS), title(origin.application_set)
         change = f"{entry} to ignoreApplicationDifferences in the files of {files}, and repeat the pause"
@@ -213,7 +214,7 @@ def _protection_in_git(origin: Origin) -> str:
 
 
 def _removal_from_owner(origin: Origin) -> str:
-    """Empty if nothing would create the object again."""
+    """Say how to keep the object's owner from creating it again; empty if nothing would."""
     obj, labels = origin.obj, origin.obj["metadata"].get("labels") or {}
     if origin.application_set is not None:
         return (
@@ -239,7 +240,7 @@ def _removal_from_owner(origin: Origin) -> str:
 
 
 def _delete(obj: Manifest) -> Iterator[tuple[str, ...]]:
-    """Flux deletes nothing for a suspended object, and Argo CD nothing for an Application without finalizers."""
+    """Yield the commands that delete the paused object. Suspended or without finalizers, it leaves its workloads."""
     if obj["kind"] == "Application":
         # Whoever delivers it may have put its finalizers back.
         yield _patch(obj, {"metadata": {"finalizers": None}})

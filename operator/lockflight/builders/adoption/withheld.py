@@ -1,4 +1,7 @@
-"""Finds the secrets among Helm values, also by where a chart puts them, and puts a placeholder in their place."""
+"""Finds the secrets among Helm values, and replaces them with a placeholder, so that an adopted Release has none.
+
+A value also counts as secret by where the chart puts it, such as into a Secret.
+"""
 
 import base64
 import hashlib
@@ -24,7 +27,7 @@ _MIN_REPEATED_LENGTH: Final = 6
 
 @dataclass(frozen=True, slots=True)
 class Secrecy:
-    """What the caller knows better: patterns for paths such as ``db.password``."""
+    """The paths that the user has declared secret or public, as patterns such as ``db.password``."""
 
     secret: Sequence[str] = ()
     public: Sequence[str] = ()
@@ -93,13 +96,13 @@ class _Usage:
         return any(map(self._may_be_hidden, unseen))
 
     def _may_be_hidden(self, text: str) -> bool:
-        """Nothing shows from which value a salted hash was made."""
+        """Whether the text may be in a hidden place, also encoded or hashed. A salted hash may be of any text."""
         forms = (text, json.dumps(text)[1:-1], quote_plus(text), hashlib.sha256(text.encode()).hexdigest())
         return self._hashes_passwords or any(form in each for form in forms for each in self._hidden)
 
 
 def _contents(secret: Manifest) -> Iterator[str]:
-    """Also encoded, as some charts expect their values, and decoded twice, as for the login of a registry."""
+    """Yield each text of a Secret as it is stored, decoded, and decoded twice, as for the login of a registry."""
     for _, text in _scalars([secret.get("data"), secret.get("stringData")]):
         for form in (text.strip(), _decoded(text)):
             yield from (form, *map(_decoded, _BASE64.findall(form)))

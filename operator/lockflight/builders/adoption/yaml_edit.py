@@ -29,7 +29,7 @@ def edited(text: str, wanted: Mapping[str, Any]) -> str:
 
 
 def _edits(text: str, node: Any, old: Any, new: Any) -> Iterator[_Edit]:
-    """In the order of the text."""
+    """Yield the start, end, and new text of each edit that turns ``old`` into ``new``, in the order of the text."""
     if old == new or node is None:
         return
     added: Any
@@ -51,7 +51,7 @@ def _edits(text: str, node: Any, old: Any, new: Any) -> Iterator[_Edit]:
 
 
 def _end_of(node: Any) -> int:
-    """The node of a block also spans the comments after it."""
+    """Return where a node's content ends. The end mark of a block would include the comments after it."""
     if isinstance(node, yaml.ScalarNode) or node.flow_style:
         return int(node.end_mark.index)
     return max(map(_end_of, node.value[-1] if isinstance(node, yaml.MappingNode) else node.value))

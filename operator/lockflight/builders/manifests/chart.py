@@ -1,10 +1,11 @@
-"""Wraps objects in a chart, as data that no template engine reads. The same objects give the same archive.
+"""Wraps plain Kubernetes objects in a Helm chart, as data that no template engine reads.
 
-Each overlay is a subchart, because Helm does not store those: its record of a release has only what was applied.
+As a chart, manifests need no planner, history, or rollback of their own. The same objects give the same archive.
 
-As a chart, manifests need no planner, history, or rollback of their own. All overlays are in one chart, so that one
-digest passes through all environments. The operator selects the overlay and passes no other values, with which an
-Environment or a Secret could select another one.
+An "overlay" is the objects for one environment. Each is a subchart, because Helm does not store those: its record of a
+release has only what was applied. All overlays are in one chart, so that one digest passes through all environments.
+The operator selects the overlay and passes no other values, with which an Environment or a Secret could select another
+one.
 """
 
 import gzip

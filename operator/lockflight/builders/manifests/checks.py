@@ -59,7 +59,7 @@ def releasable(objects: Sequence[SourceObject], targets: Sequence[Target]) -> li
 
 
 def remarks(objects: Sequence[SourceObject]) -> Iterator[str]:
-    """What has no effect, although its author may expect one."""
+    """Yield a warning for each thing in the manifests that has no effect, although its author may expect one."""
     for obj in filter(_is_namespace, objects):
         settings = sorted({*(obj.metadata.get("labels") or ()), *obj.annotations})
         lost = f"; ask the platform team to set what you need of {', '.join(settings)}" if settings else ""
@@ -94,7 +94,7 @@ def _problems_of(obj: SourceObject) -> Iterator[str]:
 
 
 def _other_namespaces(objects: Sequence[SourceObject], target: Target) -> Iterator[tuple[SourceObject, str]]:
-    """One object for each. They are not moved, because RoleBindings and host names would still name the old one."""
+    """Yield one object for each foreign namespace. None is moved, as RoleBindings and host names would not follow."""
     seen = {None, "", target.namespace, *target.further_namespaces}
     for obj in sorted(objects, key=_is_namespace):
         namespace = obj.metadata.get("name" if _is_namespace(obj) else "namespace")
@@ -133,7 +133,7 @@ def _size_problem(objects: Sequence[Mapping[str, Any]]) -> str | None:
 
 
 def _without_server_fields(obj: SourceObject) -> Mapping[str, Any]:
-    """What ``kubectl get -o yaml`` adds would make the API server refuse the object, or repeat a Secret's data."""
+    """Remove what ``kubectl get -o yaml`` adds, which the API server would refuse, or which repeats Secret data."""
     metadata = {key: value for key, value in obj.metadata.items() if key not in _SET_BY_SERVER}
     if _LAST_APPLIED in obj.annotations:
         metadata["annotations"] = {key: value for key, value in obj.annotations.items() if key != _LAST_APPLIED}

@@ -106,7 +106,7 @@ class Registry:
 
 
 def _has_content(file: Path, chart: GeneratedChart) -> bool:
-    """Compares without the compression, which depends on the library."""
+    """Whether the file is this chart. It is compared uncompressed, as the compression depends on the library."""
     content = gzip.decompress(chart.archive)
     try:
         with gzip.open(file) as stored:

@@ -41,12 +41,10 @@ class SourceObject:
 
     @property
     def metadata(self) -> Mapping[str, Any]:
-        """Empty if it has none."""
         return self.content.get("metadata") or {}
 
     @property
     def annotations(self) -> Mapping[str, Any]:
-        """Empty if it has none."""
         return self.metadata.get("annotations") or {}
 
     @property
@@ -120,7 +118,7 @@ def _is_like_kustomization(file: Path) -> bool:
 
 
 def _has_manifests(data: bytes, file: Path) -> bool:
-    """Flux has a kind Kustomization too, which is an ordinary object."""
+    """Whether the file has ordinary objects, and no Kustomize configuration. Flux's Kustomization is ordinary."""
     with suppress(CliError):
         return not any(str(obj.content.get("apiVersion")).startswith("kustomize.config.") for obj in _parse(data, file))
     return False
