@@ -1,4 +1,4 @@
-"""Asks the program git about the commit that is checked out, and about its history."""
+"""Runs ``git`` to learn about the commit that is checked out: its branches, its history, and its authors."""
 
 import os
 import re

@@ -1,4 +1,4 @@
-"""What GitHub Actions, GitLab CI, Azure Pipelines, and Jenkins say about the run, in their predefined variables."""
+"""Reads a CI run's commit, branch, tag, and URL from the variables of GitHub, GitLab, Azure Pipelines, or Jenkins."""
 
 from collections.abc import Mapping
 from dataclasses import dataclass
@@ -15,7 +15,7 @@ class CiRun:
     url: str | None = None
 
     def for_commit(self, revision: str) -> CiRun:
-        """Only what also holds for this commit. A job can check out another commit or repository."""
+        """Return only what also holds for this commit, since a job can check out another commit or repository."""
         return self if self.revision == revision else CiRun(url=self.url)
 
 
@@ -43,7 +43,7 @@ def _with_ref(revision: str | None, ref: str, url: str | None) -> CiRun:
 
 
 def _filled(url: str, variables: Mapping[str, str]) -> str | None:
-    """None if a variable is missing."""
+    """Fill variables into a URL; None if one is missing."""
     parts = {name: quote(value.rstrip("/"), safe=":/@%", errors="replace") for name, value in variables.items()}
     try:
         return url.format_map(parts)

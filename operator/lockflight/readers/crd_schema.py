@@ -225,7 +225,7 @@ def refused_edits(kind: str, old: Manifest, new: Manifest) -> list[str]:
 
 
 def _holds(rule: str, value: Any, old: Any = None) -> bool:
-    """tests/integration/api/test_process_check.py compares the result of each rule with the API server's."""
+    """Whether a CEL rule holds. tests/integration/api/test_process_check.py compares that with the API server."""
     try:
         context = Context({"self": value, "oldSelf": old})
         stdlib.add_stdlib_to_context(context, ["strings"])

@@ -1,4 +1,7 @@
-"""Looks for failures in the files that tools write beside a report. Such a file can prevent a pass, but proves none."""
+"""Looks for failures in "companions": the files that test tools write beside a report, such as Allure's results.
+
+Such a file is not counted. It can prevent a pass, but proves none.
+"""
 
 import re
 from collections.abc import Callable, Iterable
@@ -22,7 +25,7 @@ type Check = Callable[[Iterable[str]], Outcome]
 
 
 def _by_signs(failure: str, finished: str = "") -> Check:
-    """Both patterns are searched in the whole text. Quotes in a JSON string are escaped, so they match no key."""
+    """Return a check that searches the text for both patterns. Quotes in JSON strings are escaped, so match no key."""
 
     def check(chunks: Iterable[str]) -> Outcome:
         has_finished = False
@@ -41,7 +44,7 @@ def _json(**values: str) -> str:
 
 
 def check_allure(chunks: Iterable[str]) -> Outcome:
-    """A test, or the fixtures around it. Steps do not count, because a test can expect one to fail."""
+    """Check an Allure test and its fixtures. Steps do not count, because a test can expect one to fail."""
     stream, fixtures = JsonStream(chunks), {"befores": {"status": None}, "afters": {"status": None}}
     document = stream.read({"status": None, "historyId": None, **fixtures})
     stream.finish()
@@ -54,7 +57,7 @@ def check_allure(chunks: Iterable[str]) -> Outcome:
 
 
 def check_go(chunks: Iterable[str]) -> Outcome:
-    """The events of go test. Each package that begins has to end."""
+    """Check the events of ``go test``. Each package that begins has to end."""
     stream, running = JsonStream(chunks), set[str]()
     while stream.peek():
         event = stream.read(dict.fromkeys(("Action", "Package", "Test")))
@@ -69,7 +72,7 @@ def check_go(chunks: Iterable[str]) -> Outcome:
 
 
 def check_robot(chunks: Iterable[str]) -> Outcome:
-    """Suites and tests count. Keywords do not, because a test can expect one to fail, or try it again."""
+    """Check Robot Framework's suites and tests. Keywords do not count, as a test can expect or retry a failure."""
     stream = JsonStream(chunks)
     statuses = {status for _ in stream.members(("suite",)) for status in _robot_statuses(stream)}
     stream.finish()
@@ -94,7 +97,7 @@ def _status_of(stream: JsonStream) -> str:
 
 
 def check_ctest(chunks: Iterable[str]) -> Outcome:
-    """A test that did not run has failed, unless it was disabled or skipped."""
+    """Check CTest's output. A test that did not run has failed, unless it was disabled or skipped."""
     rest, lacks_excuse, has_finished = "", False, False
     for chunk in chunks:
         text, end = rest + chunk, 0
@@ -107,7 +110,7 @@ def check_ctest(chunks: Iterable[str]) -> Outcome:
 
 
 def check_tap(chunks: Iterable[str]) -> Outcome:
-    """TAP has to have as many results as it plans. Those of subtests are indented."""
+    """Check TAP output, which has to have as many results as it plans. Those of subtests are indented."""
     planned, results = None, 0
     for line in _line_beginnings(chunks):
         if re.match(r"(?i)\s*(?:not ok\b(?!.*\s#\s*TODO\b)|Bail out!)", line):

@@ -1,4 +1,7 @@
-"""What the readers of NUnit, xUnit.net, Robot Framework, Cucumber, and the load tests have in common."""
+"""Provides the base classes that count test results for NUnit, xUnit.net, Robot Framework, Cucumber, and load tests.
+
+A "doubt" is a reason why a report cannot be trusted to show a pass, such as an unknown status.
+"""
 
 from collections.abc import Collection, Mapping
 from typing import ClassVar, Final

@@ -36,7 +36,7 @@ def count_scenarios(chunks: Iterable[str]) -> Totals:
 
 
 def _count_elements(stream: JsonStream, tally: Tally) -> None:
-    """A background comes before each scenario, and counts as a part of it."""
+    """Count a feature's scenarios. A background comes before each scenario, and counts as a part of it."""
     background: set[str] = set()
     for _ in stream.items():
         element = stream.read(_ELEMENT)

@@ -1,4 +1,9 @@
-"""Finds the reports that a path, a folder, or a glob stands for, and reads each one once."""
+"""Finds the test or scan reports that a path, a folder, or a glob stands for, and reads each one once.
+
+Start with ``read_source``. A skipped report could hide a failure, so a "suspect", a file that only may be a report, is
+refused. A "companion" is a known file beside a report that is only searched for failures. A "stamp" is a file's time
+and size, which tell whether the test run has written it.
+"""
 
 import hashlib
 import os
@@ -115,7 +120,7 @@ def stamps_of(path: Path) -> frozenset[Stamp]:
 
 
 def _stamp(file: Path) -> Stamp | None:
-    """None for a pipe, and for what cannot be read. It is opened, so that a network volume skips its cache."""
+    """Return a file's stamp; None for a pipe or an error. It opens the file, so a network volume skips its cache."""
     with suppress(OSError):
         if file.is_file():
             with file.open("rb") as opened:
@@ -216,7 +221,7 @@ def _refuse_lone_companions(companions: Mapping[Path, Kind], reports: Sequence[R
 
 
 def _describe_suspects(suspects: Mapping[Path, str], results: Sequence[Path]) -> str:
-    """Names of files can change with each run, so the advice names their folder, unless that has results."""
+    """Describe the first suspect. File names can change, so the advice names its folder unless that has results."""
     file, cause = next(iter(suspects.items()))
     problem = f"{quote(file, 300)}: {cause}"
     if not results:
@@ -267,7 +272,7 @@ def _counter_for(root: str) -> _Counter:
 
 
 def _kind_to_read(path: Path, head: str, formats: Collection[Format]) -> Kind:
-    """Raises ReportError, which says what the file is instead."""
+    """Return the kind of the report. Raises ReportError, which says what the file is instead."""
     kind, root = _kind_of_file(path, head), root_of(head)
     if not head:
         msg = "it is empty, so it cannot serve as evidence"
@@ -324,7 +329,7 @@ def _names(formats: Collection[Format]) -> str:
 
 
 def _is_test_data(file: Path, source: Path) -> bool:
-    """Folders that the user has named do not count."""
+    """Whether the file lies in a folder for test fixtures. Folders that the user has named do not count."""
     below = [part for part in file.parts if part not in source.parts]
     return _TEST_DATA.search("/" + "/".join(below)) is not None
 

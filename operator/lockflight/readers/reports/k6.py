@@ -81,7 +81,7 @@ def _read_metric(stream: JsonStream, tally: Tally) -> tuple[dict[str, Any], Tota
 
 
 def _keep(values: dict[str, Any], name: str, value: object) -> None:
-    """Users choose the statistics of a trend, so ``trend`` stands for all: it is 0 only if each of them is."""
+    """Store a metric's value. All statistics of a trend become ``trend``, which is 0 only if each of them is."""
     if _TREND.fullmatch(name):
         values["trend"] = values.get("trend") or value
     elif name in _COUNTS and values.setdefault(name, value) != value:
@@ -90,7 +90,7 @@ def _keep(values: dict[str, Any], name: str, value: object) -> None:
 
 
 def _judge(threshold: object, tally: Tally) -> Totals:
-    """The export says whether the threshold was crossed; handleSummary says whether it is ``ok``."""
+    """Count one threshold. The export says whether it was crossed, and handleSummary whether it is ``ok``."""
     if isinstance(threshold, bool):
         return FAILED if threshold else PASSED
     if isinstance(threshold, dict) and isinstance(threshold.get("ok"), bool):
@@ -100,7 +100,7 @@ def _judge(threshold: object, tally: Tally) -> Totals:
 
 
 def _has_data(values: dict[str, Any]) -> bool:
-    """A threshold holds for a rate or a trend that has no samples, as with a misspelled tag."""
+    """Whether a metric has samples. A threshold also holds without any, as with a misspelled tag."""
     is_empty_rate = values.get("passes") == values.get("fails") == 0
     is_trend = "trend" in values or values.keys() == {"count"}  # A counter also has a rate.
     is_empty_trend = is_trend and not any(values.values())

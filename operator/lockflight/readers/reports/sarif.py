@@ -271,7 +271,7 @@ def _items(stream: JsonStream, name: str) -> Iterator[int]:
 
 
 def _null(stream: JsonStream, otherwise: str) -> Iterator[NoReturn]:
-    """Tools in Go write null for what is empty."""
+    """Read a null as an empty collection, as tools in Go write it. Any other value raises ReportError."""
     if stream.read() is not None:
         msg = f"it is not a SARIF 2.1.0 report: {otherwise}"
         raise ReportError(msg)

@@ -125,7 +125,7 @@ def _read_trivy_result(stream: JsonStream, content: _Content) -> None:
 
 
 def _items(stream: JsonStream) -> Iterator[int]:
-    """Go writes an empty list as null."""
+    """Iterate over a list, or over the null that Go writes for an empty one."""
     if stream.peek() == "n":
         stream.read()
         return iter(())
@@ -183,6 +183,6 @@ def _time(text: object) -> datetime:
 
 
 def _storable_id(name: str) -> str:
-    """Some advisories have a URL or a title as their ID."""
+    """Return a short ID for an advisory that has a URL or a title as its ID."""
     ending = re.sub(r"[^A-Za-z0-9]+", "-", name)[-36:].strip("-")
     return f"{ending}-{hashlib.sha256(name.encode(errors='replace')).hexdigest()[:8]}".lstrip("-")

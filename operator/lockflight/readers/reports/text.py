@@ -1,4 +1,4 @@
-"""The text of a report, piece by piece, and the errors that all readers share."""
+"""Decodes the text of a report piece by piece, and defines the errors that all readers of reports share."""
 
 from collections.abc import Iterable, Iterator
 from typing import Final

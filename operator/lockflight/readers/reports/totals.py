@@ -1,4 +1,4 @@
-"""The numbers of a test run, whatever the format of its report."""
+"""Holds the numbers of tests, failures, and skips in a run, whatever the format of its report."""
 
 import re
 from collections.abc import Mapping
