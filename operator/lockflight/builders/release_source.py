@@ -1,7 +1,8 @@
-"""``--from-git``: the source of a release, from a checkout, the CI run, and the other releases of its application.
+"""Works out a release's ``source`` for ``--from-git``, from a checkout, the CI run, and the other releases.
 
-A deployment bars the authors of all releases that it covers (ADR 0187). So a release has to name everybody whose
-commits it has, except those whom that already bars.
+The source includes the authors of the commits, who may not approve the release. A deployment bars the authors of all
+releases that it covers (ADR 0187). So a release has to name everybody whose commits it has, except those whom that
+already bars.
 """
 
 import os

@@ -1,4 +1,4 @@
-"""Reads what an Application of Argo CD deploys."""
+"""Reads an Application of Argo CD into an ``Origin``: the sources that ``lockflight adopt`` takes over."""
 
 import posixpath
 import re

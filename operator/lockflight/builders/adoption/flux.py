@@ -1,4 +1,4 @@
-"""Reads what a Kustomization or a HelmRelease of Flux deploys."""
+"""Reads Flux's Kustomization or HelmRelease into an ``Origin``: the sources that ``lockflight adopt`` takes over."""
 
 import re
 from collections.abc import Iterator, Mapping, Sequence

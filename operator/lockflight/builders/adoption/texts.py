@@ -1,4 +1,4 @@
-"""The two small languages in which the tools change values and manifests: Helm's ``--set``, and Flux's ``${NAME}``."""
+"""Interprets Helm's ``--set`` parameters and Flux's ``${NAME}`` variables, so that an adoption gets their results."""
 
 import copy
 import re
