@@ -117,7 +117,7 @@ def _is_right_to_left(character: str) -> bool:
 
 
 _LEFT_TO_RIGHT_MARK: Final = "\u200e"
-_DEPLOYMENT_RECORD: Final = re.compile(r"R(?:[^L]*R)?\.*")
+_PASSAGE: Final = re.compile(r"R(?:[^L]*R)?\.*")
 """In the ``_kind`` of each character: right-to-left words, what stands between them, and their last punctuation."""
 _NUMBERS: Final = re.compile(r"(?<= )[^R ]*0[^R]*(?= )")
 
@@ -132,15 +132,15 @@ def _kind(character: str) -> str:
 
 
 def _without_nested_numbers(text: str) -> str:
-    """Keeps numbers, with their brackets, out of the right-to-left deployment records of a left-to-right text.
+    """Keeps numbers, with their brackets, out of the right-to-left passages of a left-to-right text.
 
-    By Unicode's algorithm they belong to the deployment record, but fpdf2 cannot order a direction within a direction.
+    By Unicode's algorithm they belong to the passage, but fpdf2 cannot order a direction within a direction.
     """
     kinds = "" if text.isascii() else "".join(map(_kind, text))
     if not re.match(r"[^RL]*L[^R]*R", kinds):
         return text
-    for deployment_record in reversed(list(_DEPLOYMENT_RECORD.finditer(kinds))):
-        start, end = deployment_record.span()
+    for passage in reversed(list(_PASSAGE.finditer(kinds))):
+        start, end = passage.span()
         cuts = [start, *(cut for number in _NUMBERS.finditer(kinds, start, end) for cut in number.span()), end]
         parts = [text[first:last].strip() + _LEFT_TO_RIGHT_MARK for first, last in pairwise(cuts)]
         text = text[:start] + " ".join(reversed(parts)) + text[end:].removeprefix(_LEFT_TO_RIGHT_MARK)
