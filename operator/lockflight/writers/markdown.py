@@ -1,4 +1,4 @@
-"""A document as Markdown (CommonMark with tables). Escapes untrusted text."""
+"""Writes a document as Markdown (CommonMark with tables), and escapes untrusted text."""
 
 import re
 from collections.abc import Iterable, Iterator
@@ -29,7 +29,7 @@ def write(document: Document) -> str:
 
 
 def _link(heading: str) -> str:
-    """To the anchor that GitHub and GitLab give a heading."""
+    """Return a link to the anchor that GitHub and GitLab give a heading."""
     anchor = re.sub(r"[^\w -]", "", heading.lower()).replace(" ", "-")
     return f"[{_inline(heading)}](#{anchor})"
 
@@ -92,10 +92,10 @@ def _escaped(text: str) -> str:
 
 
 def _inline(text: str) -> str:
-    """Text in a table, where no list can begin."""
+    """Escape text within a line, such as in a table, where no list can begin."""
     return _MARKS.sub(r"\\\1", text).replace("&", "&amp;").replace("<", "&lt;").replace(">", "&gt;")
 
 
 def _start(marker: str) -> str:
-    """What would begin a list does not."""
+    """Escape a marker at the start of a line, so that it does not begin a list."""
     return f"{marker}&#8203;" if marker[0].isdigit() else f"\\{marker}"

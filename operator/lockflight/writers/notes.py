@@ -1,4 +1,4 @@
-"""Notes on standard error, which do not depend on the output format."""
+"""Prints notes, warnings, and progress on standard error, whatever the command's output format is."""
 
 from collections.abc import Iterable
 
@@ -14,7 +14,7 @@ class Progress:
         self.last = last
 
     def report(self, message: str) -> None:
-        """Print it, unless it is the same as before."""
+        """Print the message, unless it is the same as the last one."""
         if message != self.last:
             note(message)
         self.last = message

@@ -123,7 +123,7 @@ _NUMBERS: Final = re.compile(r"(?<= )[^R ]*0[^R]*(?= )")
 
 
 def _kind(character: str) -> str:
-    """R or L for a direction, 0 for a digit, a space, ( for what opens, and a dot for the rest."""
+    """Classify a character: R or L for its direction, 0 for a digit, a space, ( for a bracket, or else a dot."""
     if _is_right_to_left(character):
         return "R"
     if unicodedata.category(character) == "Ps":
@@ -212,7 +212,7 @@ class _Pdf(FPDF):
         """Why characters were replaced, and what to do about it."""
 
     def _add_fallback(self, file: Path) -> frozenset[int]:
-        """The characters of the font."""
+        """Add a font for the characters that the built-in one lacks, and return the code points that it has."""
         try:
             check(file, 256 * MIB)
             self.add_font(_ADDED_FONT, "", file)
@@ -246,7 +246,7 @@ class _Pdf(FPDF):
         return f"[U+{ord(character):04X}]"
 
     def _shape_for(self, text: str) -> None:
-        """HarfBuzz joins and orders right-to-left text. It is slow, so other text goes without it."""
+        """Turn on HarfBuzz, which joins and orders right-to-left text, only if this text needs it. It is slow."""
         needed = not text.isascii() and any(map(_is_right_to_left, text))
         self.set_text_shaping(needed, features={"liga": False})
 
