@@ -1,4 +1,7 @@
-"""Starts, finds, checks, and stops the embedded cluster."""
+"""Starts, finds, checks, and stops the embedded cluster: a Kubernetes control plane made of local processes.
+
+All of its files are in one "state folder". A "companion" is a further program that runs beside it, such as Prometheus.
+"""
 
 import shutil
 import time

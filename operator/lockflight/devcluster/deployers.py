@@ -1,4 +1,7 @@
-"""Runs the real Argo CD or Flux beside the embedded cluster, with the permissions of their usual installation."""
+"""Runs the real Argo CD or Flux beside the embedded cluster, with the permissions of their usual installation.
+
+The cluster's pods are only simulated, so the tool's controllers run as local processes ("companions").
+"""
 
 import json
 import os

@@ -1,4 +1,4 @@
-"""Runs a real Prometheus beside the embedded cluster, with a target that plays the sample application's traffic."""
+"""Runs a real Prometheus beside the embedded cluster, with a scrape target that simulates the sample's traffic."""
 
 import json
 import shutil
@@ -21,7 +21,7 @@ TARGET = "sample-target"
 
 
 def find_prometheus() -> Path:
-    """The program. Raises `DevClusterError`."""
+    """Return the path of the program prometheus. Raises `DevClusterError`."""
     found = shutil.which(PROMETHEUS)
     if found is None:
         msg = (
@@ -32,12 +32,12 @@ def find_prometheus() -> Path:
 
 
 def prometheus_url(cluster: Cluster) -> str:
-    """Its address, which stays the same after a restart."""
+    """Return the address of the cluster's Prometheus, which stays the same after a restart."""
     return f"http://{LOOPBACK}:{cluster.reserve_port(PROMETHEUS)}"
 
 
 def chart_values(cluster: Cluster) -> dict[str, Any]:
-    """The values of the operator's chart that name it."""
+    """Return the values of the operator's chart that name this Prometheus as a metrics server."""
     return {"metricsServers": [{"name": SERVER, "url": prometheus_url(cluster), "delay": "1s"}]}
 
 

@@ -162,7 +162,7 @@ _WEBHOOK_DEPLOYMENT = "lockflight-webhook"
 
 
 def _lacks_stamps(cluster: Cluster) -> bool:
-    """Whether the API server is too old for the stamping policies."""
+    """Whether the API server is too old for the mutating policies that stamp objects with their author's name."""
     served = cluster.api().get("/apis/admissionregistration.k8s.io/v1")["resources"]
     return all(resource["name"] != "mutatingadmissionpolicies" for resource in served)
 

@@ -1,4 +1,4 @@
-"""The programs of the control plane, and their command lines."""
+"""Builds the command line and the certificates of each program of the embedded control plane, such as etcd."""
 
 import json
 import sys
@@ -227,7 +227,6 @@ def kube_controller_manager(ports: dict[str, int], ids: Identities, server: str)
 
 
 def kube_scheduler(ports: dict[str, int], ids: Identities, server: str) -> Program:
-    """The scheduler."""
     return Program("kube-scheduler", _component(ports, ids, server, "kube-scheduler"))
 
 

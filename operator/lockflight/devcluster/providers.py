@@ -1,4 +1,4 @@
-"""``open_cluster`` under the second name that the manual gives it."""
+"""Exports ``open_cluster`` from a second module, because the manual tells users to import it from here."""
 
 from lockflight.devcluster.external import ClusterLike, open_cluster
 

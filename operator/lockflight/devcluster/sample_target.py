@@ -1,4 +1,4 @@
-"""A target for Prometheus that plays the traffic of the sample application, whose pods run no containers here.
+"""Serves made-up request metrics of the sample application to Prometheus, since its pods run no containers here.
 
 Each namespace with a running pod gets 100 requests a second. The chart's value ``errorPercent`` says how many fail.
 """

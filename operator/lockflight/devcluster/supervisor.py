@@ -1,4 +1,7 @@
-"""Starts, monitors, and stops background processes, and stores them in the state folder."""
+"""Starts, monitors, and stops a development cluster's processes, and keeps their IDs and ports in its state folder.
+
+That file is the "record". With it, a later command, such as ``lockflight dev down``, finds the processes again.
+"""
 
 import json
 import os

@@ -1,4 +1,4 @@
-"""Runs a stand-in for ServiceNow or Jira beside the embedded cluster, and the connector that talks to it."""
+"""Runs a simulated ServiceNow or Jira (a "stand-in") beside the embedded cluster, and the connector for it."""
 
 import json
 import sys

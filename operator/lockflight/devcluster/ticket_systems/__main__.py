@@ -1,4 +1,4 @@
-"""Runs a stand-in as a process, with a page on which people decide, and a file that keeps its tickets."""
+"""Runs a fake ServiceNow or Jira as a process, with a page on which people decide, and a file for its tickets."""
 
 import argparse
 import asyncio
@@ -49,7 +49,7 @@ _PAGE: Final = """<!doctype html>
 
 
 def for_people(server: StandIn[Any], file: Path) -> None:
-    """Add the page, and keep the tickets in ``file``."""
+    """Add the page on which people decide to the server, and keep the tickets in ``file``."""
     tickets: Instance = server.instance
     template = Environment(autoescape=True).from_string(_PAGE)
     actions: dict[str, Callable[[str, str], None]] = {

@@ -1,4 +1,7 @@
-"""The issues of a Jira Service Management project, with the workflow and the fields of a change."""
+"""Simulates a Jira Service Management project in memory: its issues, with the workflow and the fields of a change.
+
+``jira_api.py`` serves it over HTTP, so that the connector can be tried and tested without a real Jira.
+"""
 
 import base64
 import copy
@@ -100,7 +103,7 @@ class Jira(Instance):
         return str(10_000 + self._state["count"])
 
     def issue(self, id_or_key: str) -> Issue:
-        """Also finds an issue by the key that it had before it was moved."""
+        """Return an issue by its ID or key, also by the key that it had before it was moved."""
         by_key = (issue for issue in self.issues.values() if id_or_key.upper() in issue["keys"])
         found = self.issues.get(id_or_key) or next(by_key, None)
         if found is None:
@@ -164,7 +167,7 @@ class Jira(Instance):
     def attach(
         self, issue: Issue, name: str, content_type: str, content: bytes, *, public: bool = False
     ) -> dict[str, Any]:
-        """What is added with the platform's API is internal (andygrunwald/go-jira#616)."""
+        """Attach a file. What is added with the platform's API is internal (andygrunwald/go-jira#616)."""
         self._log(issue, USER, "attachment", None, name)
         file = {"id": self.next_id(), "filename": name, "mimeType": content_type, "size": len(content)}
         file |= {"created": issue["updated"], "author": USER, "content": base64.b64encode(content).decode()}
@@ -288,7 +291,7 @@ class Jira(Instance):
         return {name: value for name, value in accepted.items() if name not in self.faults.dropped_fields}
 
     def _decide(self, number: str, person: str, decision: str) -> tuple[Issue, dict[str, Any]]:
-        """A decision that does not end the approval does not change when the issue was updated."""
+        """Record a person's decision. Unless it ends the approval, the issue's time of update stays the same."""
         if person not in self.asked(number):
             raise RefusalError(403, f"{person} is not asked to approve {number}, which is in {self.state(number)}")
         issue = self.issue(number)
@@ -330,7 +333,7 @@ def status_of(issue: Issue) -> str:
 
 
 def approval_name(approval: Mapping[str, Any]) -> str:
-    """The status in which it was asked for."""
+    """Return an approval's name, which is the status in which it was asked for."""
     return str(approval.get("name", "Authorize"))
 
 

@@ -1,4 +1,4 @@
-"""Jira Cloud's REST APIs: /rest/servicedeskapi, and /rest/api in versions 2 and 3."""
+"""Serves the simulated Jira of ``jira.py`` through Jira Cloud's REST APIs: /rest/servicedeskapi, and /rest/api."""
 
 import base64
 import json
@@ -221,7 +221,7 @@ class JiraStandIn(StandIn[Jira]):
         return web.json_response({"issues": issues, "isLast": not more, **more})
 
     async def _fetch(self, request: web.Request) -> web.Response:
-        """Issues that do not exist are left out."""
+        """Return several issues at once. Those that do not exist are left out."""
         asked = {"fields": ["*navigable"]} | await json_object(request)
         keys = set(_names(asked.get("issueIdsOrKeys")))
         if len(keys) > MAX_PAGE:
@@ -290,7 +290,7 @@ class JiraStandIn(StandIn[Jira]):
         return web.Response(status=200 if existed else 201)
 
     async def _fields(self, request: web.Request) -> web.Response:
-        """Only custom fields have an untranslatedName (the examples of the OpenAPI file)."""
+        """List the fields. Only custom ones have an untranslatedName (the examples of the OpenAPI file)."""
         formats = self._formats(request)
         kinds = {name: (label, {"type": FIELDS[name].type}) for name, label in self.instance.field_names.items()}
         plugin = "com.atlassian.servicedesk.approvals-plugin"
@@ -315,7 +315,7 @@ class JiraStandIn(StandIn[Jira]):
         return web.json_response([kind | {"statuses": statuses}])
 
     async def _members(self, request: web.Request) -> web.Response:
-        """The OpenAPI file, getUsersFromGroup."""
+        """List the members of a group, like getUsersFromGroup in the OpenAPI file."""
         site, query = self.instance, request.query
         if not site.may_browse_users:
             raise RefusalError(403, "You do not have the permission to browse users and groups.")
@@ -384,7 +384,7 @@ def group_id(name: str) -> str:
 
 
 def _names(value: str | Sequence[object] | None) -> list[str]:
-    """A list, or a text with commas."""
+    """Read a parameter that is a list, or a text with commas."""
     return [str(each) for each in (value.split(",") if isinstance(value, str) else value or ()) if each]
 
 

@@ -1,4 +1,4 @@
-"""Issues as Jira's two APIs show them: that of the platform, and that of Service Management."""
+"""Formats the issues of the simulated Jira as its two APIs show them: the platform's, and Service Management's."""
 
 from collections.abc import Collection, Mapping
 from datetime import datetime

@@ -1,4 +1,4 @@
-"""The workflows for changes in Jira's two templates for IT service management, and their names in another language."""
+"""Defines the simulated Jira's workflows for changes, after Jira's two IT service templates, with translated names."""
 
 from collections.abc import Mapping
 from typing import Final, NamedTuple

@@ -1,4 +1,4 @@
-"""The part of Jira's query language that a client of a change project needs."""
+"""Parses and evaluates, for the simulated Jira, the part of its query language (JQL) that the connector needs."""
 
 import operator
 import re

@@ -1,6 +1,7 @@
-"""The tables of a ServiceNow instance, with the states and approvals of its three change types.
+"""Simulates a ServiceNow instance in memory: its tables, with the states and approvals of its three change types.
 
-"Docs" are pages of ServiceNow's product documentation, by their file names in the repository ServiceNow/ServiceNowDocs.
+``servicenow_api.py`` serves it over HTTP, so that the connector can be tried and tested without a real one. "Docs" are
+pages of ServiceNow's product documentation, by their file names in the repository ServiceNow/ServiceNowDocs.
 """
 
 import base64
@@ -229,7 +230,7 @@ class ServiceNow(Instance):
         return self.translations.get(label, label) if label else value
 
     def run_flows(self, *, at_once: bool = False) -> None:
-        """Flows, and not the request, ask for approvals and create tasks (docs: change-flows)."""
+        """Run the due flows, which ask for approvals and create tasks after a request (docs: change-flows)."""
         flows: Record = self._state["flows"]
         while due := [each for each, time in flows.items() if at_once or time <= self._now()]:
             del flows[due[0]]
@@ -312,7 +313,7 @@ class ServiceNow(Instance):
         return [self.tables["sys_user"][each["approver"]]["user_name"] for each in pending]
 
     def approve(self, number: str, person: str, *, edited_by: str | None = None) -> None:
-        """With ``edited_by``, an administrator or a delegate sets the person's record."""
+        """Approve as a person. With ``edited_by``, an administrator or a delegate sets the person's record."""
         change, approval = self._decide(number, person, "approved", edited_by or person)
         group = approval["group"]
         # By default, the first response decides (docs: create-approval-definitions, configure-normal-change-model-scm).
@@ -436,7 +437,7 @@ class ServiceNow(Instance):
             self._add_task(change, "Post Implementation Review", "flow")
 
     def _pass(self, change: Record) -> None:
-        """After its approval, an unauthorized change is only reviewed (docs: unauthorized-change-request)."""
+        """Advance an approved change. An unauthorized one is only reviewed (docs: unauthorized-change-request)."""
         if change["state"] == ASSESS:
             self._enter(change, AUTHORIZE)
         else:
@@ -502,7 +503,7 @@ class ServiceNow(Instance):
 
 
 def _require_active(record: Record) -> None:
-    """No document says whether a closed or canceled change can be written, so this assumes the worse."""
+    """Refuse to write a closed or canceled change. No document says whether that works, so assume the worse."""
     if record.get("active") == "false":
         raise RefusalError(403, "ACL Exception: the update failed due to security constraints")
 

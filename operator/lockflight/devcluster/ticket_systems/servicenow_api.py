@@ -1,4 +1,4 @@
-"""ServiceNow's REST APIs: OAuth, Table, Change Management, and Attachment."""
+"""Serves the simulated ServiceNow through its REST APIs: OAuth, Table, Change Management, and Attachment."""
 
 import operator
 import re

@@ -1,4 +1,7 @@
-"""What both stand-ins have: a server on loopback, people who work on tickets, and faults on demand."""
+"""Provides what the simulated ServiceNow and Jira (the "stand-ins") share: a local server, and faults on demand.
+
+``Instance`` is the interface through which a test or a page acts as the people who work on tickets.
+"""
 
 import base64
 import json
@@ -104,11 +107,11 @@ class Instance(ABC):
 
     @abstractmethod
     def approve(self, number: str, person: str) -> None:
-        """Raises RefusalError unless the person is asked."""
+        """Approve as a person. Raises RefusalError unless the person is asked."""
 
     @abstractmethod
     def reject(self, number: str, person: str, comment: str = "") -> None:
-        """Raises RefusalError unless the person is asked."""
+        """Reject as a person. Raises RefusalError unless the person is asked."""
 
     @abstractmethod
     def hold(self, number: str, *, held: bool = True) -> None:
