@@ -1,4 +1,7 @@
-"""The second act: standard changes, emergencies, hotfixes, release trains and freezes."""
+"""Plays the second act of the demo: standard changes, emergencies, hotfixes, release trains, and freezes.
+
+Each private function is a chapter, which runs real commands as sample people through ``narrator.py``.
+"""
 
 from datetime import UTC, datetime, timedelta
 from pathlib import Path

@@ -1,4 +1,4 @@
-"""The fourth act: production is a cluster of its own."""
+"""Plays the fourth act of the demo, in which production is a cluster of its own."""
 
 from pathlib import Path
 from typing import Any

@@ -1,4 +1,4 @@
-"""Shows each step as a person would do it: the command, its output, and an explanation."""
+"""Runs the demo's commands as sample people, and shows each with its output and an explanation."""
 
 import json
 import shlex
@@ -125,7 +125,7 @@ class Narrator:
                         self.run("admin", ["lockflight", "-n", metadata["namespace"], "why", metadata["name"]])
 
     def _admin(self) -> Server:
-        """All reads use one connection, because starting kubectl each time would slow down the operator."""
+        """Return the one connection for all reads. Starting kubectl each time would slow down the operator."""
         if self._server is None:
             self._server = Server(str(self.cluster.kubeconfig("admin")), None, None)
         return self._server

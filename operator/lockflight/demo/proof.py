@@ -1,4 +1,7 @@
-"""The third act: evidence, data classes, dependencies, drift and rollback."""
+"""Plays the third act of the demo: evidence, data classes, dependencies, drift, and rollback.
+
+Each step of ``tell`` is a chapter, which runs real commands as sample people through ``narrator.py``.
+"""
 
 import json
 from importlib.util import find_spec

@@ -1,4 +1,7 @@
-"""The first act: one release reaches production, and others are stopped."""
+"""Plays the first act of the demo: one release reaches production, and others are stopped.
+
+Each step of ``tell`` is a chapter, which runs real commands as sample people through ``narrator.py``.
+"""
 
 import json
 from pathlib import Path

@@ -1,4 +1,4 @@
-"""Who works at the sample bank, what they deliver, and its rules."""
+"""Defines the sample bank of ``lockflight demo --bank``: its employees, their releases, and its rules."""
 
 from dataclasses import dataclass
 from datetime import datetime, timedelta

@@ -1,7 +1,7 @@
-"""Lets the visitor choose a sample person. The operator's image does not contain this.
+"""Serves the sample bank's web pages, with a page on which the visitor chooses which employee to be.
 
-It holds a certificate for each person, because impersonation in web/ would be part of the image. The bank's past is
-played anew each time, because the dates in a stored copy of etcd would age.
+It holds a certificate for each person, because impersonation in web/ would be part of the operator's image, which does
+not contain this. The bank's past is played anew each time, because the dates in a stored copy of etcd would age.
 """
 
 import asyncio

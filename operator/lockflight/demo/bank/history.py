@@ -1,4 +1,7 @@
-"""What has happened at the sample bank before the visitor arrives. Its people do all of it, with their own rights."""
+"""Fills a new cluster with the sample bank's past, by running real commands as its employees, with their own rights.
+
+The visitor then finds one train finished and the next one halfway, beside a rollback and an emergency.
+"""
 
 from collections.abc import Callable, Iterable, Sequence
 from concurrent.futures import FIRST_EXCEPTION, ThreadPoolExecutor, wait
@@ -255,7 +258,7 @@ class History:
 
 
 def _has_train(steps: Steps, build: Build) -> bool:
-    """Also whether the second of its creation is over: a cut-off counts in whole seconds."""
+    """Whether the release has a train, and is over a second old, because a cut-off counts in whole seconds."""
     release = steps.n.get("lfrel", build.stack, build.name)
     if not release.get("status", {}).get("train"):
         return False
