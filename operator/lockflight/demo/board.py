@@ -1,6 +1,6 @@
 """Plays the second act of the demo: standard changes, emergencies, hotfixes, release trains, and freezes.
 
-Each private function is a chapter, which runs real commands as sample people through ``narrator.py``.
+Each step of ``tell`` is a chapter, which runs real commands as sample people through ``narrator.py``.
 """
 
 from datetime import UTC, datetime, timedelta
