@@ -1,4 +1,4 @@
-"""What an environment can allow cluster add-ons: further namespaces, and roles with wildcards."""
+"""Models of what an Environment can allow the charts of cluster add-ons: more namespaces, and roles with wildcards."""
 
 from typing import Annotated, Final
 

@@ -74,7 +74,7 @@ class AuditAction(StrEnum):
     DESCRIBED = "Described"
 
     def spelled(self, key: str) -> tuple[tuple[str, str], ...]:
-        """Each action and key under which the entry with this key can be on record."""
+        """Return each action and key under which an entry can be stored: today's, and those of earlier versions."""
         return (self.value, key), *spellings.former_entries(self.value, key)
 
 
@@ -136,7 +136,7 @@ class AuditRecordSpec(Schema):
 
     @model_serializer(mode="wrap")
     def _write(self, handler: SerializerFunctionWrapHandler) -> Any:
-        """The record as it was written, which is what its hash covers. A copy with other content is not that record."""
+        """Serialize the record as it was written, which its hash covers, unless this is a copy with other content."""
         dumped = handler(self)
         if (former := self._private("_written")) is None:
             return dumped
@@ -157,7 +157,7 @@ class AuditRecordSpec(Schema):
         return former.get("action", self.action), former.get("key", self.key)
 
     def has_hash_as_it_is(self) -> bool:
-        """True proves that its hash covers its content. False proves nothing: ``hash_of`` has to decide.
+        """A quick check of the hash. True proves that it covers the content; after False, ``hash_of`` decides.
 
         The API server and the archive give the keys of the facts sorted, so they are nearly always canonical already.
         """

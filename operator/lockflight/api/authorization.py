@@ -1,7 +1,8 @@
-"""What permitted a promotion to start. It is written with the intent, and sealed in the audit record of the start.
+"""Models of what permitted a promotion to start, such as the approvals that counted.
 
-Only the gates know who counts, so the start states it, and nothing works it out again. It is in the status, and not
-only in the audit record, so that an operator that resumes after a crash seals what the gates saw.
+Only the gates know who counts, so this is written when the promotion starts, and nothing works it out again. It is
+sealed in the start's audit record, but is also in the status, so that an operator that resumes after a crash seals what
+the gates saw.
 """
 
 from typing import Annotated, Literal

@@ -1,4 +1,4 @@
-"""Parts of a ChangeRequest: activity, incident, unauthorized changes, submissions, and review."""
+"""Models of the parts of a ChangeRequest: its activity, incident, unauthorized changes, submissions, and review."""
 
 from collections.abc import Iterable, Sequence
 from datetime import datetime

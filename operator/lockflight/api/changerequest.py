@@ -146,7 +146,7 @@ class Impact(Schema):
 
     @property
     def is_left_to_review(self) -> bool:
-        """Whether ``security`` has the value for that, so that it states nothing."""
+        """Whether ``security`` only says that the review will assess it, and so states nothing."""
         return (self.security or "").strip().casefold() == LEFT_TO_REVIEW.casefold()
 
 
@@ -502,7 +502,7 @@ class Observed(SeenDecision):
 
     @property
     def had_no_plans(self) -> bool:
-        """Whether its base says that the change had no plan then."""
+        """Whether the change had no plan yet when the operator saw this decision."""
         return self.base == statuses.NO_PLANS
 
 
@@ -964,7 +964,7 @@ class ChangeRequest(Restorable):
 
     @property
     def debts_only(self) -> DebtsOnly | None:
-        """Set if a restore has brought it back only for what it owes, so that it permits nothing."""
+        """Set if the change was restored from a backup only for its debts, and so permits nothing."""
         return self.restored.debts_only if self.restored else None
 
     @property

@@ -85,7 +85,7 @@ class ServiceNowSettings(Schema):
 
     @property
     def creates_standard_changes(self) -> bool:
-        """Whether it says how. Otherwise, ServiceNow would approve them outside its catalog."""
+        """Whether a template or a model is set for them. Otherwise, ServiceNow would approve them uncataloged."""
         return bool(self.standard_template or (self.change_models and self.change_models.standard))
 
 

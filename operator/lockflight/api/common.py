@@ -1,4 +1,4 @@
-"""Shared by all kinds: the base model, scalar types with their schema, metadata and references."""
+"""Defines what all kinds share: the base model, scalar types with their schema, metadata, and conditions."""
 
 import math
 import re
@@ -118,7 +118,7 @@ class Copied(BaseModel):
         return copy
 
     def _private(self, name: str) -> Any:
-        """A private attribute. Reading it by its name takes fifteen times as long."""
+        """Read a private attribute quickly. Normal attribute access takes fifteen times as long."""
         return self.__pydantic_private__[name]  # type: ignore[index]
 
 

@@ -1,4 +1,4 @@
-"""Whether what runs in an environment has the environment's current values: a part of its status."""
+"""Models of the part of an Environment's status that says whether what runs has the environment's current values."""
 
 from enum import StrEnum
 from typing import Annotated, Final
@@ -62,7 +62,7 @@ class ReturningValues(Schema):
 
     @property
     def secrets(self) -> str:
-        """The names of those that come from Secrets."""
+        """The names of the returning values that come from Secrets."""
         names = self.pointers[: self.from_secrets]
         return ", ".join(names) + (
             f" and {self.from_secrets - len(names)} more" if self.from_secrets > len(names) else ""

@@ -1,4 +1,4 @@
-"""What follows from a deployment, a rollback, or a removal, which whoever decides on it reads first."""
+"""Models of the consequences of a deployment, a rollback, or a removal, which people read before they decide on it."""
 
 from enum import StrEnum
 from typing import Annotated, Final

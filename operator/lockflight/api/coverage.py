@@ -1,4 +1,4 @@
-"""What a deployment brings: all releases since the running one, with their authors and work items."""
+"""Models of what a deployment covers: all releases since the one that runs, with their authors and work items."""
 
 from typing import Annotated
 

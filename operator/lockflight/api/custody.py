@@ -1,4 +1,4 @@
-"""How much of what a change brings was reviewed and signed, in figures for those who decide on it."""
+"""Models of the figures that tell approvers how much of what a change brings was reviewed and signed."""
 
 from pydantic import Field
 

@@ -1,4 +1,8 @@
-"""Who applies the releases of an environment, and how the objects of Argo CD and Flux are marked for that."""
+"""Defines who applies an environment's releases (Helm, Argo CD, or Flux), and how the tools' objects are marked.
+
+A "tool" is Argo CD or Flux. Lockflight deploys through one by "pinning" an artifact's digest in the tool's object. A
+"central" Argo CD runs in another cluster than the one to which it deploys.
+"""
 
 import hashlib
 import re
@@ -73,7 +77,7 @@ class Tool:
 
     @property
     def without_repository(self) -> Tool:
-        """As a revision knows it."""
+        """Return the tool in the form in which a stored revision names it: without repository, and shortened."""
         return replace(self, repository="", destination=short_destination(self.destination))
 
     @property
@@ -233,7 +237,7 @@ class DeployerChoice(Schema):
     )
 
     def tool_for(self, cluster: str) -> Tool | None:
-        """As it deploys to a cluster, which is empty for the hub; None for Helm."""
+        """Return the tool that deploys to a cluster, which is empty for the hub; None for Helm."""
         if self.type is DeployerType.HELM:
             return None
         namespace = self.namespace or self.control_plane_namespace or DEFAULT_NAMESPACES[self.type]
@@ -275,7 +279,7 @@ def tool_in(deployer: Deployer | None, cluster: str) -> Tool | None:
 
 
 def deployer_in_plan(deployer: Deployer | None, cluster: str) -> dict[str, Any]:
-    """What approvals rely on. Empty for Helm, so that those plans have the digest that they always had."""
+    """Return the deployer's part of a plan's digest. It is empty for Helm, so that those digests never changed."""
     tool = tool_in(deployer, cluster)
     if tool is None:
         return {}
@@ -302,7 +306,6 @@ class ToolStatus(Schema):
 
     @classmethod
     def of(cls, tool: Tool, name: str, repository: str, artifact: str) -> ToolStatus:
-        """For the object ``name`` of a tool."""
         return cls(
             type=tool.type,
             namespace=tool.namespace,

@@ -1,4 +1,8 @@
-"""Environment: where releases are deployed, and the requirements for entering and leaving it."""
+"""Environment: where releases are deployed, and the requirements for entering and leaving it.
+
+An environment can list several clusters. ``in_cluster`` returns a copy in which one of them is "selected", and many
+methods answer for that one. A "row" is an entry of a list in the status, such as what runs of one application.
+"""
 
 from collections.abc import Iterator, Mapping
 from enum import StrEnum
@@ -692,7 +696,7 @@ class EnvironmentSpec(Schema):
         return tuple(source for entry in self.entries(application) for source in entry.sources)
 
     def all_sources(self, application: str | None = None) -> tuple[ValuesSource, ...]:
-        """Those that it gets in the selected cluster or, without one, in any. Without a name, of all applications."""
+        """Return an application's ConfigMaps and Secrets in the selected cluster, or else in any; for None, all."""
         if application is None:
             return tuple(source for entry in self.all_entries() for source in entry.sources)
         return tuple(dict.fromkeys(source for spec in self.by_cluster() for source in spec.sources(application)))
@@ -776,7 +780,7 @@ class UnknownTarget(Schema):
     last_started: ObjectName | None = Field(None, description="Version of the last start that the audit trail has.")
 
     def __str__(self) -> str:
-        """What follows "what runs is"."""
+        """Return the words that follow "what runs is"."""
         return f"unknown (last started: {self.last_started})" if self.last_started else "unknown"
 
 
@@ -960,7 +964,7 @@ class Environment(Versioned):
 
     @staticmethod
     def _spec_in_force(approved: EnvironmentSpec, written: EnvironmentSpec, /) -> EnvironmentSpec:
-        """A hold counts at once."""
+        """Return the approved spec with the holds of the waiting edit, because a hold counts at once."""
         spec = approved.with_fields(hold=written.hold) if written.hold else approved
         applications = approved.applications or {}
         held = {
@@ -1092,7 +1096,7 @@ class Environment(Versioned):
         return self.unknown_target(application) is not None
 
     def unknown_target(self: Self, application: str) -> UnknownTarget | None:
-        """The little that is known of it then."""
+        """Return the little that is known of an application that may run without a row in the status."""
         return next((each for each in self.status.unknown_targets or () if each.application == application), None)
 
     def describe_target(self: Self, row: TargetStatus | DriftStatus) -> str:

@@ -1,4 +1,7 @@
-"""Failed results that a later result replaced, or is about to. The operator derives them for approvers and policies."""
+"""Models of failed test results that a later result has replaced, or is about to.
+
+The operator derives them, so that approvers and admission policies see that a pass followed a failure.
+"""
 
 from typing import Annotated, Final, Literal
 

@@ -1,4 +1,7 @@
-"""The fixes and rollbacks that production has had, and those that a release would undo."""
+"""Models of the fixes and rollbacks that production has had, and of those that a release would undo.
+
+For example, a release that was branched before a hotfix would take that fix out of production again.
+"""
 
 from typing import Annotated, Final, Literal
 

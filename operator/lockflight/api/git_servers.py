@@ -30,5 +30,5 @@ def find_git_server(servers: Iterable[GitServerEntry], repository: str) -> GitSe
 
 
 def describe_git_servers(servers: Iterable[GitServerEntry]) -> list[str]:
-    """Whose word counts for each host, one line for each entry. Logins are left out."""
+    """Return a line for each server, with its host, its type, and its API, but without its login."""
     return [" ".join(filter(None, (server.host, server.type, server.api_url))) for server in servers]

@@ -1,4 +1,7 @@
-"""What happened to the releases of a change outside that change. The operator collects it for those who decide."""
+"""Models of the earlier events that concern a change's releases, which the operator collects for its approvers.
+
+An example is a rejection of another change for the same release.
+"""
 
 from enum import StrEnum
 from typing import Annotated, Final, Literal
@@ -79,7 +82,7 @@ class HistoryEvent(Schema):
 
     @property
     def who(self) -> str | None:
-        """Such as ``alice``, or ``dan for alice``. A rejection counts even if she has never appointed him."""
+        """Such as ``alice``, or ``dan for alice``. A deputy's rejection counts even without a delegation."""
         return f"{self.deputy} for {self.by}" if self.deputy else self.by
 
 

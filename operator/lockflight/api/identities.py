@@ -1,4 +1,7 @@
-"""What the platform team adds to the built-in forms of names: the values ``identities`` of the operator's chart."""
+"""Models of the value ``identities`` of the operator's chart, which says which user names stand for which persons.
+
+It adds to the forms of names that Lockflight knows by itself.
+"""
 
 import json
 from typing import Annotated, Any, Final, Self
@@ -73,7 +76,7 @@ class Identities(Schema):
 
     @model_validator(mode="after")
     def _consistent(self) -> Self:
-        """The chart refuses the same."""
+        """Refuse settings that are too large, or that give one alias to two persons, as the chart does."""
         if len(json.dumps(self.as_written(), separators=(",", ":"))) > MAX_BYTES:
             msg = f"identities is larger than {MAX_BYTES} bytes: replace aliases by patterns"
             raise ValueError(msg)

@@ -1,4 +1,7 @@
-"""The names in a freeze or a hold that the operator has found. They stay known once the thing itself is gone."""
+"""Models of the names in a freeze or a hold, such as of an application, that the operator has found to exist.
+
+An unknown name is taken for a typo. Those in the status stay known after the thing itself is gone.
+"""
 
 from enum import StrEnum
 from typing import Annotated

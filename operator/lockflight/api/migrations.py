@@ -1,4 +1,4 @@
-"""What is known of an irreversible release whose deployment did not get through."""
+"""Models of a failed deployment of a release that cannot be rolled back, such as one that migrates a database."""
 
 from typing import Annotated
 

@@ -1,4 +1,4 @@
-"""The other applications with which a release was tested."""
+"""Models of a release's neighbors: the other applications that ran in an environment while it was tested there."""
 
 from functools import lru_cache
 from typing import Annotated, Any

@@ -1,4 +1,4 @@
-"""What would still hold a change after its approval."""
+"""Models of what would still keep a change from starting after its approval."""
 
 from typing import Annotated
 

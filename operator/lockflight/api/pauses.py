@@ -1,4 +1,4 @@
-"""The holds, conditions, and deferrals that a change has inherited from other changes for its release."""
+"""Models of the holds, conditions, and deferrals that a change inherits from other changes for the same release."""
 
 from typing import Annotated, Final
 

@@ -1,4 +1,4 @@
-"""A rejected sign-off, which stops its release until somebody ends it by name."""
+"""Models of a rejected sign-off, which stops its release until it is taken back, or an approver accepts it by name."""
 
 from datetime import datetime
 from textwrap import shorten
@@ -39,7 +39,7 @@ class SignOffRejection(Schema):
         return REJECTION_PREFIX + self.promotion
 
     def voids(self, signed_off_at: datetime | None) -> bool:
-        """Whether a sign-off in its environment came before it. That does not count again when the rejection ends."""
+        """Whether it voids a sign-off from that time: an earlier one stays void even after the rejection ends."""
         return signed_off_at is not None and self.at is not None and signed_off_at < self.at
 
     @property

@@ -512,7 +512,7 @@ class ReleaseSpec(Schema):
         return frozenset(part.helm_release(self.application) for part in self._parts_in(environment))
 
     def adopted_helm_releases(self, environment: str | None = None) -> frozenset[str]:
-        """Those of them that are named explicitly."""
+        """The names of its Helm releases that are set explicitly, as for adopted ones."""
         return frozenset(part.release_name for part in self._parts_in(environment) if part.release_name is not None)
 
     def _parts_in(self, environment: str | None) -> tuple[ChartComponent, ...]:
@@ -650,7 +650,7 @@ class EarlierDeploymentRecord(Schema):
     images: Annotated[tuple[Image, ...], Field(max_length=256)] = Field((), description="Images that were running.")
 
     def as_deployment_record(self) -> DeploymentRecord:
-        """The same as a deployment record that nobody has signed off."""
+        """Convert it to a deployment record that nobody has signed off."""
         return DeploymentRecord(**dict(self))
 
 

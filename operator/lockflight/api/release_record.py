@@ -1,4 +1,4 @@
-"""What stays on record about a release digest in an environment, whichever objects are deleted. See ADR 0270."""
+"""Models of what stays on record about a release digest in an environment, even if objects are deleted (ADR 0270)."""
 
 from typing import Final
 

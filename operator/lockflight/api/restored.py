@@ -1,7 +1,7 @@
-"""The identity of an object that was restored from a backup.
+"""Keeps the original UID and creation time of an object that was restored from a backup.
 
-The API server gives every new object a new UID and creation time. Proofs, approvals, Helm's labels, and audit records
-refer to the original ones, so the operator stores these with the object, and they are read as its metadata.
+The API server gives every new object new ones. Deployment records, approvals, Helm's labels, and audit records refer to
+the original ones, so the operator stores these with the object, and they are read as its metadata.
 """
 
 from collections.abc import Mapping

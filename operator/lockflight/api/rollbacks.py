@@ -1,4 +1,4 @@
-"""How a rollback is carried out: a part of its plan."""
+"""Models of the part of a rollback's plan that says how it is carried out, such as which secret values it uses."""
 
 from collections.abc import Iterable
 from enum import StrEnum

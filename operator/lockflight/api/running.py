@@ -1,4 +1,4 @@
-"""What runs of each component of an application."""
+"""Models of what runs of each component of an application."""
 
 from typing import Annotated
 

@@ -170,5 +170,5 @@ class StandardChange(Versioned):
 
     @staticmethod
     def _spec_in_force(approved: StandardChangeSpec, written: StandardChangeSpec, /) -> StandardChangeSpec:
-        """An earlier end counts at once: that is how its owner suspends it."""
+        """Return the approved spec, but with an edit's earlier end, with which its owner suspends it at once."""
         return approved.with_fields(valid_until=min(approved.valid_until, written.valid_until))

@@ -29,7 +29,7 @@ def pieces_of_text(chunks: Iterator[bytes], errors: Literal["strict", "replace"]
 
 
 def text_of(content: bytes, name: str = "it", errors: Literal["strict", "replace"] = "strict") -> str:
-    """The same for content that is in memory. Raises NotTextError, which mentions ``name``.
+    """Decode content that is in memory, like ``pieces_of_text``. Raises NotTextError, which mentions ``name``.
 
     Pass ``errors="replace"`` only where a wrong character cannot change the result.
     """

@@ -1,4 +1,4 @@
-"""Objects that this version cannot read completely: why, and what to do about it."""
+"""Handles stored objects that this version cannot read completely: reads the known fields, and says what to do."""
 
 from typing import Any, Final
 
