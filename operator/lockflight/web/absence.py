@@ -1,4 +1,4 @@
-"""The answer for an object that is not in the cluster. The pages have no archive, so they name the command."""
+"""Builds the "not found" answer for an object. The pages cannot read the archive, so it names the command that can."""
 
 from aiohttp import web
 
@@ -8,7 +8,7 @@ from lockflight.web.visit import Visit
 
 
 async def not_in_cluster(visit: Visit, word: str, stack: str, name: str) -> web.HTTPNotFound:
-    """For a "release", "promotion", or "change". Raises PortError."""
+    """Return the error for a missing "release", "promotion", or "change". Raises PortError."""
     objects = await visit.objects((stack,))
     if any(each.status.pruned for each in objects.all(Environment, (stack,))):
         return web.HTTPNotFound(text=describe_absence(word, stack, name))

@@ -1,4 +1,8 @@
-"""Makes a form of an operation: a dry run shows what it would do, and whether the API server accepts it."""
+"""Turns an operation, such as a rollback, into a web form with a preview of its effects.
+
+The operation first runs as a dry run, which shows what it would do, and whether the API server accepts it. Sending the
+form runs it for real.
+"""
 
 from collections.abc import Callable, Iterator, Mapping, Sequence
 from dataclasses import dataclass, replace
@@ -112,7 +116,7 @@ def input_of(objects: StackObjects, release: Release, environment: str) -> Parti
 
 
 def basis_of(app: PageSession, release: Release, target: Environment, changes: Sequence[ChangeRequest] = ()) -> object:
-    """What is deployed, what it replaces, under which rules and plans, and the objects of the dry run."""
+    """Return the data that must not change between showing a form and sending it: release, target, rules, and plans."""
     running = target.targets_of(release.spec.application)
     return [
         [release.metadata.uid, release.status.digest, target.metadata.uid, as_approved(target).metadata.generation],
@@ -170,7 +174,7 @@ def still_missing(
 
 
 def _with_previous_revisions(gate_input: PartialInput, release: Release) -> PartialInput:
-    """Gates look for the previous release in Helm's storage, of which the status only tells the last revision."""
+    """Add a stand-in for the previous Helm revision, which gates look for, but the status does not list."""
     verified = (p for p in gate_input.objects.other_promotions if p.status.verified_at is not None)
     uid = next((p.metadata.uid for p in verified if p.spec.release_ref.name == release.metadata.name), "")
     digest = short_digest(release.status.digest or "")
@@ -185,7 +189,7 @@ def _with_previous_revisions(gate_input: PartialInput, release: Release) -> Part
 
 
 def _approvals(gate_input: PartialInput, change: ChangeRequest) -> Iterator[Line]:
-    """By the rules, because the gate knows nothing about a change that the operator has not assessed."""
+    """Yield the approvals that the rules require. The gate knows nothing of a change that is not assessed yet."""
     effective, release = gate_input.effective, gate_input.release
     control = effective.spec.change_control if effective else None
     if effective is None or release is None or control is None:

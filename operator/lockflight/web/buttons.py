@@ -1,4 +1,4 @@
-"""The button that opens the form for a next step."""
+"""Chooses the button (an ``Offer``) that leads from a next step, such as "approve the change", to its form."""
 
 from collections.abc import Sequence
 from dataclasses import dataclass, replace
@@ -36,7 +36,7 @@ def with_main(offers: Sequence[Offer], main: Offer | None) -> list[Offer]:
 
 
 def button_for(visit: Visit, objects: ReadableObjects, step: NextStep) -> Offer | None:
-    """None if no page has a form for the step. Whether the person may take it is not asked here."""
+    """Return the step's button; None if no page has a form for it. The person's rights are not checked here."""
     kind, stack, name = step.object.kind, step.object.namespace, step.object.name
     if not step.action.needs_people:
         return None

@@ -1,7 +1,7 @@
-"""Links with which a calendar program reads the release calendar, because it cannot log in.
+"""Creates and checks the signed links with which a calendar program, which cannot log in, reads the calendar.
 
-Everything that the server has to know is in the link itself, and signed. The rights of the person are checked again
-whenever the link is used.
+Everything that the server has to know is in the link itself. The rights of the person are checked again whenever the
+link is used.
 """
 
 import binascii

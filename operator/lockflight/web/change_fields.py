@@ -50,7 +50,6 @@ def description(spec: Mapping[str, Any], *, is_normal: bool, needs_security: boo
 
 
 def downtime(default: str | None) -> Field:
-    """The expected downtime."""
     return Field("downtime", "Expected downtime", default=default or "", help="Such as 15m or 2h; 0m for none.")
 
 

@@ -1,4 +1,4 @@
-"""The consequences of an order, as the warnings of a form."""
+"""Shows what a deployment or a rollback (an "order") would entail, such as a lost fix, as the warnings of its form."""
 
 from collections.abc import Iterator
 
@@ -12,7 +12,7 @@ from lockflight.web.visit import Visit
 
 
 def warnings_of(visit: Visit, app: PageSession, objects: StackObjects, order: Order) -> Iterator[Line]:
-    """Each with its command. A message may begin with a name, so it keeps its case."""
+    """Yield a line for each consequence, with its command. A message may begin with a name, so it keeps its case."""
     for each in consequences_in(app, objects, order, visit.zone):
         if each.kind is ConsequenceKind.SECRETS_STAY:
             yield Line(f"{each.message[:1].upper()}{each.message[1:]}:")

@@ -1,4 +1,7 @@
-"""Reads a person's decision from a form, and sends it once, with that person's credentials."""
+"""Reads a person's approval, rejection, or sign-off from a form, and sends it once, with that person's credentials.
+
+A form carries the generation and the plan digest that it showed, so that nobody approves what they have not seen.
+"""
 
 import asyncio
 from collections.abc import Awaitable, Callable, Iterable, Mapping
@@ -102,13 +105,13 @@ class Given:
 
     @property
     def errors(self) -> dict[str, str]:
-        """What is wrong, by field."""
+        """A message for each invalid field."""
         return self.vote.errors
 
 
 @dataclass(frozen=True, slots=True)
 class Unsent:
-    """A form that comes back: what was typed, and what is wrong with which field."""
+    """A form that is shown again after an error: what was typed, and what is wrong with which field."""
 
     values: Mapping[str, str] = field(default_factory=dict)
     errors: Mapping[str, str] = field(default_factory=dict)
@@ -124,7 +127,7 @@ class Unsent:
         return self.values.get("acceptsLossOf", "").split() == list(losses)
 
     def put_back(self, name: str) -> str:
-        """The text for a field of the page."""
+        """Return what was typed into a field, and note that the page has shown it again."""
         self._placed.add(name)
         return self.values.get(name, "")
 
@@ -235,7 +238,7 @@ class Entry:
     """Whether it only stops something."""
 
     def about(self, to_decide: ToDecide) -> Entry:
-        """A yes stays with the version that was shown. A no is for the subject as it is now."""
+        """Return the entry to send. A yes stays bound to the version shown; a no is for the subject as it is now."""
         if not self.says_no(to_decide):
             return self
         meta, shown = to_decide.subject.metadata, self.fields.get("planDigest")
@@ -258,7 +261,7 @@ async def send(visit: Visit, kind: Kind, namespace: str, name: str, field: str, 
 
 
 def _says_no(to_decide: ToDecide, vote: Vote, user: str) -> bool:
-    """A withdrawal does if it takes back a yes."""
+    """Whether the vote only stops something: a rejection, a deferral, or the withdrawal of an approval."""
     if vote.takes_back or vote.choice != WITHDRAWN:
         return not vote.takes_back and vote.choice in (REJECTED, DEFERRED)
     index = to_decide.last_index(user, vote.role)

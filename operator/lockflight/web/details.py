@@ -1,4 +1,4 @@
-"""Adds details to those of the store's releases and promotions of which a page needs them."""
+"""Reads in full the releases or promotions that a page needs. The pages' store (``objects.py``) has only outlines."""
 
 from collections.abc import Collection, Sequence
 from typing import Final

@@ -1,4 +1,7 @@
-"""How people log in to the pages. The API server says who they are."""
+"""Defines the ways ("entrances") in which people log in to the pages. The API server says who they are.
+
+Two are here: the local one of ``lockflight ui``, and that behind a proxy. The third is in ``oidc.py``.
+"""
 
 import hashlib
 import hmac

@@ -1,6 +1,7 @@
-"""What all forms have in common: a preview, checked fields, and being sent at most once, for what was shown.
+"""Shows and submits the forms that take an action: with a preview, checked fields, and at most one submission.
 
-One function builds the form for GET and for POST, so what is checked before sending is what was shown.
+Start with ``respond``. One function builds the form for GET and for POST, so what is checked before sending is what was
+shown.
 """
 
 import hashlib
@@ -77,11 +78,14 @@ class Values:
         return next(iter(self._values.get(name, ())), default)
 
     def all(self, name: str, default: str = "") -> tuple[str, ...]:
-        """The checked boxes of a field. Browsers send nothing if there is none, so ``default`` ends with sending."""
+        """Return the checked boxes of a field.
+
+        ``default`` applies only before sending, as browsers omit empty fields.
+        """
         return tuple(dict.fromkeys(self._values.get(name, () if self.is_sent or not default else (default,))))
 
     def rebased(self, fields: Sequence[Field]) -> tuple[Values, list[Line]]:
-        """The values on top of what somebody else has stored since the form was shown, and what that is.
+        """Merge in what somebody else has stored since the form was shown. Also return lines that tell of it.
 
         A field that the person has not touched takes the stored text. One that both have changed keeps the person's.
         """
@@ -106,7 +110,7 @@ class Values:
 
     @property
     def id(self) -> str:
-        """The same only if the same form is sent again with the same values."""
+        """A hash that is the same only if the same form is sent again with the same values."""
         return fingerprint(self._values)
 
 

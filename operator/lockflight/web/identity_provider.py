@@ -62,7 +62,7 @@ class Provider:
 
 
 class ProviderClient:
-    """Each method raises LoginUnavailableError if the provider is down or the settings are wrong."""
+    """Talks to the provider. Each method raises LoginUnavailableError if it is down, or the settings are wrong."""
 
     def __init__(self, provider: Provider, redirect_uri: str, now: Callable[[], datetime]) -> None:
         self._provider, self._redirect_uri, self._now = provider, redirect_uri, now
@@ -113,7 +113,7 @@ class ProviderClient:
         return await self._tokens(answer, None, tokens)
 
     async def _scopes(self) -> str:
-        """Providers refuse a login that asks for a scope that they do not know."""
+        """Return the scopes to ask for. Providers refuse a login that asks for one that they do not know."""
         offered = (await self._discover()).get("scopes_supported") or _USEFUL_SCOPES
         return self._provider.scopes or " ".join(s for s in _USEFUL_SCOPES if s in offered or s == "openid")
 

@@ -140,7 +140,7 @@ async def _run(settings: Settings) -> int:
 
 
 def _entrance(settings: Settings, client: KubeClient, base: str) -> Entrance:
-    """Raises ValueError if settings are missing, and OSError for an unreadable file."""
+    """Return the configured way to log in. Raises ValueError for missing settings, and OSError for a bad file."""
     if settings.login == "Proxy":
         return ProxyEntrance(client, _now)
     if not settings.oidc_issuer.startswith("https://") or not settings.oidc_client_id:

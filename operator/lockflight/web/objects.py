@@ -1,6 +1,8 @@
-"""The objects for lists and overviews, kept up to date by watches.
+"""Holds the web server's store: the objects for lists and overviews, kept up to date by watches.
 
-Details pages read their objects anew with the person's own credentials. So this store leaves out what only they show.
+The page of a single object reads it anew with the person's own credentials. So this store keeps only "outlines",
+without the details that only those pages show. Pages read it through ``readable.py``, which applies the person's
+rights.
 """
 
 import asyncio
@@ -51,7 +53,7 @@ _ENDED_PHASES: Final = frozenset(phase.value for phase in ChangePhase if phase.e
 
 
 class Omitted(NamedTuple):
-    """What a release's details would tell about whether they are worth reading."""
+    """A summary of what a release's outline lacks, which tells whether it is worth reading in full."""
 
     deployment_records: tuple[str, ...] = ()
     """The environments in which it has been."""
@@ -277,7 +279,7 @@ def _omitted_from(release: Mapping[str, Any]) -> Omitted:
 
 @lru_cache(maxsize=1024)
 def _shared(omitted: Omitted) -> Omitted:
-    """One object for the thousands that are equal."""
+    """Return one shared instance for the thousands of summaries that are equal."""
     return omitted
 
 

@@ -1,4 +1,7 @@
-"""The actions that a person may take, as links to their forms. The API server decides again when one is sent."""
+"""Works out which buttons ("offers") a page shows to a person, such as Promote or Roll back, from their rights.
+
+Each links to a form. The API server decides again when that is sent.
+"""
 
 import asyncio
 from collections import defaultdict
@@ -55,7 +58,7 @@ _FOR_CHANGE: Final = (StepAction.RAISE_CHANGE, StepAction.EDIT_CHANGE, StepActio
 
 
 class StackOffers:
-    """What a person may do in a stack. Asking it costs no request."""
+    """What a person may do in a stack. Once it is built, its methods need no further requests."""
 
     def __init__(
         self,
@@ -162,7 +165,7 @@ class StackOffers:
         return [replace(each, tone="next") for each in islice(buttons, 1)]
 
     def _replace(self, release: Release) -> list[Offer]:
-        """For a release that has missed the cut-off of a train that has not left."""
+        """Offer to take another release's place on a train that has not left, if this one missed the cut-off."""
         now, others = self._visit.now, self._releases[release.spec.application].values()
         if _RAISE not in self._rights or not any(is_past_cut_off(each, now) for each in others if each is not release):
             return []
@@ -234,7 +237,7 @@ class StackOffers:
         return offers
 
     def _was_deployed(self, running: TargetStatus) -> bool:
-        """False if it was adopted, or if a rollback has returned to it."""
+        """Whether what runs came by a deployment, and not by an adoption or a rollback."""
         promotion = self._objects.get(Promotion, self._stack, running.promotion)
         return not running.adopted and not (promotion is not None and promotion.spec.action is Action.ROLLBACK)
 
@@ -267,7 +270,7 @@ class StackOffers:
 
     @cached_property
     def _releases(self) -> dict[str, dict[str, Release]]:
-        """By application and name."""
+        """The stack's releases, by application and name."""
         releases = defaultdict[str, dict[str, Release]](dict)
         for release in self._objects.all(Release, (self._stack,)):
             releases[release.spec.application][release.metadata.name] = release
@@ -275,7 +278,7 @@ class StackOffers:
 
     @cached_property
     def _open(self) -> dict[str, list[Promotion]]:
-        """By environment."""
+        """The stack's open promotions, by environment."""
         promotions = defaultdict[str, list[Promotion]](list)
         for promotion in filter(_is_open, self._objects.all(Promotion, (self._stack,))):
             promotions[promotion.spec.environment_ref.name].append(promotion)

@@ -1,4 +1,4 @@
-"""What a person sees and does: every request carries that person's own credentials.
+"""Reads, writes, and checks rights for a logged-in person, with that person's own credentials in every request.
 
 So the API server decides who it was and what that person may do, and the web server cannot act for anybody.
 """
@@ -145,7 +145,7 @@ class Person(Rights):
         return [name for name, allowed in zip(environments, answers, strict=True) if allowed]
 
     async def _may_promote(self, stack: str, environment: str) -> bool:
-        """By a dry run, because the reserved environments are named on the Namespace, which few people may read."""
+        """Ask by a dry run, because the reserved environments are named on the Namespace, which few people may read."""
         asked_at, allowed = self._promotes.get((stack, environment), (None, False))
         if asked_at is not None and self._now() - asked_at < (_PROMOTERS_FOR if allowed else _RIGHTS_FOR):
             return allowed
@@ -261,7 +261,7 @@ def _path(kind: Kind, namespace: str, *name: str) -> str:
 
 
 def _parsed[T: AnyObject](model: type[T], content: Mapping[str, Any]) -> T:
-    """The object. Raises RefusedError if this version cannot read it."""
+    """Parse an object. Raises RefusedError if this version cannot read it."""
     name = content.get("metadata", {}).get("name", "?")
     if content.get(TOO_DEEP):
         msg = f"{model.__name__} {name} is nested too deep to be shown"

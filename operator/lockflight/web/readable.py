@@ -1,4 +1,4 @@
-"""The part of the store that a person may read. Pages read the store only through it."""
+"""Filters the web server's store, which has all stacks, down to what one person may read. Pages read only this."""
 
 import asyncio
 from collections.abc import Collection, Iterable, Mapping, Sequence
@@ -76,7 +76,7 @@ class ReadableObjects:
         return namespace in self._namespaces[kind] and not is_lost
 
     def version(self, namespace: str) -> tuple[object, ...]:
-        """Equal for everybody who sees the same objects in the namespace."""
+        """Return a cache key that is equal for everybody who sees the same objects in the namespace."""
         access = ((namespace in allowed, self._has_all(kind, namespace)) for kind, allowed in self._namespaces.items())
         return self._store.version(namespace), *access
 
@@ -105,7 +105,7 @@ class ReadableObjects:
         return next((calendar for calendar in calendars if calendar is not None), None)
 
     def tier_calendars(self, environment: Environment) -> Sequence[ReleaseCalendar]:
-        """If it follows no calendar: those with critical dates for its tier."""
+        """For an environment that follows no calendar, return those with critical dates for its tier."""
         namespace = environment.metadata.namespace
         effective = self._effective(environment, self.all(Environment, (namespace,)))
         return calendars_for_tier(effective.spec, self.all(ReleaseCalendar, (namespace, self._root)))

@@ -91,7 +91,7 @@ class Reading:
             await self._objects.wait_until_complete(_MAX_START_SECONDS)
 
     async def _list(self, kind: Kind) -> Versions:
-        """Where to continue. Namespaces that may not be read are missing. Raises PortError."""
+        """List a kind, and return the resource version to watch from, by readable namespace. Raises PortError."""
         versions: dict[str | None, str] = {}
         remaining = iter(self._namespaces)
 
@@ -171,7 +171,7 @@ class Reading:
                 self._objects.missing.pop((kind.name, each_namespace), None)
 
     async def _may_read(self, kind: Kind, namespace: str | None) -> bool:
-        """Ask instead of trying: refused requests can set off an alarm in the cluster."""
+        """Whether the kind may be listed and watched. It asks, since refused requests can set off an alarm."""
         account = Rights(self._client, lambda: datetime.now(UTC))
         rights = [Right(verb, kind.plural, namespace or "") for verb in ("list", "watch")]
         try:
@@ -183,7 +183,7 @@ class Reading:
 
 @contextmanager
 def _without_garbage_collection() -> Iterator[None]:
-    """Reading many objects takes half as long if Python does not search all of them for garbage again and again."""
+    """Pause garbage collection, which halves the time that it takes to read many objects."""
     gc.disable()
     try:
         yield

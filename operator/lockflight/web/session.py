@@ -73,7 +73,7 @@ class PersonApi:
         return [*self.stream(kind, namespace, selector)]
 
     def stream(self, kind: Kind, namespace: str | None, selector: str | None = None) -> Iterator[Manifest]:
-        """The same, with only one page in memory at a time."""
+        """Like ``list``, with only one page in memory at a time."""
         count, query = 0, {"limit": _PAGE, **({"labelSelector": selector} if selector else {})}
         pages = self._person.client.pages(_path(kind, namespace), query)
 
@@ -98,7 +98,7 @@ class PersonApi:
         return self._write(kind, "POST", _path(kind, namespace), body, "application/json")
 
     def try_create(self, kind: Kind, namespace: str, body: Manifest) -> None:
-        """The same without storing anything."""
+        """Like ``create``, without storing anything."""
         self._wait(self._person.client.write("POST", _path(kind, namespace), body, query={"dryRun": "All"}))
 
     def merge(self, kind: Kind, namespace: str, name: str, patch: Mapping[str, Any]) -> Manifest:
@@ -114,7 +114,6 @@ class PersonApi:
         return self._write(kind, "PATCH", f"{_path(kind, namespace, name)}/status", patch, _JSON_PATCH)
 
     def whoami(self) -> _User:
-        """The person."""
         return _User(self._person.name, self._person.groups)
 
     def can_i(self, verb: str, resource: str, namespace: str, name: str) -> bool:

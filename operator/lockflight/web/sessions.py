@@ -1,4 +1,4 @@
-"""People who are logged in to the pages in the cluster. Their tokens are kept in memory only."""
+"""Keeps the logins of the web server in the cluster, and renews their tokens. Tokens are kept in memory only."""
 
 import asyncio
 import secrets

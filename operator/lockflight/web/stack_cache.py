@@ -17,7 +17,10 @@ class StackCache:
         self._locks = defaultdict[str, asyncio.Lock](asyncio.Lock)
 
     async def get[T](self, stack: str, key: object, compute: Callable[[], Awaitable[T]]) -> T:
-        """``key`` has to hold all that the result depends on, including what the person may read."""
+        """Return the cached result, or compute it.
+
+        ``key`` must hold all that it depends on, including the person's rights.
+        """
         async with self._locks[stack]:
             results = self._results[stack]
             known = next((each for each in results if each[0] == key), None) or (key, await compute())

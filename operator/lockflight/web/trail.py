@@ -1,4 +1,4 @@
-"""The audit trail for the pages: what an address asks for, read and checked as the command line does it."""
+"""Reads the audit trail for the auditors' pages: it parses the period in the address, and builds the checked report."""
 
 import asyncio
 from collections.abc import Callable, Mapping, Sequence

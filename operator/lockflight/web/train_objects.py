@@ -1,4 +1,7 @@
-"""Reads what the page of the trains needs: little more than the store has, unless a release needs a forecast.
+"""Reads the objects for the page of the trains, with as few requests as possible.
+
+The web server's store has only "outlines" of releases and promotions, without their details. Those are enough unless a
+release needs a forecast, which evaluates gates. Then the objects that gates look at are read in full.
 
 Past builds stay as outlines, because gates would take a missing object for one that never existed. A gate that begins
 to read their details has to extend this module.
@@ -86,7 +89,7 @@ class _Outlines(StackObjects):
 async def read_trains(
     visit: Visit, readable: ReadableObjects, stacks: Sequence[str], day: str | None
 ) -> tuple[list[Meeting], list[str]]:
-    """The meetings on what ``train_views`` returns for all objects of these stacks. Raises PortError."""
+    """Return the summary of each train, and the calendars' problems, as if all objects were read. Raises PortError."""
     root, now, places = visit.site.root, visit.now, asyncio.Semaphore(_STACKS_AT_ONCE)
     # They are noted first: a later change must not be taken for one that was considered.
     versions = {stack: (readable.version(stack), readable.version(root)) for stack in stacks}
@@ -132,7 +135,7 @@ async def _read_rows(
     calendar: ReleaseCalendar,
     train: TrainStatus,
 ) -> list[Row]:
-    """The releases of one stack, without their forecasts, which hold all its objects. Raises InvalidTime."""
+    """Return the rows of one stack's releases, without the forecasts, which hold all objects. Raises InvalidTime."""
     stack, root, now, person = outline.name, visit.site.root, visit.now, visit.person
 
     def rows_from(objects: StackContent) -> list[Row]:
@@ -230,7 +233,7 @@ def _without_ordinary(
     others: Iterable[AnyObject],
     listed: Iterable[str] = (),
 ) -> tuple[list[Release], list[Promotion]]:
-    """Without the past builds that no train needs, unless they are ``listed``, or their labels lag behind."""
+    """Leave out the past builds that no train needs, unless they are ``listed``, or their labels lag behind."""
     current = (each for each in promotions if PAST_LABEL not in each.metadata.labels)
     ordinary = {each.metadata.name for each in releases if each.metadata.labels.get(PAST_LABEL) == Past.ORDINARY}
     ordinary -= {name for _, name in needed_releases((*others, *current))}

@@ -1,4 +1,7 @@
-"""One request for a page: who asks, for what, and how the answer is rendered."""
+"""Defines ``Visit``, which every page gets: the request, the person who asks, and the means to render the answer.
+
+``Site`` has what all requests share, such as the store of objects.
+"""
 
 import asyncio
 import hashlib
@@ -50,7 +53,7 @@ _CONTROL = re.compile(r"[\x00-\x08\x0b-\x1f\x7f-\x9f\u202a-\u202e\u2066-\u2069]"
 
 @cache
 def asset_version() -> str:
-    """Changes with every style sheet and script, so that browsers may keep them forever."""
+    """Return a hash of the style sheets and scripts, for their addresses, so that browsers may cache them forever."""
     digest = hashlib.sha256()
     for path in sorted((HERE / "static").iterdir()):
         digest.update(path.read_bytes())

@@ -1,4 +1,7 @@
-"""Which of the next steps are those of the person who asks."""
+"""Finds the next steps that wait for the visitor, such as approvals, from their roles and rights.
+
+They become the visitor's list of tasks, and the main button of a page.
+"""
 
 from collections.abc import Iterable, Iterator, Mapping, Sequence
 from dataclasses import dataclass
@@ -241,7 +244,7 @@ def _rights_for(task: Task, root: str) -> list[Right]:
 
 
 async def _is_accepted(visit: Visit, objects: ReadableObjects, task: Task) -> bool:
-    """What the admission policies ask on top of the rights. Raises PortError."""
+    """Whether the admission policies would accept the task from the person, beyond RBAC. Raises PortError."""
     person, step = visit.person, task.step
     if (
         step is not None

@@ -1,4 +1,4 @@
-"""Threads for code that would block the server, and how much of it may run at once."""
+"""Runs code that would block the web server in threads, and limits how much of it may run or wait at once."""
 
 import asyncio
 from collections.abc import Callable

@@ -1,4 +1,4 @@
-"""For auditors: all changes of a period, with the proof that the list is complete, and who approved each one."""
+"""Renders the auditors' pages: all changes of a period, whether that list is complete, and who approved each one."""
 
 import shlex
 from collections.abc import Sequence
@@ -69,7 +69,7 @@ class _Page:
 
 
 def _page(visit: Visit, oldest_first: Sequence[Any]) -> _Page:
-    """The ``page`` in the address, or the nearest one."""
+    """Return the part of the list that ``page`` in the address asks for, or the nearest one."""
     asked, pages = visit.request.query.get("page", "")[:9], max(1, -(-len(oldest_first) // PAGE_SIZE))
     number = min(max(int(asked), 1), pages) if asked.isdecimal() else 1
     return _Page(oldest_first[::-1][(number - 1) * PAGE_SIZE : number * PAGE_SIZE], number, len(oldest_first))

@@ -166,7 +166,10 @@ def _fields(visit: Visit, app: PageSession, change: ChangeRequest) -> Iterator[F
 
 
 def _strategy_of_helm(app: PageSession, change: ChangeRequest, targets: Sequence[Environment]) -> Strategy | None:
-    """What suits all environments. For releases in other stacks, the change keeps the strategy that it has."""
+    """Return the rollback strategy with which Helm could undo the change in all environments; None if there is none.
+
+    For releases in other stacks, the change keeps the strategy that it has.
+    """
     spec = change.spec
     if spec.activity is not None or spec.removes:
         return None
@@ -181,7 +184,7 @@ def _strategy_of_helm(app: PageSession, change: ChangeRequest, targets: Sequence
 
 
 def _statements(visit: Visit, change: ChangeRequest, fields: Sequence[Field], values: Values) -> dict[str, Any]:
-    """Only what the person has touched: a field may show less than the spec has, such as no seconds."""
+    """Return only the fields that the person has edited. A field may show less than the spec, such as no seconds."""
     edited = {field.name for field in fields if values.get(field.name) != field.initial}
     statements: dict[str, Any] = {name: values.get(name) for name in ("title", "reason") if name in edited}
     if "type" in edited:
@@ -314,7 +317,7 @@ def _effects_of_cancel(visit: Visit, app: PageSession, change: ChangeRequest) ->
 
 
 def _waiting_promotions(app: PageSession, change: ChangeRequest) -> Iterator[Promotion]:
-    """Those that wait under the change, in the stacks that the person may read."""
+    """Yield the promotions that wait under the change, in the stacks that the person may read."""
     meta = change.metadata
     for stack in [each.stack for each in change.spec.releases or ()] or [meta.namespace]:
         with suppress(ForbiddenError):

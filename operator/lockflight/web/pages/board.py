@@ -1,4 +1,4 @@
-"""The board: what runs where, what waits for what, and what waits for the person who asks."""
+"""Renders the board, the first page: what runs where, what is waiting, and what waits for the visitor."""
 
 from collections import Counter, defaultdict
 from collections.abc import Container, Iterable, Iterator, Mapping, Sequence
@@ -127,7 +127,7 @@ def _sections(
 
 
 def _aligned(sections: Sequence[Section]) -> list[Section]:
-    """Each tier gets as many columns as any stack needs for it. A stack with very many keeps its own columns."""
+    """Align the tiers of all stacks in the same columns. A stack with very many environments keeps its own."""
     ranks = {each.name: [environment.spec.tier.rank for environment in each.environments] for each in sections}
     columns = Counter[int]()
     for own in sorted(ranks.values(), key=len):

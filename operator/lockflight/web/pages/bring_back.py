@@ -1,4 +1,4 @@
-"""The form that brings back to the test environments what fixes have displaced."""
+"""Renders the form that promotes releases again after a fix has displaced them from the test environments."""
 
 from aiohttp import web
 

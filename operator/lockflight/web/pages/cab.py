@@ -1,4 +1,4 @@
-"""A meeting of the change advisory board: the agenda, many decisions at once, and the minutes."""
+"""Renders the pages for a meeting of the change advisory board: the agenda, many decisions at once, and the minutes."""
 
 import asyncio
 from collections.abc import Iterable, Sequence
@@ -84,7 +84,7 @@ class Item:
 
     @property
     def version(self) -> Version:
-        """What its row shows."""
+        """The version of the change that its row shows."""
         return Version.of(self.change.metadata, self.change.status.plan_digest)
 
     @property
@@ -271,7 +271,7 @@ async def decide(visit: Visit) -> web.Response:
 
 
 def _unticked(visit: Visit) -> str:
-    """The same agenda without ticks, so that what the person has left out does not come back ticked."""
+    """Return the agenda's address without ticks, so that what the person left out does not come back ticked."""
     return str(visit.request.rel_url.update_query(ticked="none"))
 
 

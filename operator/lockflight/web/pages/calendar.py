@@ -1,4 +1,4 @@
-"""The release calendar: trains, cut-offs, CAB meetings, windows, freezes, and planned changes."""
+"""Renders the release calendar, as a page and as iCalendar: trains, CAB meetings, windows, freezes, and changes."""
 
 from collections.abc import Callable, Collection, Iterable, Sequence
 from dataclasses import replace
@@ -127,7 +127,7 @@ async def subscribed(request: web.Request, site: Site) -> web.Response:
 
 
 def _end_of_link(until: datetime) -> list[Entry]:
-    """A calendar program only stops updating when a link ends, so the calendar itself has to tell its reader."""
+    """Return entries that announce the link's end, since a calendar program would just stop updating."""
     title, detail = f"Your link to this calendar ends on {until:%Y-%m-%d}", "Make a new one on the page Calendar."
     return [
         Entry(EntryKind.LINK, f"link-{until:%Y%m%d%H%M%S}-{days}", title, until - timedelta(days=days), detail=detail)
@@ -215,7 +215,7 @@ async def _stacks(visit: Visit) -> tuple[list[str], list[str]]:
 
 
 def _as_seen_in(entry: Entry, zone: ZoneInfo) -> Entry:
-    """A whole day of another time zone is a period with times."""
+    """Turn an all-day entry of another time zone into a period with times."""
     return replace(entry, all_day=False) if entry.all_day and entry.start.astimezone(zone).time() != time(0) else entry
 
 

@@ -1,4 +1,4 @@
-"""A change for its approvers: what it would modify, why, how it can be rolled back, and all decisions so far."""
+"""Renders the page on which a change is approved: what it would modify, why, its way back, and the decisions so far."""
 
 import asyncio
 from collections.abc import Iterable
@@ -147,7 +147,7 @@ async def show(visit: Visit, refused: str = "", status: int = 200, unsent: Unsen
 
 
 def _may_object(change: ChangeRequest, to_decide: ToDecide) -> list[DecisionRequest]:
-    """Until it is carried out, every approver can say no, also if nobody is waiting for their decision."""
+    """Return the roles that may reject. Until the change is carried out, all approvers can, even if not asked."""
     is_open = _can_start(change) and not (
         is_carried_out(change) or owes_ratification(change) or why_closed(to_decide, REJECTED)
     )
@@ -156,7 +156,7 @@ def _may_object(change: ChangeRequest, to_decide: ToDecide) -> list[DecisionRequ
 
 
 def _may_accept_rejections(change: ChangeRequest, to_decide: ToDecide) -> list[DecisionRequest]:
-    """Whoever has approved may do that, too."""
+    """Return the roles that may accept a rejected sign-off of the release, even after they have approved."""
     roles = roles_to_accept_rejections(change) if rejections_to_accept(to_decide) else ()
     return [DecisionRequest(role, APPROVE, 1, to_decide.barred, frozenset()) for role in roles]
 

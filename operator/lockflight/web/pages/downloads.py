@@ -1,4 +1,4 @@
-"""Files for auditors and the CAB: the same as the commands write. They are made one at a time, in a thread."""
+"""Serves the downloads for auditors and the CAB, the same files as commands write. They are made one at a time."""
 
 import re
 import tempfile
@@ -93,7 +93,7 @@ async def pack(visit: Visit) -> web.Response:
 
 
 def _tar_file(made: Pack) -> IO[bytes]:
-    """The response closes it."""
+    """Write the pack into a temporary file, which the response closes."""
     file = tempfile.SpooledTemporaryFile(MIB)  # noqa: SIM115
     with using_temporary_files():
         made.write_tar(file)

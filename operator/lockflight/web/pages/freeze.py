@@ -133,7 +133,7 @@ def _fields(visit: Visit, namespaces: Sequence[str]) -> list[Field]:
 
 
 def _checked_spec(app: PageSession, visit: Visit, values: Values, reason: str) -> FreezeWindowSpec:
-    """Raises FieldError, also for a name that nothing has."""
+    """Return the freeze that the form describes. Raises FieldError, also for a name that nothing has."""
     spec = _spec(visit, values, reason)
     try:
         check_freeze(app, spec, advice="if it is yet to come, also enter it under “Names that are yet to come”")
@@ -143,7 +143,7 @@ def _checked_spec(app: PageSession, visit: Visit, values: Values, reason: str) -
 
 
 def _spec(visit: Visit, values: Values, reason: str) -> FreezeWindowSpec:
-    """Raises FieldError."""
+    """Return the freeze that the form describes, without checking its names. Raises FieldError."""
     start, end = actions.instant_of(visit, values, "start"), actions.instant_of(visit, values, "end")
     if start is not None and start < visit.now - _TYPING_TIME:
         raise FieldError("start", "this has passed: leave it empty to begin now")
@@ -219,7 +219,7 @@ def _named(names: Sequence[str]) -> str:
 
 
 def _command(app: PageSession, values: Values, spec: FreezeWindowSpec) -> str:
-    """There is none for a freeze that begins later."""
+    """Return the command that does the same as the form; empty for a freeze that begins later."""
     options = [f"--tier {tier.value}" for tier in spec.environments.tiers] if spec.environments else []
     options += [f"--env {name}" for name in _names(values, "environments")]
     options += [f"--application {name}" for name in spec.applications]

@@ -51,7 +51,7 @@ async def roll_back(visit: Visit) -> web.Response:
 
 
 async def emergency(visit: Visit) -> web.Response:
-    """``/emergency/{stack}/{environment}/{name}``: the same as an emergency, or deploy the release in ``deploy``."""
+    """``/emergency/{stack}/{environment}/{name}``: roll back in an emergency, or deploy the release in ``deploy``."""
     return await forms.respond(visit, _emergency_form)
 
 

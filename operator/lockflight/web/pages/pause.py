@@ -108,7 +108,7 @@ async def _abort_form(visit: Visit, values: Values) -> Form:
 
 
 def _effects_of_abort(promotion: Promotion, left: str | None) -> Iterator[Line]:
-    """``left`` says what is not backed out, if anything."""
+    """Yield the lines on what an abort does. ``left`` says what is not backed out, if anything."""
     release, environment = promotion.spec.release_ref.name, promotion.spec.environment_ref.name
     phase = promotion.status.phase
     if phase in DEPLOYED_AND_WAITING:

@@ -144,7 +144,7 @@ async def _read(visit: Visit) -> tuple[ReadableObjects, Pipeline]:
 
 
 def _sees_all_rules(objects: ReadableObjects, stack: str, root: str, release: Release | None) -> bool:
-    """Teams may not read the changes for all stacks, but those only concern the releases that they list."""
+    """Whether the person may read all that a forecast needs. Bulk changes matter only if the release is in one."""
     unread = {(model, each) for model in _RULES for each in (stack, root) if not objects.may_list(model, each)}
     is_in_bulk_change = release is not None and bool(release.status.bulk_changes)
     return not (unread if is_in_bulk_change else unread - {(ChangeRequest, root)})

@@ -160,7 +160,7 @@ class _Promoting:
         return self._visit.link("promotions", self._stack, promotion)
 
     def _link_to(self, change: str) -> str | None:
-        """None for a bulk change that the person may not read."""
+        """Return the address of a change's page; None for a bulk change that the person may not read."""
         namespace, _, name = change.rpartition("/")
         is_readable = self._objects.store.get(ChangeRequest, namespace or self._stack, name) is not None
         return self._visit.link("changes", namespace or self._stack, name) if is_readable else None
@@ -222,7 +222,7 @@ class _Promoting:
         return bool(self._foreseen.usable) and not self._changes
 
     def _missing(self, app: PageSession, promotion: str) -> list[Line]:
-        """Without its change, most gates would only say that there is none."""
+        """Return the gates that would be closed; none if the change cannot be read, as most would only miss that."""
         if self._has_unread_change:
             return []
         return actions.still_missing(self._visit, app, self._objects, self._release, promotion)
@@ -255,7 +255,7 @@ class _Promoting:
             yield from change_fields.rollback(spec.dump().get("rollbackPlan"), by_helm)
 
     def _write(self, app: PageSession, values: Values) -> str:
-        """Returns the name of the promotion."""
+        """Raise or complete the change if needed, create the promotion, and return its name."""
         name, named = self._release.metadata.name, None
         if self._raises:
             drafted = changes.draft(self._release, self._target, self._pattern)

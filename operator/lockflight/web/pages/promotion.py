@@ -1,4 +1,4 @@
-"""A promotion: what it waits for or how it ended, its steps, and what people can do."""
+"""Renders the page of a promotion: what it waits for or how it ended, its steps, and what people can do."""
 
 from collections.abc import Sequence
 from dataclasses import dataclass, replace
@@ -118,7 +118,7 @@ async def _may_take_back(visit: Visit, promotion: Promotion) -> bool:
 
 
 def _with_one_red(offered: Sequence[Offer]) -> list[Offer]:
-    """The first dangerous action comes last, and no other stands out."""
+    """Keep only the first dangerous button red, and move it to the end. No other stands out."""
     red = [offer for offer in offered if offer.tone == "danger"][:1]
     return [*(replace(offer, tone="") for offer in offered if offer not in red), *red]
 

@@ -1,4 +1,4 @@
-"""What ``lockflight report`` writes: about a release, and about an environment."""
+"""Renders two documents of ``lockflight report`` as pages: a release note, and the history of an environment."""
 
 import asyncio
 from collections.abc import Iterable, Sequence

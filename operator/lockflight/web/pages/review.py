@@ -1,4 +1,4 @@
-"""After a change: its review, and what becomes of drift. The forms are on the page of the change."""
+"""Handles two forms on the page of a change: its review afterward, and accepting that its release overwrites drift."""
 
 from collections.abc import Mapping
 from typing import Any, Final
@@ -49,7 +49,7 @@ async def review(visit: Visit) -> web.Response:
 
 
 def _assessment(form: MultiDictProxy[Any]) -> Assessment:
-    """Raises HTTPBadRequest if the form is incomplete."""
+    """Read the review from the form. Raises HTTPBadRequest if it is incomplete."""
     role, about_drift, accepts = text_of(form, "role"), text_of(form, "drift"), texts_of(form, "accepts")
     outcome = _OUTCOME_OF_DRIFT.get(about_drift, text_of(form, "outcome"))
     if not role or outcome not in list(ReviewOutcome) or not set(accepts) <= set(Bypass):

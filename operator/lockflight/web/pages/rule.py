@@ -1,4 +1,4 @@
-"""A rule for the CAB: what would change compared with the approved version, and the decision on it."""
+"""Renders the page on which an edit of a rule is approved, with its differences from the approved version."""
 
 from dataclasses import replace
 from typing import Final

@@ -108,7 +108,7 @@ async def show(visit: Visit, refused: str = "", status: int = 200, unsent: Unsen
 
 
 def _already_live(objects: ReadableObjects, promotion: Promotion, release: Release) -> str:
-    """That the version runs in production, although it is still being tried before that. Empty if it does not."""
+    """Return a sentence if the version already runs in production, although it is still being tried here."""
     stack, name = (release.metadata.namespace,), release.metadata.name
     production = [each for each in objects.all(Environment, stack) if each.spec.tier is Tier.PRODUCTION]
     running = [each.metadata.name for each in production if any(row.release == name for row in each.status.targets)]
@@ -126,7 +126,7 @@ def _already_live(objects: ReadableObjects, promotion: Promotion, release: Relea
 
 
 def _health_warnings(environment: Environment | None, promotion: Promotion) -> list[str]:
-    """What the release's own warnings leave out, because it does not stop a soak for good."""
+    """Return warnings about the release's present health, which its own lasting warnings leave out."""
     rows = environment.status.health or () if environment is not None else ()
     states = {each.state for each in rows if each.promotion_uid == promotion.metadata.uid}
     return [text for state, text in _HEALTH_WARNINGS.items() if state in states]

@@ -1,4 +1,7 @@
-"""A release train: what goes live with it, what is at risk, and who has to act, as ``lockflight train`` shows it."""
+"""Renders the page of a release train: what goes live with it, what is at risk, and who has to act.
+
+It shows the same as ``lockflight train``. A "point" is one open step, with all the releases that need it.
+"""
 
 import asyncio
 import shlex

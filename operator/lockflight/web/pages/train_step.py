@@ -1,4 +1,4 @@
-"""The form of one step for a whole train: a list to choose from, one button, and then the result for each item."""
+"""Renders the form for a step on a whole train, such as "promote": a list to choose from, and then each result."""
 
 import asyncio
 import shlex
