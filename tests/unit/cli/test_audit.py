@@ -250,7 +250,68 @@ def test_a_deployment_whose_record_cannot_be_read_does_not_leave_the_population_
     result = run(with_start(**facts), "audit", "population", "--from", "2026-11-01", "--to", "2026-11-30", "-o", "json")
     assert (result.exit_code, data(result)["complete"]) == (1, False)
     assert f"audit record payments-0000000003 cannot be read ({next(iter(facts))} is " in result.stdout
-    assert [row["version"] for row in data(result)["changes"]] == ([] if "environment" in facts else ["2.4.0"])
+    assert [row["version"] for row in data(result)["changes"]] == ["2.4.0"]
+
+
+def listed(*entries: AuditEntry) -> list[dict[str, Any]]:
+    """The rows of the auditors' list, after ``ENTRIES`` and these."""
+    api = FakeApi(*manifests([*ENTRIES, *entries]))
+    told = data(run(api, "audit", "population", "--from", "2026-11-01", "--to", "2026-11-30", "-o", "json"))
+    return list(told["changes"])
+
+
+def deployed(number: str, name: str = "", end: Any = frozendict(), /, **start: Any) -> list[AuditEntry]:
+    """The records of a promotion of this version that has succeeded, with other facts in its start and its end."""
+    name, release = name or f"payments-{number}-production", {"release": f"payments-{number}"}
+    facts = {**COMMON, **release, "application": "payments", "version": number, "tier": "Production"}
+    return [
+        entry(AuditAction.APPLIED, "Promotion", name, **facts | start),
+        entry(AuditAction.VERIFIED, "Promotion", name, **COMMON | release),
+        entry(AuditAction.FINISHED, "Promotion", name, **COMMON | release | {"phase": "Succeeded"} | dict(end)),
+    ]
+
+
+@pytest.mark.parametrize(
+    ("damage", "shown", "before"),
+    [
+        ({"action": "Teleport"}, {"kind": "Unknown"}, "Unknown"),
+        ({"action": None}, {"kind": "Unknown"}, "Unknown"),
+        ({"environment": 7}, {"environment": "?"}, "Unknown"),
+        ({"release": None}, {"version": "2.6.0"}, "Unknown"),
+        ({"application": 7}, {"application": ""}, "Unknown"),
+        ({"environment": 7, "application": "ledger"}, {"environment": "?"}, "Runs"),
+        ({"environment": 7, "tier": "UAT"}, {"environment": "?"}, "Runs"),
+        ({"fencing": "x"}, {"kind": "Deployment"}, "Replaced"),
+    ],
+    ids=str,
+)
+def test_after_a_damaged_start_it_is_not_known_what_runs_where_it_may_have_been(
+    damage: Any, shown: Any, before: str
+) -> None:
+    _, first, second, damaged = listed(*deployed("2.4.1"), *deployed("2.5.0"), *deployed("2.6.0", **damage))
+    assert (first["fate"]["state"], second["fate"]["state"]) == ("Replaced", before)
+    assert shown.items() <= damaged.items()
+    assert damaged["fate"]["state"] == ("Runs" if "fencing" in damage else "Unknown")
+
+
+def test_a_rollback_after_a_damaged_start_does_not_say_from_which_version() -> None:
+    back = deployed("2.4.1", "back", {"action": "Rollback"}, action="Rollback")
+    *_, second, _, rollback = listed(*deployed("2.4.1"), *deployed("2.5.0"), *deployed("2.6.0", environment=7), *back)
+    assert (second["fate"]["state"], rollback["what"]) == ("Unknown", "back to version 2.4.1")
+    assert rollback["fate"]["state"] == "Runs"
+
+
+def test_a_promotion_whose_end_is_damaged_is_not_shown_as_under_way() -> None:
+    *_, before, damaged = listed(*deployed("2.4.1"), *deployed("2.5.0", "", {"phase": "Fine"}))
+    assert (before["fate"]["state"], damaged["outcome"], damaged["fate"]["state"]) == ("Unknown",) * 3
+
+
+def test_the_removal_of_a_deleted_release_is_shown_with_its_name() -> None:
+    removal = entry(AuditAction.APPLIED, "Promotion", "remove", **COMMON | {"action": "Remove"})
+    assert listed(removal)[-1]["what"] == "release payments-2.4.0"
+    shown = run(FakeApi(*manifests([*ENTRIES, removal])), "audit", "show", "chg-1042").stdout
+    assert "payments-2.4.0 to production" in shown
+    assert "None" not in shown
 
 
 def test_a_damaged_record_hides_no_deployment_without_a_record() -> None:

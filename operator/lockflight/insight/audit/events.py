@@ -83,7 +83,7 @@ def event(record: AuditRecord, ratifications: Ratifications) -> Event:
             text, tone, detail = _decision(said, ratifications)
         case Applied():
             verb = "the rollback to" if said.action is Action.ROLLBACK else f"the {_noun(said)} of"
-            what = f"{verb} {said.application or None} {said.version or None} in {spec.stack}/{said.environment}"
+            what = f"{verb} {said.release_text} in {spec.stack}/{said.environment}"
             text, tone, detail = f"{name_in(record, said.creator)} started {what}", Tone.BUSY, said.stated_reason or ""
         case Verified() if said.adoption:
             text, tone, detail = f"It was adopted in {said.namespace}", Tone.GOOD, ""

@@ -157,6 +157,8 @@ class RecordedKind(StrEnum):
     """The operator reverted drift."""
     ADOPTION = "Adoption"
     """What already ran became the starting point, without a deployment and without tests."""
+    UNKNOWN = "Unknown"
+    """The record of its start is damaged, and does not say."""
 
 
 UNWATCHED: Final = "Unwatched"
@@ -262,7 +264,8 @@ class RecordedChange:
     @property
     def title(self) -> str:
         """What was done, such as "Rollback to payments 2.3.1"."""
-        release, start = f"{self.application} {self.version}", self.start
+        start = self.start
+        release = start.release_text if start else ""
         if start and start.is_uninstall_rollback:
             return f"Rollback of {release}, by uninstalling it"
         return {
@@ -271,6 +274,7 @@ class RecordedChange:
             RecordedKind.REMOVAL: f"{removal_noun(start.removal if start else None).capitalize()} of {release}",
             RecordedKind.HANDOVER: f"Handover of {release}, which kept running",
             RecordedKind.ADOPTION: f"Adoption of {release}",
+            RecordedKind.UNKNOWN: f"Unknown action with {release}",
             RecordedKind.ACTIVITY: self.what,
             RecordedKind.BY_HAND: f"Change by hand to {self.application}",
             RecordedKind.REVERT: f"Revert of drift of {self.application}",
@@ -541,9 +545,12 @@ class _Context:
         key, cluster = (spec.stack, spec.subject.uid), start.cluster
         end = Finished.at(self._ends[key].spec) if key in self._ends else None
         outcome = self._watched.get((*key, cluster)) or self._watched.get((*key, "")) or _outcome_in(cluster, end)
+        phase = _phase_of(end) if end else None
         states = end.clusters if end and spec is self._last_starts[key] else {}
         kind = _ACTIONS.get(start.action, RecordedKind.DEPLOYMENT)
-        if start.adoption:
+        if "action" in start.damaged:
+            kind = RecordedKind.UNKNOWN
+        elif start.adoption:
             kind = RecordedKind.ADOPTION
         elif start.is_uninstall_rollback:
             kind = RecordedKind.ROLLBACK
@@ -562,7 +569,7 @@ class _Context:
             outcome=outcome,
             cluster=cluster or None,
             not_started=tuple(name for name, state in states.items() if state == "NotStarted"),
-            promotion_phase=end.phase.value if end else None,
+            promotion_phase=phase,
             went_wrong=outcome not in ("", Phase.SUCCEEDED),
             afterward=self._outcomes.of(record),
             freezes=older.freezes(start),
@@ -570,7 +577,8 @@ class _Context:
 
     def _describe_version(self, record: AuditRecord, start: Applied) -> str:
         """Describe what was deployed. The text ends with the promotion's version, to which a rollback returns."""
-        version = start.version or None
+        if not (version := start.version):
+            return f"release {start.release}"
         if start.is_uninstall_rollback:
             return f"uninstall version {version}"
         if start.action is not Action.ROLLBACK:
@@ -588,7 +596,7 @@ class _Context:
                 environment=environment,
                 tier=self._tiers.at(spec, environment),
                 application=", ".join(activity.applications if activity else ()),
-                what=f"{activity and activity.kind}: {start.title}",
+                what=f"{activity.kind}: {start.title}" if activity else start.title,
                 change=spec.subject.name,
                 type=start.type and start.type.value,
                 by=(start.creator,) if start.creator else (),
@@ -633,9 +641,13 @@ def _use_of(start: Applied) -> tuple[str, str, str]:
     return start.under.uid, start.record.stack, start.environment
 
 
+def _phase_of(end: Finished) -> str:
+    return "Unknown" if "phase" in end.damaged else end.phase.value
+
+
 def _outcome_in(cluster: str, end: Finished | None) -> str:
     """How a promotion has ended in one of its clusters. Empty if it has not ended."""
-    phase, states = (end.phase.value, end.clusters) if end else ("", {})
+    phase, states = (_phase_of(end), end.clusters) if end else ("", {})
     has_stopped_elsewhere = not {"Deployed", "Unchanged"}.issuperset(states.values())
     if states.get(cluster) == "Deployed" and has_stopped_elsewhere:
         return Phase.SUCCEEDED.value
@@ -665,6 +677,7 @@ def count_by_kind(rows: Iterable[RecordedChange]) -> str:
         RecordedKind.ACTIVITY: ("activity", "activities"),
         RecordedKind.BY_HAND: ("modification by hand", "modifications by hand"),
         RecordedKind.REVERT: ("revert of drift", "reverts of drift"),
+        RecordedKind.UNKNOWN: ("unknown action", "unknown actions"),
     }
     parts = [f"{n} {counts[kind][n != 1]}" for kind in RecordedKind if (n := kinds.count(kind))]
     return ", ".join(parts) or "no changes"

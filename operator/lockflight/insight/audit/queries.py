@@ -493,7 +493,7 @@ def _what(record: AuditRecord) -> str:  # noqa: C901
             return event.problem
         case Applied():
             how = "adopted as it runs in" if event.adoption else "to"
-            return f"{event.application or None} {event.version or None} {how} {event.environment}"
+            return f"{event.release_text} {how} {event.environment}"
         case events.Finished() | events.ChangeEnded():
             return ": ".join(filter(None, (event.phase, event.message)))
         case events.Verified():
@@ -508,9 +508,9 @@ def _what(record: AuditRecord) -> str:  # noqa: C901
         case events.DriftCorrected():
             return f"{event.application}: reverted to the release of {event.promotion}"
         case events.TicketUpdated():
-            return f"{event.event}: ticket {event.number} in {event.system}"
+            return f"{event.event}: ticket {event.number or event.key} in {event.system}"
         case events.Prepared():
-            return f"{event.helm_release}: {event.tool and event.tool.artifact}"
+            return ": ".join(filter(None, (event.helm_release, event.tool and event.tool.artifact)))
         case events.Measured():
             return f"{event.period} {event.state}: {event.message}"
         case events.EvidenceFailed():
@@ -522,7 +522,7 @@ def _what(record: AuditRecord) -> str:  # noqa: C901
             return f"{event.release}: commit {event.reading.revision} of {event.reading.repository}"
         # One type stands for both the opening and the closing of the guard.
         case events.GuardChanged() if record.spec.action is AuditAction.GUARD_OPENED:
-            return f"{event.namespace} until {event.until}: {event.reason}"
+            return ": ".join(filter(None, (f"{event.namespace} until {event.until}", event.reason)))
         case events.GuardChanged():
             written = dict.fromkeys(each.object for each in event.writes)
             return f"{event.namespace}: {', '.join(written) or 'no write was found'}"
@@ -562,7 +562,7 @@ def _terms_of_entry(entry: Said) -> Iterator[str]:
 def basis(applied: AuditRecord, ratifications: Ratifications | None) -> Iterator[str]:
     """Yield lines on what allowed a deployment: its plan, approvals, evidence, gates, and rules."""
     start = Applied.of(applied.spec)
-    yield f"plan {start.plan_digest}, release {start.release_digest}"
+    yield f"plan {start.plan_digest or 'not recorded'}, release {start.release_digest or start.release}"
     yield from _basis_in_decisions(start, ratifications or Ratifications([applied]))
     yield from (f"evidence {each.type}: {each.result} {each.url or ''}".rstrip() for each in start.evidence)
     yield from (f"evidence {each.type}: {each.result}, says {each.by}" for each in start.attested if not each.findings)

@@ -17,7 +17,7 @@ from lockflight.policy.audit.events import (
     Unreadable,
     ratification_debt,
     read,
-    type_of,
+    readable_part,
 )
 from lockflight.policy.audit.facts import USE_NEWER, UnreadableRecordError
 
@@ -76,11 +76,9 @@ class ChosenRecords:
     def _keep(self, position: int, record: AuditRecord) -> None:
         if self._unreadable is not None and isinstance(event := read(record.spec), Unreadable):
             self._unreadable.append(Finding(Flaw.UNREADABLE, record.metadata.name, f"{event.problem}: {USE_NEWER}"))
-            # Its row stays, unless it no longer tells what it is about.
-            rest = record.spec.with_fields(facts=type_of(record.spec).of(record.spec).salvaged().dump())
-            if position and isinstance(read(rest), Unreadable):
+            record = record.with_fields(spec=readable_part(record.spec))
+            if position and isinstance(read(record.spec), Unreadable):
                 return
-            record = record.with_fields(spec=rest)
         self._chosen[position] = self._hold(record)
 
 

@@ -12,7 +12,7 @@ from datetime import UTC, datetime
 from typing import Final
 
 from lockflight.api.artifacts import CheckedArtifact
-from lockflight.api.auditrecord import AuditRecord
+from lockflight.api.auditrecord import AuditRecord, record_name
 from lockflight.api.reviews import GapCause, Merge, ReviewedRange, Reviews, ReviewState
 from lockflight.insight.audit.population import RecordedChange, RecordedKind, recorded_changes
 from lockflight.insight.supply_chain.commits import SealedHistories, SealedHistory
@@ -165,6 +165,11 @@ class _Starts:
         by_promotion: dict[str, Deployment] = {}
         for start in in_period:
             uid, deployment = start.record.spec.subject.uid, self._deployment(start)
+            before = self._running.get(start.cluster)
+            if damaged := self._trail.outcomes.damaged_between(before and before.record, start.record):
+                name = record_name(damaged.stack, damaged.sequence)
+                gap = f"it is not known what ran before, because the records of the start {name} are damaged"
+                deployment = replace(deployment, since=None, gap=gap)
             if not must_join:
                 deployment = replace(deployment, gap="", must_join=False)
             by_promotion[uid] = _in_all_clusters(by_promotion[uid], deployment) if uid in by_promotion else deployment

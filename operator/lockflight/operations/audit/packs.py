@@ -212,7 +212,7 @@ def _change_records(chains: Mapping[str, Sequence[AuditRecord]], scope: Scope | 
     """The files with the record of each change that has an audit record in the period, from these chains alone."""
     changes = RecordedChanges(_all(chains), *((scope.begin, scope.end) if scope else ALWAYS))
     under_changes = [
-        record for _, chain in sorted(chains.items()) for record in chosen(chain, about_tier(Tier.PRODUCTION))
+        record for _, chain in sorted(chains.items()) for record in chosen(chain, about_tier(Tier.PRODUCTION), [])
     ]
     for name, record in changes.documents(under_changes):
         yield f"{audit.CHANGE_RECORDS}{name}.md", markdown.write(record).encode()

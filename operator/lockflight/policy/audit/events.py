@@ -30,7 +30,7 @@ lazy from lockflight.api.evidence import Evidence, EvidenceWord
 lazy from lockflight.api.failures import Build, EvidenceFailure, ReplacedFailure
 lazy from lockflight.api.promotion import Execution, Following, HistoryEntry, WaveStatus
 lazy from lockflight.api.release import Release, ReleaseType
-lazy from lockflight.api.release_record import AdverseEvent, PrunedEntry
+lazy from lockflight.api.release_record import UNKNOWN, AdverseEvent, PrunedEntry
 lazy from lockflight.api.removals import RemovalOptions
 lazy from lockflight.api.reviews import ReviewedRange, SourceReading
 lazy from lockflight.api.routes import RouteStatus
@@ -64,6 +64,8 @@ class Event(Facts):
     """Who may have made an edit, if the stamps allow several people."""
     not_before: Time | None = None
     """If what a person did was seen after an outage of the operator: when that began."""
+    damaged: tuple[str, ...] = ()
+    """Never stored: the facts that ``readable_part`` has left out, or has made up."""
 
     @classmethod
     def of(cls, record: AuditRecordSpec) -> Self:
@@ -119,6 +121,20 @@ def read(record: AuditRecordSpec) -> Event | Unreadable:
     except UnreadableRecordError as error:
         return Unreadable(record, str(error))
     return event
+
+
+def readable_part(record: AuditRecordSpec) -> AuditRecordSpec:
+    """A copy of a damaged record without the facts that cannot be read. Its fact ``damaged`` names them.
+
+    The start and the end of a promotion get stand-ins for what they must have, so that no list loses them. Whoever
+    shows or relies on one of those has to look at ``damaged``. Other records may still be unreadable.
+    """
+    event = type_of(record).of(record)
+    stand_ins = {Applied: {"action": Action.DEPLOY, "environment": UNKNOWN, "release": UNKNOWN}}.get(type(event), {})
+    stand_ins = {"phase": Phase.FAILED} if isinstance(event, Finished) else stand_ins
+    given, rest = event.dump(), event.salvaged().dump()
+    damaged = {key for key in given if rest.get(key) != given[key]} | (stand_ins.keys() - rest.keys())
+    return record.with_fields(facts=stand_ins | rest | {"damaged": sorted(damaged)})
 
 
 # Entries of people
@@ -532,6 +548,11 @@ class Applied(PromotionEvent, Began):
         """Whether it is a removal that rolls back a first deployment."""
         # Gates rely on it, and on nothing else in the authorization.
         return bool(at(self._json, "authorization", "undoesInstallation"))
+
+    @property
+    def release_text(self) -> str:
+        """Such as "payments 2.4.0". The removal of a release that was deleted only knows its name."""
+        return f"{self.application} {self.version}" if self.application and self.version else self.release
 
     @property
     def images(self) -> tuple[str, ...]:

@@ -32,7 +32,7 @@ from lockflight.policy.audit.events import (
     NotCompared,
     PromotionEvent,
     Restored,
-    type_of,
+    readable_part,
 )
 from lockflight.policy.audit.facts import UnreadableRecordError
 from lockflight.policy.audit.losses import AcceptedGaps, losses_after
@@ -288,11 +288,8 @@ def _note_record(recorded: _RecordedState, record: AuditRecord) -> None:
         _note_facts(recorded, record)
     except UnreadableRecordError as error:
         recorded.unreadable.append(Finding(Flaw.UNREADABLE, record.metadata.name, str(error)))
-        rest = type_of(record.spec).of(record.spec).salvaged().dump()
-        # An end whose phase is not known still names the revisions.
-        stand_in = {"phase": Phase.FAILED} if record.spec.action is AuditAction.FINISHED else {}
         with suppress(UnreadableRecordError):
-            _note_facts(recorded, record.with_fields(spec=record.spec.with_fields(facts=stand_in | rest)))
+            _note_facts(recorded, record.with_fields(spec=readable_part(record.spec)))
 
 
 def _note_facts(recorded: _RecordedState, record: AuditRecord) -> None:

@@ -13,6 +13,7 @@ from lockflight.formats import records as older
 from lockflight.policy.audit.events import (
     LOCKFLIGHT,
     Applied,
+    Event,
     Finished,
     PromotionEvent,
     Restored,
@@ -25,6 +26,12 @@ from lockflight.policy.history.history import History
 from lockflight.policy.history.outcome import Outcome, State
 
 ABOUT_DEPLOYMENTS: Final = (AuditAction.APPLIED, AuditAction.VERIFIED, AuditAction.ROLLED_BACK, AuditAction.FINISHED)
+
+_ABOUT_WHAT_RAN: Final = frozenset(
+    {"action", "application", "clusters", "course", "environment", "leftChanges", "namespace", "phase", "release",
+     "removal", "version", "way"}
+)  # fmt: skip
+"""If one of these facts is damaged, it is not known what its promotion did to which target."""
 
 
 def after_record(deployment: Deployment | None, event: PromotionEvent) -> Deployment | None:
@@ -119,7 +126,8 @@ def _after_end(deployment: Deployment | None, end: Finished) -> Deployment | Non
 class SealedOutcomes:
     """What became of each start among some records, which must be in the order in which they were sealed.
 
-    Only the targets that are asked for are read.
+    Only the targets that are asked for are read. A promotion with a damaged record (see ``readable_part``) may have
+    changed any target that the rest of its start allows. What ran there is unknown from then until the next deployment.
     """
 
     def __init__(self, records: Iterable[AuditRecord]) -> None:
@@ -129,17 +137,44 @@ class SealedOutcomes:
         self._lost: dict[tuple[str, str], AuditRecordSpec] = {}
         """By stack and namespace: the last restore that did not know what runs there."""
         self._histories: dict[tuple[str, ...], History] = {}
+        damaged: set[str] = set()
         for record in records:
             spec = record.spec
             if spec.action in ABOUT_DEPLOYMENTS and spec.subject.kind == "Promotion":
                 self._of_promotion[spec.subject.uid].append(spec)
+                if _ABOUT_WHAT_RAN.intersection(Event.of(spec).damaged):
+                    damaged.add(spec.subject.uid)
                 if spec.action is AuditAction.APPLIED:
                     self._starts[_place(spec)].append(record)
             elif spec.action is AuditAction.RESTORED:
                 self._lost |= {(spec.stack, each.namespace): spec for each in Restored.of(spec).lost}
+        self._damaged = [start for uid in damaged for start in filter(None, map(Applied.at, self._of_promotion[uid]))]
 
     def of(self, start: AuditRecord) -> Outcome | None:
         """What became of what it brought. None for a removal, and if what has followed leaves doubt."""
+        spec, outcome = start.spec, self._outcome(start)
+        since = self._damaged_since(start)
+        if since is None or (outcome is not None and _has_ended_before(outcome, since)):
+            return outcome
+        own = Applied.of(spec)
+        if own.action is Action.REMOVE:
+            return None
+        return Outcome(own.environment, own.release, own.version or own.release, State.UNKNOWN, since.instant)
+
+    def _damaged_since(self, start: AuditRecord) -> AuditRecordSpec | None:
+        """The first start with damaged records that may have changed its target, beginning with itself."""
+        later = (each for each in self._damaged_at(start) if each.sequence >= start.spec.sequence)
+        return min(later, key=lambda each: each.sequence, default=None)
+
+    def damaged_between(self, earlier: AuditRecord | None, start: AuditRecord) -> AuditRecordSpec | None:
+        """A start with damaged records that may have changed the target before ``start``, since the ``earlier`` one."""
+        first, end = earlier.spec.sequence if earlier else 0, start.spec.sequence
+        return next((each for each in self._damaged_at(start) if first <= each.sequence < end), None)
+
+    def _damaged_at(self, start: AuditRecord) -> list[AuditRecordSpec]:
+        return [each.record for each in self._damaged if _may_be_at(each, Applied.of(start.spec))]
+
+    def _outcome(self, start: AuditRecord) -> Outcome | None:
         history, uid = self._history(start), start.spec.subject.uid
         if (outcome := history.outcomes_by_uid.get(uid)) is None:
             return _after_half(history.sealed[history.positions[uid] :])
@@ -162,7 +197,8 @@ class SealedOutcomes:
                 break
             versions.add(each.version)
             if _is_deployed(each):
-                return each.version if len(versions) == 1 else None
+                record = next(r for r in self._starts[_place(start.spec)] if r.spec.subject.uid == each.uid)
+                return each.version if len(versions) == 1 and not self.damaged_between(record, start) else None
         return None
 
     def _history(self, start: AuditRecord) -> History:
@@ -213,6 +249,30 @@ def _after_half(deployments: Sequence[Deployment]) -> Outcome | None:
 def _place(spec: AuditRecordSpec) -> tuple[str, ...]:
     start = Applied.of(spec)
     return spec.stack, start.application, start.environment, start.cluster
+
+
+def _may_be_at(damaged: Applied, start: Applied) -> bool:
+    """Whether nothing that a damaged start still tells rules out that it had the same target as another."""
+    is_same = {
+        "application": damaged.application == start.application,
+        "environment": damaged.environment == start.environment,
+        "namespace": damaged.cluster == start.cluster,
+        "tier": None in (damaged.tier, start.tier)
+        or damaged.tier is start.tier
+        or "environment" not in damaged.damaged,
+    }
+    return damaged.record.stack == start.record.stack and all(is_same[n] or n in damaged.damaged for n in is_same)
+
+
+def _has_ended_before(outcome: Outcome, damaged: AuditRecordSpec) -> bool:
+    """Whether a damaged start cannot have changed it: it was over by then, or it took itself back."""
+    if (
+        outcome.runs
+        or outcome.cause is None
+        or damaged.subject.uid in (outcome.cause.uid, outcome.deployment and outcome.deployment.uid)
+    ):
+        return False
+    return outcome.at < damaged.instant or outcome.cause is outcome.deployment
 
 
 def _may_have_changed(deployment: Deployment) -> bool:
