@@ -18,7 +18,9 @@ MAX_BUILD_IMAGES: Final = 32
 _Hashes = Annotated[tuple[Annotated[str, Field(max_length=12)], ...], Field(max_length=MAX_BUILD_IMAGES)]
 
 
-class Build(Schema):
+# ``BuildId`` says that two builds are equal, while their releases exist. This outlasts its release, and has too little
+# to say that. It only shows that a build is another one, and in doubt, a "no" counts for both: see ``is_other_build``.
+class StoredBuild(Schema):
     """The version and the images of the release that it happened to. Absent if no image is known."""
 
     version: ObjectName = Field(description="Version of that release.")
@@ -59,7 +61,7 @@ class EvidenceFailure(Schema):
     older_entries: int | None = Field(
         None, description="After a restore: how many entries of status.evidence are older, and do not replace it."
     )
-    build: Build | None = None
+    build: StoredBuild | None = None
 
 
 class ReplacedFailure(Schema):

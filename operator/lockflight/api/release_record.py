@@ -5,7 +5,7 @@ from typing import Final
 from pydantic import ConfigDict, Field
 
 from lockflight.api.common import ChangeType, Digest, ObjectName, Schema, Tier, Time, Uid
-from lockflight.api.failures import Build
+from lockflight.api.failures import StoredBuild
 from lockflight.api.history import HistoryEvent
 from lockflight.api.rejections import SignOffRejection
 from lockflight.api.release import ReleaseType
@@ -75,7 +75,7 @@ class AdverseEvent(Schema):
     """For the hold of a change that is still open: its namespace. Only the objects can say that, and no record."""
     revision: int = 0
     """How often it was lifted or has returned."""
-    build: Build | None = None
+    build: StoredBuild | None = None
     rejections: tuple[SignOffRejection, ...] | None = None
     """For a rejected sign-off, once a second person has rejected it or a rejection has ended: all of them."""
 

@@ -27,7 +27,7 @@ lazy from lockflight.api.change_records import Activity, Incident
 lazy from lockflight.api.changerequest import ChangeRequest, Observed, Schedule, StackRelease, Use
 lazy from lockflight.api.coverage import Coverage
 lazy from lockflight.api.evidence import Evidence, EvidenceWord
-lazy from lockflight.api.failures import Build, EvidenceFailure, ReplacedFailure
+lazy from lockflight.api.failures import EvidenceFailure, ReplacedFailure, StoredBuild
 lazy from lockflight.api.promotion import Execution, Following, HistoryEntry, WaveStatus
 lazy from lockflight.api.release import Release, ReleaseType
 lazy from lockflight.api.release_record import UNKNOWN, AdverseEvent, PrunedEntry
@@ -674,7 +674,7 @@ class ReleaseRejected(Event):
     """A change that would have brought this content was rejected."""
 
     required, must_fit_whole = ("change_name",), True
-    build: Build | None = None
+    build: StoredBuild | None = None
 
 
 class AdverseEventRecorded(Event):

@@ -8,7 +8,6 @@ from collections.abc import Collection, Iterable, Iterator, Mapping
 from dataclasses import dataclass, replace
 from datetime import datetime
 from itertools import islice
-from operator import itemgetter
 from typing import Any, Final
 
 from lockflight.api.change_records import Activity
@@ -29,6 +28,9 @@ from lockflight.api.replacing import ImmutableChange
 from lockflight.policy.changes.removal_text import deleted_data
 from lockflight.policy.common.digests import canonical_digest
 from lockflight.policy.common.verdicts import Verdict
+from lockflight.policy.history.deployment import Deployment
+from lockflight.policy.history.helm import target_history
+from lockflight.policy.history.history import History
 from lockflight.policy.history.running_revisions import running_revisions
 from lockflight.policy.plans.adoption import nothing_changes
 from lockflight.policy.plans.difference import PlanDifference, VersionStep, compare_with_plan, running_version
@@ -40,7 +42,6 @@ from lockflight.policy.promotions.gate_input import (
     EffectiveEnvironment,
     GateInput,
     PartialInput,
-    TargetPromotions,
     with_objects,
 )
 from lockflight.policy.promotions.observed import if_read
@@ -135,37 +136,25 @@ def highest_risk(levels: Iterable[RiskLevel | None]) -> RiskLevel:
     return max((level for level in levels if level is not None), key=lambda level: level.rank, default=RiskLevel.LOW)
 
 
-def failure_history(
-    promotions: Iterable[Promotion],
-    environment: str,
-    ignored_promotions: Collection[str],
-    recorded: Iterable[RecordedPromotion],
-) -> tuple[int, int]:
-    """Return how many of the last promotions in ``environment`` failed and how many ended, without UIDs
-    ``ignored_promotions``. ``recorded`` stand in for those that were deleted.
+def failure_history(history: History, environment: str, ignored_promotions: Collection[str]) -> tuple[int, int]:
+    """Return how many of the last deployments to ``environment`` failed, and how many have ended.
+
+    ``ignored_promotions`` are UIDs.
     """
-    existing = TargetPromotions.of(promotions)
-    deployments = (
-        (p.status.execution.started_at, _has_failed(p))
-        for p in existing.ended
-        if p.status.execution
-        and p.spec.environment_ref.name == environment
-        and p.metadata.uid not in ignored_promotions
+    ended = (
+        each
+        for each in reversed(history.known)
+        if each.action is Action.DEPLOY and each.phase in (*DEPLOYED_PHASES, *FAILED_PHASES)
+        if each.uid not in ignored_promotions and (each.summary or each.environment == environment)
     )
-    deleted = (
-        (each.started_at, each.failed)
-        for each in recorded
-        if each.promotion_uid not in existing.by_uid and each.promotion_uid not in ignored_promotions
-        if not each.is_rollback and (each.failed or each.verified_at)
-    )
-    latest = sorted((*islice(deployments, HISTORY_LENGTH), *deleted), key=itemgetter(0), reverse=True)[:HISTORY_LENGTH]
-    return sum(has_failed for _, has_failed in latest), len(latest)
+    latest = [*map(_counts_as_failure, islice(ended, HISTORY_LENGTH))]
+    return sum(latest), len(latest)
 
 
-def _has_failed(promotion: Promotion) -> bool:
+def _counts_as_failure(each: Deployment) -> bool:
     # Versions that sealed no authorization did not count watch periods, and a higher risk would void approvals.
-    was_unhealthy = failed_watch(promotion) is not None and promotion.status.authorization is not None
-    return was_unhealthy or promotion.status.phase in FAILED_PHASES
+    is_old = each.promotion is not None and each.promotion.status.authorization is None
+    return each.phase in FAILED_PHASES if is_old else each.has_failed
 
 
 def failed_watch_in(
@@ -178,7 +167,8 @@ def failed_watch_in(
     """Return whether the release failed a watch period in the environment, and has not passed one since.
 
     ``promotions`` are those into the environment, and ``recorded`` their records. They show whether the same content
-    has failed under another name.
+    has failed under another name. That is not asked of the target's history, because a failure sticks to the content:
+    it also counts if it was in an earlier Environment of this name, which is no part of that history.
     """
     deployment_record = next((each for each in release.status.environments if each.name == environment), None)
     if (
@@ -202,7 +192,11 @@ def failed_watch_in(
 def rollback_rehearsals(
     release: Release, promotions: Iterable[Promotion], tiers: Mapping[str, Tier], tier: Tier
 ) -> tuple[str, ...]:
-    """Return the environments of lower tiers in which this release was rolled back, automatically or by people."""
+    """Return the environments of lower tiers in which this release was rolled back, automatically or by people.
+
+    This asks whether its way back was tried, not what became of a deployment. So a rollback counts even if a later
+    release ran by then, and no history of one target is asked.
+    """
     deployment_records: tuple[EarlierDeploymentRecord | DeploymentRecord, ...] = (
         *(release.status.earlier_passages or ()),
         *release.status.environments,
@@ -309,7 +303,7 @@ def target_risk(inputs: GateInput) -> Risk:
     plan, change = inputs.observed.plan, inputs.change
     own_uses = {use.promotion_uid for use in change.status.used_by} if change else set()
     recorded = if_read(inputs.observed.recorded_promotions, ())
-    failed, ended = failure_history(inputs.objects.other_promotions, inputs.effective.name, own_uses, recorded)
+    failed, ended = failure_history(target_history(inputs).in_all_clusters, inputs.effective.name, own_uses)
     earlier = (*inputs.objects.other_promotions, *inputs.objects.orphaned_promotions)
     return compute_risk(
         RiskFacts(

@@ -17,7 +17,6 @@ from lockflight.api.next_steps import DELIVERY_TEAM, NextStep, StepAction
 from lockflight.api.promotion import Phase
 from lockflight.api.reasons import Awaits, Reason
 from lockflight.api.release import ReleaseType
-from lockflight.api.release_record import RecordedPromotion
 from lockflight.api.services import Departure
 from lockflight.policy.common.commands import promote_command
 from lockflight.policy.common.gate_steps import (
@@ -161,9 +160,9 @@ def _higher_version(inputs: GateInput, than: str) -> NextStep:
 
 def _below_last_version(inputs: GateInput, absence: Departure, now: datetime) -> Verdict | None:
     """Refuse a lower version than a removed service last had, because its data has outlasted it."""
-    recorded = [each for each in if_read(inputs.observed.recorded_promotions, ()) if each.left_changes]
-    last = absence.version or _last_version([each for each in recorded if each.started_at <= absence.left_at])
-    irreversible = {each.version for each in recorded if each.reversible is False}
+    lasting = target_history(inputs).in_all_clusters.lasting
+    last = absence.version or next((e.version for e in reversed(lasting) if e.started_at <= absence.left_at), None)
+    irreversible = {each.version for each in lasting if each.reversible is False}
     highest = max(filter(is_version, filter(None, (last, *irreversible))), key=version_order, default=None)
     version = inputs.release.spec.version
     if highest is None or version_order(version) >= version_order(highest):
@@ -179,13 +178,10 @@ def _below_last_version(inputs: GateInput, absence: Departure, now: datetime) ->
 
 def _below_lost_version(inputs: GateInput) -> Verdict | None:
     """Refuse a version below one that went live after the restored backup, because its data is still there."""
-    stayed = [
-        each
-        for each in if_read(inputs.observed.recorded_promotions, ())
-        if each.left_changes and not each.backed_out_at
-    ]
-    last = max(stayed, key=lambda each: (each.started_at, each.sequence), default=None)
-    if inputs.effective.spec.tier is not Tier.PRODUCTION or last is None or not last.is_unproven:
+    if inputs.effective.spec.tier is not Tier.PRODUCTION:
+        return None
+    last = next(reversed(target_history(inputs).in_all_clusters.lasting), None)
+    if last is None or not last.is_unproven:
         return None
     version = inputs.release.spec.version
     if not is_version(last.version) or version_order(version) >= version_order(last.version):
@@ -196,13 +192,6 @@ def _below_lost_version(inputs: GateInput) -> Verdict | None:
         f"backup that was restored: create and test {last.release} again, or deploy a higher version",
         _higher_version(inputs, last.version),
     )
-
-
-def _last_version(recorded: Sequence[RecordedPromotion]) -> str | None:
-    """The version that was started last. Of several in that second, the highest."""
-    second = max((each.started_at for each in recorded), default=None)
-    versions = (each.version for each in recorded if each.started_at == second)
-    return max(filter(is_version, versions), key=version_order, default=None)
 
 
 def _crosses_irreversible(inputs: GateInput, started: str, *, is_certain: bool) -> Verdict:

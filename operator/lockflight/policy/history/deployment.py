@@ -70,6 +70,10 @@ class Deployment(NamedTuple):
     """Whether one of its verifications has passed."""
     unhealthy_at: datetime | None = None
     """When it failed its watch period."""
+    has_failed: bool = False
+    """Whether it has ended as Failed or RolledBack, or has failed its watch period."""
+    is_unproven: bool = False
+    """Whether only records from after a restored backup say that it may have gone live."""
     untracked_since: datetime | None = None
     """When a restore found that what it had deployed was lost or changed."""
 

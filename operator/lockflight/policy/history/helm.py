@@ -50,6 +50,13 @@ class HelmHistory(History):
         here = (each for each in self.recorded if not cluster or cluster in each.clusters or each.unreadable)
         return started(self.promotions, self.releases, here)
 
+    @cached_property
+    def in_all_clusters(self) -> History:
+        """The history of the whole target, for what does not end at a cluster, such as its data and its risk."""
+        if isinstance(self.place, Environment) and self.place.cluster:
+            return History(self.place, self.promotions, self.releases, recorded=self.recorded)
+        return self
+
     def build_of(self, what: Deployment | Revision) -> BuildId:
         """The content and the images that it has deployed."""
         if isinstance(what, Revision):

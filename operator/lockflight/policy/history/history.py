@@ -9,7 +9,7 @@ from collections.abc import Iterable, Iterator, Mapping, Sequence
 from dataclasses import KW_ONLY, dataclass, replace
 from datetime import datetime
 from functools import cached_property
-from itertools import chain, takewhile
+from itertools import chain, dropwhile, takewhile
 from typing import NamedTuple
 
 from lockflight.api.changerequest import ChangeRequest
@@ -21,6 +21,7 @@ from lockflight.policy.history.deployment import Deployment
 from lockflight.policy.history.outcome import Outcome
 from lockflight.policy.history.replay import Replay
 from lockflight.policy.history.sources import started, with_deployment_records
+from lockflight.policy.promotions.progress import execution_start
 
 
 class RunningPeriod(NamedTuple):
@@ -120,13 +121,54 @@ class History:
                 last = None
         return last
 
+    def since_verified(self, promotion: Promotion) -> Sequence[Deployment]:
+        """All from the last verified one ``before`` a promotion or, without one, from the promotion itself."""
+        whole = self._with(promotion)
+        uid = first.uid if (first := whole.before(promotion)) else promotion.metadata.uid
+        return [*dropwhile(lambda each: each.uid != uid, whole.known)]
+
+    def failed_periods(self, promotion: Promotion) -> Iterator[tuple[datetime, datetime]]:
+        """When something ran before a promotion that was never verified, or failed its watch period; the latest first.
+
+        Such a period ends with the back-out, or else when the next healthy deployment was verified.
+        """
+        replaced_at = execution_start(promotion)
+        for each in reversed([*self._until(promotion)]):
+            if each.action is Action.REMOVE or each.deployment_record is not None:
+                continue
+            if each.verified_at is not None and not each.has_failed:
+                replaced_at = each.verified_at
+            elif each.remediation == "Rollback" and each.phase is not Phase.FAILED:
+                yield each.started_at, each.finished_at or replaced_at
+            else:
+                yield each.started_at, (each.backed_out_at if each.summary else None) or replaced_at
+
     def _until(self, promotion: Promotion) -> Iterable[Deployment]:
-        """What came before it. It need not be among the promotions, or may be there with an older status."""
-        uid, whole = promotion.metadata.uid, self
-        if all(each is not promotion for each in self.promotions):
-            others = (each for each in self.promotions if each.metadata.uid != uid)
-            whole = replace(self, promotions=(*others, promotion))
-        return takewhile(lambda each: each.uid != uid, whole.deployments) if promotion.status.execution else ()
+        """What came before it."""
+        uid = promotion.metadata.uid
+        return (
+            takewhile(lambda e: e.uid != uid, self._with(promotion).deployments) if promotion.status.execution else ()
+        )
+
+    def _with(self, promotion: Promotion) -> History:
+        """A promotion that asks need not be among the promotions, or may be there with an older status."""
+        if any(each is promotion for each in self.promotions):
+            return self
+        others = (each for each in self.promotions if each.metadata.uid != promotion.metadata.uid)
+        return replace(self, promotions=(*others, promotion))
+
+    # What has left traces.
+
+    @property
+    def lasting(self) -> list[Deployment]:
+        """The deployments and rollbacks that did not take everything back, the earliest first."""
+        kept = (each for each in self.known if each.has_left_changes and each.backed_out_at is None)
+        return [each for each in kept if each.action is not Action.REMOVE]
+
+    def was_unhealthy(self, release: str) -> bool:
+        """Whether the last verified deployment of a release has failed its watch period."""
+        own = (each for each in reversed(self.known) if each.release == release and each.action is Action.DEPLOY)
+        return next((each.has_failed for each in own if each.verified_at is not None), False)
 
     # When releases ran.
 

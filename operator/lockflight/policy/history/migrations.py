@@ -4,7 +4,7 @@ A "failed migration" is an irreversible release whose deployment has failed. It 
 although the release before it still runs. So only a higher version that contains its code may follow it.
 """
 
-from collections.abc import Iterable, Iterator, Mapping, Sequence
+from collections.abc import Iterable, Mapping, Sequence
 
 from lockflight.api.common import Tier
 from lockflight.api.environment import Environment, TargetStatus
@@ -15,8 +15,9 @@ from lockflight.api.release import Release
 from lockflight.api.release_record import RecordedPromotion
 from lockflight.policy.common.commands import create_release_command
 from lockflight.policy.common.steps import step
+from lockflight.policy.history.deployment import Deployment
+from lockflight.policy.history.history import History
 from lockflight.policy.promotions.gate_input import EffectiveEnvironment, TargetPromotions
-from lockflight.policy.promotions.progress import execution_start, has_left_changes
 from lockflight.policy.releases.builds import bases_of
 from lockflight.policy.releases.services import service_of
 from lockflight.policy.releases.versions import is_version, version_order, without_config
@@ -62,51 +63,41 @@ def failed_migration(
 
     ``recorded`` is what the audit trail says of those promotions, including the deleted ones.
     """
-    promotions = TargetPromotions.of(promotions)
-    known = (
-        *_on_record(recorded, promotions),
-        *filter(None, [environment.failed_migration(application)]),
-        *filter(None, (_of_promotion(each, releases) for each in promotions.irreversible)),
-    )
-    # Of several sources for one promotion, the last knows most.
-    candidates = {each.promotion_uid: each for each in known}.values()
-    last = max(candidates, key=lambda each: (each.at, version_order(each.version)), default=None)
-    if last is None or _has_moved_on(environment, last) or any(_settles(each, last) for each in promotions):
+    promotions, stored = TargetPromotions.of(promotions), environment.failed_migration(application)
+    if not (stored or promotions.irreversible or any(each.reversible is False for each in recorded)):
+        # Each pass of a promotion asks, and most applications have nothing of the kind.
         return None
-    return (
-        None if any(each.verified_at and each.started_at > last.at and not each.failed for each in recorded) else last
-    )
+    known = History(environment, promotions, releases, recorded=recorded).known
+    candidates = {stored.promotion_uid: stored} if stored else {}
+    for each in filter(_is_failed_migration, known):
+        # The status was written from the promotion, so it knows more than the audit trail's summary does.
+        if each.promotion is not None or each.uid not in candidates:
+            candidates[each.uid] = _as_failed_migration(each)
+    last = max(candidates.values(), key=lambda each: (each.at, version_order(each.version)), default=None)
+    return None if last is None or _has_moved_on(environment, last) or any(_settles(e, last) for e in known) else last
 
 
-def _of_promotion(promotion: Promotion, releases: Mapping[str, Release]) -> FailedMigration | None:
-    status, release = promotion.status, releases.get(promotion.spec.release_ref.name)
-    has_failed = status.has_ended and status.phase is not Phase.SUCCEEDED
-    if release is None or not has_failed or not has_left_changes(promotion):
-        return None
+def _is_failed_migration(each: Deployment) -> bool:
+    if each.action is not Action.DEPLOY or not each.has_left_changes or not is_version(each.version):
+        return False
+    if each.promotion is None:
+        # If it was deleted while it was under way, its end is not on record.
+        return each.reversible is False and (each.has_failed or each.verified_at is None)
+    status = each.promotion.status
+    return bool(status.irreversible) and status.has_ended and each.phase is not Phase.SUCCEEDED
+
+
+def _as_failed_migration(each: Deployment) -> FailedMigration:
     return FailedMigration(
-        application=release.spec.application,
-        release=release.metadata.name,
-        version=release.spec.version,
-        promotion_uid=promotion.metadata.uid,
-        at=status.finished_at or execution_start(promotion),
-        clusters=tuple(each.cluster for each in status.waves if each.started_at) or None,
-        change=status.change,
-        rollback_plan=status.rollback_plan,
+        application=each.application,
+        release=each.release,
+        version=each.version,
+        promotion_uid=each.uid,
+        at=each.finished_at or each.started_at,
+        clusters=tuple(wave.cluster for wave in each.waves if wave.started_at) or None,
+        change=each.change,
+        rollback_plan=each.promotion.status.rollback_plan if each.promotion else None,
     )
-
-
-def _on_record(recorded: Iterable[RecordedPromotion], promotions: TargetPromotions) -> Iterator[FailedMigration]:
-    for each in recorded:
-        is_irreversible = each.reversible is False and each.left_changes and not each.is_rollback
-        is_deleted = each.promotion_uid not in promotions.by_uid
-        if is_irreversible and is_deleted and (each.failed or not each.verified_at) and is_version(each.version):
-            yield FailedMigration(
-                application=each.application,
-                release=each.release,
-                version=each.version,
-                promotion_uid=each.promotion_uid,
-                at=each.started_at,
-            )
 
 
 def _has_moved_on(environment: Environment, failed: FailedMigration) -> bool:
@@ -131,15 +122,17 @@ def _is_past(environment: Environment, row: TargetStatus, failed: FailedMigratio
     return is_later and environment.spec.tier is not Tier.PRODUCTION
 
 
-def _settles(promotion: Promotion, failed: FailedMigration) -> bool:
+def _settles(each: Deployment, failed: FailedMigration) -> bool:
     """Whether it has completely deployed something since, or the same release at any time."""
-    status = promotion.status
-    if promotion.spec.action is not Action.DEPLOY or promotion.metadata.uid == failed.promotion_uid:
+    if each.action is Action.REMOVE or each.uid == failed.promotion_uid:
         return False
-    if status.phase is Phase.SUCCEEDED and promotion.spec.release_ref.name == failed.release:
+    is_deployment = each.promotion is not None and each.action is Action.DEPLOY
+    has_succeeded = is_deployment and each.phase is Phase.SUCCEEDED
+    if has_succeeded and each.release == failed.release:
         return True
-    has_stayed = status.deployed_at is not None and not status.waves and has_left_changes(promotion)
-    return (status.phase is Phase.SUCCEEDED or has_stayed) and execution_start(promotion) > failed.at
+    has_stayed = is_deployment and each.deployed_at is not None and not each.waves and each.has_left_changes
+    is_healthy = each.verified_at is not None and not each.has_failed
+    return (has_succeeded or has_stayed or is_healthy) and each.started_at > failed.at
 
 
 # How to go on after a failed migration.

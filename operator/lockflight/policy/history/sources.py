@@ -148,6 +148,8 @@ class _PromotionReader:
             left=status.left or (),
             is_checked=any(each.state == "Passed" for each in status.verification),
             unhealthy_at=watch.finished_at or status.finished_at or execution_start(promotion) if watch else None,
+            has_failed=watch is not None or status.phase in (Phase.FAILED, Phase.ROLLED_BACK),
+            is_unproven=bool(summary and summary.is_unproven),
             untracked_since=promotion.restored.untracked_since if promotion.restored else None,
             creator=meta.creator,
             is_automatic=is_automatic,
@@ -199,6 +201,8 @@ def _of_summary(summary: RecordedPromotion) -> Deployment:
         backed_out_at=None if summary.is_rollback or summary.unreadable else summary.backed_out_at,
         phase=Phase.SUCCEEDED if summary.verified_at else Phase.FAILED if summary.failed else None,
         has_left_changes=summary.left_changes,
+        has_failed=summary.failed,
+        is_unproven=bool(summary.is_unproven),
         change_type=summary.change_type,
         summary=summary,
     )

@@ -10,7 +10,7 @@ from datetime import datetime
 from lockflight.api.analysis import WatchStatus
 from lockflight.api.changerequest import ChangePhase, ChangeRequest, Strategy
 from lockflight.api.environment import Environment, OnFailure
-from lockflight.api.promotion import Action, Promotion
+from lockflight.api.promotion import Promotion
 from lockflight.api.release import DeploymentRecord, Release
 from lockflight.policy.changes.covered_rollback import back_out_until, uses_with_setbacks
 from lockflight.policy.common.verdicts import format_utc
@@ -19,7 +19,6 @@ from lockflight.policy.history.passed_environments import updated_deployment_rec
 from lockflight.policy.history.way_back import way_back
 from lockflight.policy.promotions.analysis.watch import time_for_answers
 from lockflight.policy.promotions.gate_input import PartialInput, with_objects
-from lockflight.policy.promotions.progress import failed_watch, start_order
 
 
 def with_remediation(watch: WatchStatus, s: PartialInput, later: Sequence[Promotion], now: datetime) -> WatchStatus:
@@ -73,16 +72,8 @@ def _obstacle_on_the_way(s: PartialInput, target: str | None) -> str | None:
 
 def _was_unhealthy(s: PartialInput, release: Release) -> bool:
     """Whether the release failed a watch period here. Its status may not show the last one yet."""
-    deployments = [
-        peer
-        for peer in s.objects.other_promotions
-        if peer.spec.release_ref.name == release.metadata.name
-        and peer.spec.action is Action.DEPLOY
-        and peer.status.verified_at is not None
-    ]
-    if deployments and failed_watch(max(deployments, key=start_order)):
-        return True
-    return _has_failure(release.status.environments, s.request.environment)
+    is_known = target_history(s).in_all_clusters.was_unhealthy(release.metadata.name)
+    return is_known or _has_failure(release.status.environments, s.request.environment)
 
 
 def _has_failure(deployment_records: Iterable[DeploymentRecord], environment: str) -> bool:

@@ -32,14 +32,12 @@ from lockflight.policy.history.running_revisions import replaced_revisions
 from lockflight.policy.plans.model import Revision, short_digest, version_label
 from lockflight.policy.promotions.incidents import OpenIncident
 from lockflight.policy.promotions.observed import Observed
-from lockflight.policy.promotions.progress import start_order
 from lockflight.policy.releases.groups import Companions
 from lockflight.policy.releases.services import service_of
 from lockflight.policy.rules.baselines import calendar_namespaces
 
 DEPLOYED_PHASES = (Phase.SUCCEEDED, Phase.AWAITING_SIGN_OFF)
 FAILED_PHASES = (Phase.FAILED, Phase.ROLLED_BACK)
-_ENDED = frozenset((*DEPLOYED_PHASES, *FAILED_PHASES))
 
 
 class TargetPromotions(tuple[Promotion, ...]):
@@ -69,12 +67,6 @@ class TargetPromotions(tuple[Promotion, ...]):
     def irreversible(self) -> tuple[Promotion, ...]:
         """Deployments that have begun, and cannot be rolled back."""
         return tuple(p for p in self if p.status.irreversible)
-
-    @cached_property
-    def ended(self) -> tuple[Promotion, ...]:
-        """Deployments that have ended, latest start first."""
-        deployments = (p for p in self if p.spec.action is Action.DEPLOY and p.status.execution is not None)
-        return tuple(sorted((p for p in deployments if p.status.phase in _ENDED), key=start_order, reverse=True))
 
     @cached_property
     def durations(self) -> tuple[timedelta, ...]:

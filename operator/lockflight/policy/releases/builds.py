@@ -8,25 +8,25 @@ between. A Config release, which only changes values, has the code of its base.
 from collections.abc import Iterable, Mapping
 from itertools import pairwise, takewhile
 
-from lockflight.api.failures import MAX_BUILD_IMAGES, Build
+from lockflight.api.failures import MAX_BUILD_IMAGES, StoredBuild
 from lockflight.api.promotion import Promotion
 from lockflight.api.release import Release, ReleaseType
 from lockflight.api.release_record import RecordedPromotion
 from lockflight.policy.common.digests import canonical_digest
 
 
-def build_of(release: Release | None) -> Build | None:
+def build_of(release: Release | None) -> StoredBuild | None:
     """The build of a release; None until the tag of one of its images is resolved."""
     return _build(release.spec.version, (each.reference for each in release.status.images)) if release else None
 
 
-def deployed_build(promotion: Promotion, recorded: Iterable[RecordedPromotion]) -> Build | None:
+def deployed_build(promotion: Promotion, recorded: Iterable[RecordedPromotion]) -> StoredBuild | None:
     """The build in the plan of a promotion. Its release may be gone, so its record tells the version."""
     version = next((each.version for each in recorded if each.promotion_uid == promotion.metadata.uid), None)
     return _build(version, {image for each in promotion.status.planned_components for image in each.images})
 
 
-def is_other_build(build: Build | None, release: Release) -> bool:
+def is_other_build(build: StoredBuild | None, release: Release) -> bool:
     """Whether the build has another version than the release, and is known to have another image behind a tag.
 
     Only then does a "no" to the one not count for the other, although their release digests are equal.
@@ -37,11 +37,11 @@ def is_other_build(build: Build | None, release: Release) -> bool:
     return any(_tag_hash(each) in build.tags and _hash(each) not in build.images for each in references)
 
 
-def _build(version: str | None, references: Iterable[str]) -> Build | None:
+def _build(version: str | None, references: Iterable[str]) -> StoredBuild | None:
     known = sorted(each for each in references if "@" in each)[:MAX_BUILD_IMAGES]
     if not known or version is None:
         return None
-    return Build(version=version, tags=tuple(map(_tag_hash, known)), images=tuple(map(_hash, known)))
+    return StoredBuild(version=version, tags=tuple(map(_tag_hash, known)), images=tuple(map(_hash, known)))
 
 
 def _tag_hash(reference: str) -> str:

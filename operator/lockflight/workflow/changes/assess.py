@@ -38,6 +38,7 @@ from lockflight.policy.changes.standard import PatternTarget, check_pattern
 from lockflight.policy.common.request import Request
 from lockflight.policy.common.verdicts import Verdict
 from lockflight.policy.history.helm import HelmHistory
+from lockflight.policy.history.history import History
 from lockflight.policy.history.running_revisions import replaced_revisions, running_revisions
 from lockflight.policy.history.starting_point import has_withheld_secrets
 from lockflight.policy.history.target_status import obsolete_helm_releases
@@ -417,7 +418,8 @@ async def _assess_target(  # noqa: PLR0913
         # After a rename, what has happened under the old name still counts.
         promotions, siblings = with_former_names(deps, environment, release, promotions)
     recorded = await recorded_in_target(deps, environment, release)
-    failed, ended = failure_history(promotions, environment.metadata.name, ignored_promotions, recorded)
+    past = History(environment, promotions, recorded=recorded)
+    failed, ended = failure_history(past, environment.metadata.name, ignored_promotions)
     earlier = (*promotions, *orphaned_promotions(deps, stack, environment.metadata.name))
     tiers = {e.metadata.name: e.spec.tier for e in deps.store.list(Environment, stack)}
     running_revisions = () if isinstance(revisions, PlanProblem) else revisions
@@ -517,7 +519,7 @@ async def _assess_adoption(  # noqa: PLR0913
         Promotion, Index.PROMOTIONS_INTO_TARGET, meta.namespace, target_value(application, meta.name)
     )
     recorded = await recorded_in_target(deps, environment, release)
-    failed, ended = failure_history(promotions, meta.name, ignored_promotions, recorded)
+    failed, ended = failure_history(History(environment, promotions, recorded=recorded), meta.name, ignored_promotions)
     difference = nothing_changes(release)
     facts = RiskFacts(
         tier=environment.spec.tier, delta=difference, irreversible=plan.irreversible, failed=failed, ended=ended

@@ -20,6 +20,7 @@ from lockflight.api.common import Manifest, format_duration
 from lockflight.api.promotion import Action, Attestation, Promotion
 from lockflight.policy.common.steps import add_command
 from lockflight.policy.gates import evaluate_all
+from lockflight.policy.history.history import History
 from lockflight.policy.plans.model import Ref
 from lockflight.policy.promotions.attesting import reports
 from lockflight.policy.promotions.canaries import flagger, following
@@ -60,7 +61,7 @@ async def expect(run: PlannedRun, s: PartialInput, *, resumed: bool) -> None:
     canaries = following.initial_canaries(s, run.planned.plan)
     # What is refused here fails the promotion when it follows them.
     with suppress(RefusedError):
-        if canaries and following.previous_promotion(run.promotion, _others(run)) is None:
+        if canaries and _history(run).before(run.promotion) is None:
             manifests = await asyncio.to_thread(_manifests, run)
             pods = (await run.deps.target.live(run.namespace, (), pods=True)).pods
             earlier = run.status.canaries or ()
@@ -191,15 +192,17 @@ async def check_images(run: Run) -> Failure | None:
         return Failure(run.shown(f"could not read the pods of the canaries: {error}"), summary="A request was refused")
 
 
-def _others(run: Run) -> Sequence[Promotion]:
-    place = target_value(run.application, run.promotion.spec.environment_ref.name)
-    return run.deps.store.by_index(Promotion, Index.PROMOTIONS_INTO_TARGET, run.promotion.metadata.namespace, place)
+def _history(run: Run) -> History:
+    """Without deleted promotions: only a promotion has its plan, and so the images that it has brought."""
+    stack, name = run.promotion.metadata.namespace, run.promotion.spec.environment_ref.name
+    place = target_value(run.application, name)
+    return History(name, run.deps.store.by_index(Promotion, Index.PROMOTIONS_INTO_TARGET, stack, place))
 
 
 async def _check_images(run: Run, live: Objects) -> Failure | None:
     if not live or run.effective is None:
         return None
-    allowed = following.allowed_images(run.promotion, _others(run), run.effective.spec)
+    allowed = following.allowed_images(run.promotion, _history(run), run.effective.spec)
     if allowed is None:
         return None
     pods = (await run.deps.target.live(run.namespace, (), pods=True)).pods

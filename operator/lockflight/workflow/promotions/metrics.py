@@ -17,6 +17,7 @@ from lockflight.policy.calendar.freeze_overrides import aborting_freeze
 from lockflight.policy.common.commands import promote_command
 from lockflight.policy.common.request import Request
 from lockflight.policy.common.verdicts import format_utc
+from lockflight.policy.history.helm import target_history
 from lockflight.policy.promotions.analysis.measuring import (
     due_at,
     end_analysis,
@@ -72,7 +73,7 @@ async def begin_measuring(run: PlannedRun, s: PartialInput) -> datetime | None:
     if not rules or run.promotion.spec.action is not Action.DEPLOY:
         return None
     now, cluster = run.deps.clock.now(), cluster_of(run.namespace)
-    deployed = subjects(run.promotion, run.release, s.objects.other_promotions, s.objects.releases_by_name)
+    deployed = subjects(run.promotion, run.release, target_history(s).in_all_clusters)
     subject = next(each for each in deployed if each.placeholders.cluster == cluster)
     verification = tuple(
         each.with_fields(

@@ -19,6 +19,8 @@ from lockflight.api.promotion import Action, Promotion, PromotionStatus
 from lockflight.api.release import DeploymentRecord, Release
 from lockflight.policy.audit.due_entries import blocked_rollback_entry, soak_entry, watch_entry
 from lockflight.policy.gates.start_decision import Finish, Wait
+from lockflight.policy.history.helm import target_history
+from lockflight.policy.history.history import History
 from lockflight.policy.history.replaced import has_taken_over, is_undone
 from lockflight.policy.promotions.after_watch import is_recorded, too_late, with_remediation
 from lockflight.policy.promotions.analysis.measuring import end_analysis, expected_end, is_running
@@ -44,6 +46,7 @@ from lockflight.policy.promotions.status_text import describe_analysis
 from lockflight.policy.promotions.waves import with_watch_result
 from lockflight.ports.errors import GoneError, PortError, RefusedError
 from lockflight.ports.operator import Severity
+from lockflight.workflow.audit.release_record import recorded_in_target
 from lockflight.workflow.changes.debts import owe_metrics
 from lockflight.workflow.gates import gatherer
 from lockflight.workflow.gates.stored_input import effective_environment
@@ -65,7 +68,7 @@ def begin_watch(run: Run, s: PartialInput, release: Release, effective: Effectiv
     """The watch period of a promotion that is verified now; None if it has none."""
     if effective.spec.watch is None or run.promotion.spec.action is not Action.DEPLOY:
         return None
-    deployed = tuple(subjects(run.promotion, release, s.objects.other_promotions, s.objects.releases_by_name))
+    deployed = tuple(subjects(run.promotion, release, target_history(s).in_all_clusters))
     return start_watch(effective.spec.watch, deployed, run.deps.clock.now())
 
 
@@ -76,7 +79,7 @@ def begin_watch_of_cluster(
     if effective.spec.watch is None or run.promotion.spec.action is not Action.DEPLOY:
         return None
     cluster = cluster_of(run.namespace)
-    deployed = subjects(run.promotion, release, s.objects.other_promotions, s.objects.releases_by_name)
+    deployed = subjects(run.promotion, release, target_history(s).in_all_clusters)
     duration = max(pause_of(s), parse_duration(effective.spec.watch.duration))
     rule = effective.spec.watch.with_fields(duration=duration_field(duration))
     here, permit = [each for each in deployed if each.placeholders.cluster == cluster], run.status.authorization
@@ -300,11 +303,11 @@ async def _soak(deps: Deps, promotion: Promotion) -> Promotion:
     stack, recorded = promotion.metadata.namespace, promotion.status.soak or ()
     # Every promotion that ever succeeded would be reconciled again. The Enqueuer adds those that soak instead.
     with deps.store.without_tracking():
-        analyses = _required_analyses(deps, promotion)
+        analyses = await _required_analyses(deps, promotion)
         if analyses != recorded and recorded and not any(map(is_running, recorded)):
             # The store has no measurements of finished analyses.
             promotion = await _read_again(deps, promotion)
-            analyses = _required_analyses(deps, promotion)
+            analyses = await _required_analyses(deps, promotion)
     running = [each for each in analyses if is_running(each)]
     if running:
         since = min(each.started_at for each in running)
@@ -320,7 +323,7 @@ async def _soak(deps: Deps, promotion: Promotion) -> Promotion:
     return await write_status(deps, promotion, promotion.status.with_fields(soak=analyses or None), guarded=True)
 
 
-def _required_analyses(deps: Deps, promotion: Promotion) -> tuple[Analysis, ...]:
+async def _required_analyses(deps: Deps, promotion: Promotion) -> tuple[Analysis, ...]:
     stack, recorded = promotion.metadata.namespace, promotion.status.soak or ()
     release = deps.store.get(Release, stack, promotion.spec.release_ref.name)
     deployment_record = _deployment_record_of(promotion, release)
@@ -331,9 +334,10 @@ def _required_analyses(deps: Deps, promotion: Promotion) -> tuple[Analysis, ...]
     if not checks:
         return ()
     peers, releases = deps.store.others_into_target(promotion), deps.store.siblings(stack, release.spec.application)
-    return soak_analyses(
-        recorded, checks, tuple(subjects(promotion, release, peers, releases)), deployment_record.running_since
-    )
+    environment = deps.store.get(Environment, stack, deployment_record.name)
+    on_record = await recorded_in_target(deps, environment, release) if environment else ()
+    history = History(environment or deployment_record.name, peers, releases, recorded=on_record)
+    return soak_analyses(recorded, checks, [*subjects(promotion, release, history)], deployment_record.running_since)
 
 
 def _deployment_record_of(promotion: Promotion, release: Release | None) -> DeploymentRecord | None:

@@ -23,6 +23,7 @@ from lockflight.policy.changes.risk import (
     running_digest,
 )
 from lockflight.policy.common.digests import change_base
+from lockflight.policy.history.history import History
 from lockflight.policy.plans.comparison import ObjectChange
 from lockflight.policy.plans.difference import PlanDifference, VersionChange, VersionStep
 from tests.unit.policy.builders import (
@@ -145,10 +146,8 @@ def test_the_history_covers_ten_earlier_deployments() -> None:
     elsewhere = ran("e", Phase.FAILED, to="uat")
     back = ran("b", Phase.FAILED, action="Rollback")
     waiting = promotion("w", phase=Phase.REJECTED)
-    assert failure_history(
-        [*old, *new, elsewhere, back, waiting], "production", ignored_promotions=(), recorded=()
-    ) == (1, 10)
-    assert failure_history(old, "production", {"uid-p0"}, recorded=()) == (2, 2)
+    assert failure_history(History("production", [*old, *new, elsewhere, back, waiting]), "production", ()) == (1, 10)
+    assert failure_history(History("production", old), "production", {"uid-p0"}) == (2, 2)
 
 
 def test_a_rollback_in_a_lower_environment_counts_as_a_rehearsal() -> None:

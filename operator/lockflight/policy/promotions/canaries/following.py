@@ -22,13 +22,13 @@ from lockflight.api.promotion import Attestation, Promotion
 from lockflight.api.schema import at
 from lockflight.policy.approvals.counting import Ballot
 from lockflight.policy.approvals.decisions import attested_in_role
+from lockflight.policy.history.history import History
 from lockflight.policy.plans.canary_problems import is_awaited
 from lockflight.policy.plans.images import is_copy_of
 from lockflight.policy.plans.model import Plan, Ref
 from lockflight.policy.promotions.canaries import flagger, rollouts
 from lockflight.policy.promotions.canaries.progress import Goal, Progress, is_after
 from lockflight.policy.promotions.gate_input import PartialInput
-from lockflight.policy.promotions.progress import start_order
 from lockflight.policy.targets.drift.canary_objects import API_VERSIONS, is_canary, is_rollout, pod_images
 from lockflight.policy.targets.drift.facts import ref_of
 from lockflight.policy.targets.drift.manifest_comparison import Difference
@@ -138,27 +138,18 @@ def strongest(decisions: Sequence[Attestation]) -> Attestation | None:
     return min(decisions, key=lambda entry: (entry.result != "Failed", not entry.skip), default=None)
 
 
-def allowed_images(promotion: Promotion, others: Iterable[Promotion], spec: EnvironmentSpec) -> frozenset[str] | None:
+def allowed_images(promotion: Promotion, history: History, spec: EnvironmentSpec) -> frozenset[str] | None:
     """The images of the plan of ``promotion``, of the last verified one before, and of all that started after that.
 
     Also the environment's sidecars. If nothing was verified before, the images that ran before take the place of that
     plan. None if they are unknown, too.
     """
-    others = tuple(others)
-    previous = previous_promotion(promotion, others)
     noted = [each.images_before for each in promotion.status.canaries or () if each.images_before is not None]
-    if previous is None and not noted:
+    if not noted and history.before(promotion) is None:
         return None
-    started = (p for p in (*others, promotion) if p.status.execution is not None)
-    recent = (p.status for p in started if start_order(p) >= start_order(previous or promotion))
+    recent = (each.promotion.status for each in history.since_verified(promotion) if each.promotion)
     planned = (image for status in recent for component in status.planned_components for image in component.images)
     return frozenset(planned).union(*noted, spec.entry.images.local if spec.entry and spec.entry.images else ())
-
-
-def previous_promotion(promotion: Promotion, others: Iterable[Promotion]) -> Promotion | None:
-    """The last one that was verified before ``promotion`` started."""
-    verified = (p for p in others if p.status.execution is not None and p.status.verified_at)
-    return max((p for p in verified if start_order(p) < start_order(promotion)), key=start_order, default=None)
 
 
 def with_images_before(

@@ -19,6 +19,7 @@ from lockflight.api.environment import Environment, TargetStatus
 from lockflight.api.promotion import Promotion
 from lockflight.memory.places import working_for
 from lockflight.policy.common.internal_errors import describe_exception
+from lockflight.policy.history.history import History
 from lockflight.policy.history.replaced import is_image
 from lockflight.policy.plans.hooks import is_hook
 from lockflight.policy.plans.model import Ref
@@ -396,7 +397,7 @@ def _foreign_images(
         return ()
     place = target_value(promotion.application, environment.metadata.name)
     others = deps.store.by_index(Promotion, Index.PROMOTIONS_INTO_TARGET, environment.metadata.namespace, place)
-    allowed = allowed_images(promotion, others, effective.spec)
+    allowed = allowed_images(promotion, History(environment, others), effective.spec)
     if allowed is None:
         return ()
     return tuple(foreign_images(live.objects.values(), live.pods, allowed, None, image_registries(effective.spec)))[:1]
