@@ -100,7 +100,7 @@ def recheck_pack(
 ) -> PackCustody | None:
     """From the records, not from the pack's report. None if nobody asks, and no rule did. Raises CliError."""
     records = [record for chain in chains for record in chain.records]
-    had_rules = any(each.stored("review_rule") or each.stored("artifacts") for each in Applied.among(records))
+    had_rules = any(each.had_rules_of_custody for each in Applied.among(records))
     if not (had_rules or clones or verifier or applications):
         return None
     try:

@@ -221,7 +221,11 @@ def legal_hold_of(spec: AuditRecordSpec) -> LegalHold | None:
     """The legal hold in a Held or Released record, or None."""
     if spec.action not in (AuditAction.HELD, AuditAction.RELEASED):
         return None
-    return LegalHold(spec.sequence, str(LegalHoldChanged.of(spec).stored("text") or ""))
+    try:
+        return LegalHold(spec.sequence, LegalHoldChanged.of(spec).text)
+    except UnreadableRecordError as error:
+        # A hold counts even if its text is damaged.
+        return LegalHold(spec.sequence, str(error))
 
 
 def last_legal_hold(records: Iterable[AuditRecord]) -> LegalHold:

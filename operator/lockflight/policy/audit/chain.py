@@ -289,9 +289,8 @@ class ChainVerifier:
 
 def _imported(spec: AuditRecordSpec) -> Head | None:
     """The head that an Imported record continues from, if the record directly follows it."""
-    imported_up_to = Linked.of(spec).stored("up_to")
     head = Head(spec.sequence - 1, spec.previous)
-    return head if imported_up_to == {"sequence": head.sequence, "hash": head.hash} else None
+    return head if Linked.of(spec).if_readable("up_to") == head else None
 
 
 def _range(stack: str, first: int, last: int) -> str:

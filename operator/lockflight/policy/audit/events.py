@@ -18,7 +18,7 @@ from lockflight.api.environment_rules import RATIFICATION
 from lockflight.api.history import EventType
 from lockflight.api.promotion import Action, Phase, verification_outcome
 from lockflight.api.schema import at
-from lockflight.policy.audit.facts import Facts, UnreadableRecordError
+from lockflight.policy.audit.facts import Facts, UnreadableRecordError, salvage
 lazy from lockflight.api.address import cluster_of
 lazy from lockflight.api.analysis import Analysis
 lazy from lockflight.api.artifacts import CheckedArtifact
@@ -550,6 +550,11 @@ class Applied(PromotionEvent, Began):
         return bool(at(self._json, "authorization", "undoesInstallation"))
 
     @property
+    def had_rules_of_custody(self) -> bool:
+        """Whether reviews or artifacts were checked for it, even if what was recorded of them is damaged."""
+        return bool(self.only("review_rule", "artifacts"))
+
+    @property
     def release_text(self) -> str:
         """Such as "payments 2.4.0". The removal of a release that was deleted only knows its name."""
         return f"{self.application} {self.version}" if self.application and self.version else self.release
@@ -659,6 +664,11 @@ class DriftCorrected(Event):
     """With the revisions that it makes. Not stored in format 1."""
     asked: str = ""
 
+    @property
+    def names_revisions(self) -> bool:
+        """Whether it has ``components`` at all."""
+        return self._json.get("components") is not None
+
 
 # Releases. What gates hold against one has to fit whole.
 
@@ -686,10 +696,14 @@ class AdverseEventRecorded(Event):
     @property
     def held_change(self) -> str | None:
         """The UID of the change whose hold it is about, even if the rest cannot be read."""
-        match self.stored("adverse_event"):
-            case {"event": {"type": EventType.HELD}, "sourceUID": str(uid)}:
+        match self._json:
+            case {"adverseEvent": {"event": {"type": EventType.HELD}, "sourceUID": str(uid)}}:
                 return uid
         return None
+
+    def still_tells(self, name: str) -> Any:
+        """One field of an event that cannot be read whole; None if that is damaged, too."""
+        return salvage(self._json.get("adverseEvent"), name, AdverseEvent)
 
 
 class Scanned(Event):

@@ -89,9 +89,12 @@ class Facts:
         """The facts that were given, as a record stores them."""
         return dict(self._json)
 
-    def stored(self, name: str) -> object:
-        """A fact without any check, to compare it, or to salvage from it."""
-        return self._json.get(_stored_name(name))
+    def if_readable(self, name: str) -> Any:
+        """A fact in its type; None if it is damaged, or is missing without a default. For what must not stop at it."""
+        try:
+            return getattr(self, name)
+        except UnreadableRecordError:
+            return None
 
     def without_empty(self) -> Self:
         """A copy without the facts that say nothing."""

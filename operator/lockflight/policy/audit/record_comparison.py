@@ -308,7 +308,7 @@ def _note_facts(recorded: _RecordedState, record: AuditRecord) -> None:
 def _note_correction(recorded: _RecordedState, revert: DriftCorrected) -> None:
     for component in revert.components:
         recorded.account((revert.namespace, component.helm_release), component.revision)
-    if revert.stored("components") is None:
+    if not revert.names_revisions:
         recorded.corrections.update(
             (namespace, name)
             for namespace, name in recorded.accounted
@@ -551,7 +551,7 @@ class FirstDeployments:
         """Note a record of the chain, in any order."""
         if spec.action in (AuditAction.APPLIED, AuditAction.FINISHED):
             # Even a damaged one must not stop the chain. The comparison reports it.
-            key = str(Event.of(spec).stored("namespace") or ""), spec.action
+            key = Event.of(spec).if_readable("namespace") or "", spec.action
             if cluster_of(key[0]):
                 self._numbers[key] = min(spec.sequence, self._numbers.get(key, spec.sequence))
 

@@ -6,9 +6,10 @@ read counts as the worst that it may have said, for whatever it may be about.
 """
 
 from collections import defaultdict
-from collections.abc import Iterable, Iterator, Mapping, Sequence
+from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
 from dataclasses import dataclass, replace
 from datetime import datetime
+from functools import partial
 from itertools import product
 from operator import attrgetter
 from typing import Any, Final
@@ -55,12 +56,11 @@ class _Unreadable:
     sequence: int
     at: datetime
     problem: str
-    part: object
+    told: Callable[[str], Any] = lambda _: None
+    """The field of this name, or None."""
 
     def as_event(self, subject_uid: str = UNKNOWN) -> AdverseEvent:
-        def told(name: str) -> Any:
-            return salvage(self.part, name, AdverseEvent)
-
+        told = self.told
         at = told("at") or self.at
         return AdverseEvent(
             id=self.id,
@@ -74,9 +74,7 @@ class _Unreadable:
         )
 
     def as_promotion(self, uid: str = "") -> RecordedPromotion:
-        def told(name: str) -> Any:
-            return salvage(self.part, name, RecordedPromotion)
-
+        told = self.told
         return RecordedPromotion(
             promotion_uid=uid or told("promotion_uid") or self.id,
             **{name: told(name) or UNKNOWN for name in ("application", "environment", "release", "version")},
@@ -173,10 +171,12 @@ class ReleaseRecords:
         uid = spec.subject.uid
         match spec.action:
             case AuditAction.ADVERSE_EVENT:
-                remains = AdverseEventRecorded.of(spec).stored("adverse_event")
-                self._add_event(replace(unreadable, part=remains).as_event(uid), spec.sequence)
-            case AuditAction.APPLIED if uid not in self._targets and Applied.of(spec).stored("action") != Action.REMOVE:
-                self._add_promotion(replace(unreadable, part=Applied.of(spec).dump()).as_promotion(uid))
+                told = AdverseEventRecorded.of(spec).still_tells
+                self._add_event(replace(unreadable, told=told).as_event(uid), spec.sequence)
+            case AuditAction.APPLIED if uid not in self._targets:
+                if (start := Applied.of(spec)).if_readable("action") is not Action.REMOVE:
+                    told = partial(salvage, start.dump(), model=RecordedPromotion)
+                    self._add_promotion(replace(unreadable, told=told).as_promotion(uid))
             case AuditAction.VERIFIED | AuditAction.FINISHED | AuditAction.MEASURED:
                 if spec.action is AuditAction.FINISHED:
                     self._end_removal(uid, has_succeeded=True)
@@ -189,7 +189,7 @@ class ReleaseRecords:
 
     def add_unreadable(self, sequence: int, at: datetime, problem: str) -> None:
         """Take in a record of which not even the action is known. It was written ``at`` that time, or before."""
-        unreadable = _Unreadable(f"unreadable-{sequence}", sequence, at, problem, None)
+        unreadable = _Unreadable(f"unreadable-{sequence}", sequence, at, problem)
         self._add_event(unreadable.as_event(), sequence)
         self._add_promotion(unreadable.as_promotion())
 
@@ -197,11 +197,11 @@ class ReleaseRecords:
         try:
             return read_part(model.model_validate, entry, spec)
         except UnreadableRecordError as error:
-            return replace(self._unreadable(spec, error, index), part=entry)
+            return replace(self._unreadable(spec, error, index), told=partial(salvage, entry, model=model))
 
     def _unreadable(self, spec: AuditRecordSpec, error: UnreadableRecordError, index: int = 0) -> _Unreadable:
         self.problems.setdefault(spec.sequence, str(error))
-        return _Unreadable(f"unreadable-{spec.sequence}-{index}", spec.sequence, spec.instant, str(error), None)
+        return _Unreadable(f"unreadable-{spec.sequence}-{index}", spec.sequence, spec.instant, str(error))
 
     def _distrust_after(self, sequence: int) -> None:
         """Keep only what restricts of the records after this one. No backup has signed them, so they prove nothing."""

@@ -364,8 +364,8 @@ class Delivery:
 
     async def _news(self, record: AuditRecordSpec) -> Item | None:
         """The news in a record. Each changed field of an object has a record, but only the first is news."""
-        subject, index = record.subject, ListEntry.of(record).stored("index")
-        if record.action is AuditAction.UNAUTHORIZED and isinstance(index, int):
+        subject, index = record.subject, ListEntry.of(record).if_readable("index")
+        if record.action is AuditAction.UNAUTHORIZED and index is not None:
             changes = tuple(self.deps.store.list(ChangeRequest, subject.namespace))
             if any(c.metadata.uid == subject.uid and repeats_alert(c, index, changes) for c in changes):
                 return None

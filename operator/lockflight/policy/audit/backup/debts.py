@@ -246,7 +246,7 @@ def _with_result(use: Use, change: ChangeRequest, trail: Trail) -> Use:
     if use.approvals is not None:
         use = use.with_fields(approvals=tuple(n for n in use.approvals if n < len(change.status.approvals)))
     for spec in trail.later_by_uid.get(use.promotion_uid, ()):
-        phase = end.stored("phase") if (end := Finished.at(spec)) else None
+        phase = end.if_readable("phase") if (end := Finished.at(spec)) else None
         # With a key, the record is about one of several clusters.
         if phase == Phase.SUCCEEDED or (spec.action is AuditAction.VERIFIED and not spec.key):
             use = use.with_fields(finished=True)

@@ -475,7 +475,7 @@ class _Planner:
         """List the applications whose version is not known, or the board would say that nothing runs."""
         _, stack, name = key
         versions = {
-            start.application: None if start.stored("action") == Action.REMOVE else start.version or None
+            start.application: None if start.if_readable("action") is Action.REMOVE else start.version or None
             for start in map(Applied.at, self._trail.later)
             if start and (start.record.stack, start.environment) == (stack, name)
         }
@@ -591,7 +591,7 @@ def _refused_later(trail: Trail) -> dict[str, AuditRecordSpec]:
     return {
         spec.subject.uid: spec
         for spec in ends
-        if Finished.of(spec).stored("phase") == Phase.REJECTED and spec.subject.uid not in started
+        if Finished.of(spec).if_readable("phase") is Phase.REJECTED and spec.subject.uid not in started
     }
 
 
@@ -602,8 +602,8 @@ def _last_ends(trail: Trail, ignored: Container[str]) -> dict[tuple[str, str, st
         spec, end = event.record, Finished.at(event.record)
         if (end or spec.action is AuditAction.APPLIED) and spec.subject.uid not in ignored:
             # A phase that this version does not know is no success, and must not prevent the restore.
-            phase = str(end.stored("phase")) if end and end.stored("phase") != Phase.SUCCEEDED else None
-            ends[spec.stack, event.release, event.environment] = phase
+            phase = (end.if_readable("phase") or "Unknown") if end else None
+            ends[spec.stack, event.release, event.environment] = None if phase is Phase.SUCCEEDED else phase
     return ends
 
 

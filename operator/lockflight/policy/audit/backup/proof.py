@@ -278,7 +278,7 @@ def _concerned(spec: AuditRecordSpec) -> Iterator[str]:
         yield adverse.held_change
     if (start := Applied.at(spec)) and start.change:
         yield start.change.uid
-        if start.change.stored("type") not in (ChangeType.NORMAL, ChangeType.EMERGENCY):
+        if start.change.if_readable("type") not in (ChangeType.NORMAL, ChangeType.EMERGENCY):
             # The uses of a standard change are limited.
             yield from (rule.uid for rule in start.rules if rule.kind == "StandardChange")
 

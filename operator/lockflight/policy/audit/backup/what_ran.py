@@ -122,7 +122,7 @@ class WhatRan:
 
     def _describe_later(self, application: str, last: PromotionEvent, requirements: _Requirements) -> str:
         release = last.release
-        if last.stored("action") == Action.REMOVE:
+        if last.if_readable("action") is Action.REMOVE:
             return f"had a removal of {application} after the backup: nothing is deployed"
         what = f"got {release} ({last.release_digest}) after the backup"
         again = "end its hold" if release in self.releases else "create it again with that digest"
