@@ -306,6 +306,27 @@ def test_a_promotion_whose_end_is_damaged_is_not_shown_as_under_way() -> None:
     assert (before["fate"]["state"], damaged["outcome"], damaged["fate"]["state"]) == ("Unknown",) * 3
 
 
+@pytest.mark.parametrize(
+    ("setback", "text"),
+    [("replacedByHand", "applied, but was replaced by hand"), ("rejected", "applied, but its sign-off was rejected")],
+)
+def test_the_list_says_of_a_deployment_what_the_record_of_its_change_says(setback: str, text: str) -> None:
+    use = {"promotionUID": f"uid-{PROMOTION}", "environment": "production", "planDigest": DIGEST, setback: True}
+    state = change(usedBy=[{**use, "at": "2026-11-20T11:00:00Z"}])
+    described = entry(AuditAction.DESCRIBED, "ChangeRequest", "chg-1042", changeRequest=state)
+    assert [row["setbacks"] for row in listed(described)] == [text]
+    period = ("audit", "population", "--from", "2026-11-01", "--to", "2026-11-30", "-o", "csv")
+    assert text in run(FakeApi(*manifests([*ENTRIES, described])), *period).stdout
+
+
+def test_the_list_does_not_call_an_activity_successful_that_was_closed_otherwise() -> None:
+    about = ("ChangeRequest", "chg-2")
+    started = entry(AuditAction.STARTED, *about, title="Restart", environments=["production"])
+    review = entry(AuditAction.REVIEWED, *about, "dora", role="cab", outcome="Successful")
+    end = entry(AuditAction.FINISHED, *about, phase="Closed", outcome="Failed")
+    assert listed(started, review, end)[-1]["outcome"] == "Failed, although dora reviewed it as Successful"
+
+
 def test_the_removal_of_a_deleted_release_is_shown_with_its_name() -> None:
     removal = entry(AuditAction.APPLIED, "Promotion", "remove", **COMMON | {"action": "Remove"})
     assert listed(removal)[-1]["what"] == "release payments-2.4.0"

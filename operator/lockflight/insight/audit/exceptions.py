@@ -43,6 +43,7 @@ from lockflight.policy.audit.events import (
     Said,
     TicketUpdated,
 )
+from lockflight.policy.changes.account.outcome import describe_review
 from lockflight.policy.releases.routes.status import describe_lateness
 
 
@@ -263,18 +264,13 @@ class _Trail:
         starts = self._starts_of(change_uid)
         return (starts[0].under if starts else self._end_of(change_uid)).environments
 
-    def _describe_review(self, review: AuditRecordSpec) -> str:
-        """A change that was taken back does not close as successful, whatever its review says."""
-        stated = Reviewed.of(review).outcome
-        closed_as = self._end_of(review.subject.uid).outcome or stated
-        if closed_as != stated:
-            return f"{closed_as}, although {review.by} reviewed it as {stated}"
-        return f"{stated}, reviewed by {review.by}"
-
     def emergencies(self, changes: Iterable[RecordedChange]) -> Iterator[ExceptionEntry]:
         """Everything that was done under an emergency change, also rollbacks."""
         reviews = {
-            spec.subject.uid: self._describe_review(spec) for spec in self._all(AuditAction.REVIEWED, "ChangeRequest")
+            spec.subject.uid: describe_review(
+                Reviewed.of(spec).outcome, spec.by, self._end_of(spec.subject.uid).outcome
+            )
+            for spec in self._all(AuditAction.REVIEWED, "ChangeRequest")
         }
         for change in (each for each in changes if each.type == ChangeType.EMERGENCY):
             review = reviews.get(change.change_uid or "", "not reviewed yet")

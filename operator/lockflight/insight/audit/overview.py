@@ -182,8 +182,8 @@ def _changes(changes: Sequence[RecordedChange], ratifications: Ratifications, zo
             yield f"During freeze {', '.join(change.freezes)}"
         if ratification := ratifications.of(change.change_uid):
             yield ratification.sentence
-        if change.afterward is not None:
-            yield change.afterward.explain(zone)
+        if since := change.since_then(lambda outcome: outcome.explain(zone)):
+            yield since
 
     cells = [
         (each.at, each.kind.value, each.record.spec.stack, each.place, each.application, each.what, each.change,

@@ -4,7 +4,7 @@ Auditors call this list the population, and draw their samples from it. A row is
 rollback, or an edit by hand, for example. A "start" is the record that says that a deployment or an activity began.
 """
 
-from collections.abc import Iterable, Iterator, Mapping, Sequence
+from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
 from dataclasses import dataclass, replace
 from datetime import datetime, tzinfo
 from enum import StrEnum
@@ -15,7 +15,7 @@ from lockflight.api import reasons
 from lockflight.api.analysis import AnalysisState, WatchStatus
 from lockflight.api.auditrecord import AuditAction, AuditRecord, AuditRecordSpec
 from lockflight.api.change_records import ReviewOutcome
-from lockflight.api.changerequest import ChangeRequest
+from lockflight.api.changerequest import ChangeRequest, Use
 from lockflight.api.promotion import Action, Phase, Promotion
 from lockflight.api.reasons import STANDARD_PATTERN
 from lockflight.formats import records as older
@@ -26,6 +26,7 @@ from lockflight.policy.audit.events import (
     Began,
     ChangeEnded,
     Decided,
+    Described,
     DriftCorrected,
     Event,
     Finished,
@@ -40,6 +41,7 @@ from lockflight.policy.audit.events import (
     Unauthorized,
     name_in,
 )
+from lockflight.policy.changes.account.outcome import describe_review, use_setbacks
 from lockflight.policy.changes.removal_text import removal_noun
 from lockflight.policy.history.outcome import Outcome
 from lockflight.policy.history.trail import SealedOutcomes
@@ -241,6 +243,8 @@ class RecordedChange:
     """Whether it has ended as anything but a healthy success."""
     afterward: Outcome | None = None
     """What became of the release that it brought, also after the period."""
+    setbacks: str = ""
+    """What only its change knows of the time since, in the words of the change's account."""
     freezes: tuple[str, ...] = ()
     """The freezes that were active, and did not stop it."""
     guard_opened_by: tuple[str, ...] = ()
@@ -327,6 +331,10 @@ class RecordedChange:
         """The environment, with the cluster if there is one."""
         return f"{self.environment} ({self.cluster})" if self.cluster else self.environment
 
+    def since_then(self, describe: Callable[[Outcome], str]) -> str:
+        """What became of it: ``afterward`` in these words, and its ``setbacks``."""
+        return "; ".join(filter(None, (self.afterward and describe(self.afterward), self.setbacks)))
+
     def row(self) -> dict[str, Any]:
         """The change for tables and programs."""
         spec = self.record.spec
@@ -351,6 +359,7 @@ class RecordedChange:
             "ticket": self.ticket.data() if self.ticket else None,
             "cluster": self.cluster,
             "fate": self.afterward.dump() if self.afterward else None,
+            "setbacks": self.setbacks or None,
             "freezes": list(self.freezes),
             "reason": self.reason,
         }
@@ -497,10 +506,14 @@ class _Context:
         self._last_starts: dict[tuple[str, str], AuditRecordSpec] = {}
         self._under_change: dict[tuple[str, str, str], list[AuditRecordSpec]] = {}
         self._targets: set[tuple[str, str, str]] = set()
+        self._uses: dict[str, Use] = {}
+        """By the UID of the promotion, as the last record of its change has them."""
         self._outcomes = SealedOutcomes(records)
         for record in records:
             spec = record.spec
             change_key = spec.stack, spec.subject.uid
+            if change := Described.at(spec) or ChangeEnded.at(spec):
+                self._uses |= {use.promotion_uid: use for use in change.used_by}
             if spec.action is AuditAction.APPLIED:
                 start = Applied.of(spec)
                 self._targets.add((spec.stack, start.environment, start.application))
@@ -572,8 +585,17 @@ class _Context:
             promotion_phase=phase,
             went_wrong=outcome not in ("", Phase.SUCCEEDED),
             afterward=self._outcomes.of(record),
+            setbacks=self._setbacks(spec.subject.uid, end),
             freezes=older.freezes(start),
         )
+
+    def _setbacks(self, uid: str, end: Finished | None) -> str:
+        """Without what the records of the promotions tell more exactly, such as by cluster."""
+        if (use := self._uses.get(uid)) is None:
+            return ""
+        is_told = end is not None and end.phase is Phase.REJECTED
+        rejected = None if is_told else use.rejected
+        return use_setbacks(use.with_fields(unhealthy=None, unwatched=None, rolled_back_by=None, rejected=rejected))
 
     def _describe_version(self, record: AuditRecord, start: Applied) -> str:
         """Describe what was deployed. The text ends with the promotion's version, to which a rollback returns."""
@@ -627,9 +649,10 @@ class _Context:
 
     def _outcome(self, stack: str, uid: str) -> str:
         review, end = self._reviews.get((stack, uid)), self._ends.get((stack, uid))
-        if review is not None:
-            return f"{Reviewed.of(review.spec).outcome}, reviewed by {review.spec.by}"
-        return ChangeEnded.of(end.spec).phase if end else "not reviewed yet"
+        ended = ChangeEnded.of(end.spec) if end else ChangeEnded(phase="not reviewed yet")
+        if review is None:
+            return ended.phase
+        return describe_review(Reviewed.of(review.spec).outcome, review.spec.by, ended.outcome)
 
     def may_concern(self, record: AuditRecord, tier: str) -> bool:
         """Whether one of the environments that the record lists has that tier, or an unknown one."""

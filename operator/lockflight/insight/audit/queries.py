@@ -35,6 +35,7 @@ from lockflight.policy.audit.losses import Gap, describe_losses, losses_in, unac
 from lockflight.policy.audit.record_comparison import ALL, ActualState, SealedComparison, unrecorded_deployments
 from lockflight.policy.changes.account.course import edits_of, seen_in
 from lockflight.policy.changes.account.decisions import decision_acts
+from lockflight.policy.history.outcome import Outcome
 from lockflight.policy.promotions.replaced_results import describe_replacement
 from lockflight.policy.supply_chain.scans.summary import describe_record, describe_reliance
 
@@ -304,12 +305,9 @@ def population_row(row: RecordedChange) -> tuple[str, ...]:
 def population_table(changes: Sequence[RecordedChange]) -> tuple[tuple[str, ...], list[tuple[str, ...]]]:
     """Headers and rows. The last columns are only there if there are tickets, clusters, or rollbacks."""
     headers, rows = _with_ticket_and_cluster(changes)
-    if any(change.afterward and change.afterward.is_taken_back for change in changes):
+    if any(each.setbacks or (each.afterward and each.afterward.is_taken_back) for each in changes):
         headers += ("What became of it",)
-        rows = [
-            (*row, each.afterward.describe() if each.afterward else "-")
-            for row, each in zip(rows, changes, strict=True)
-        ]
+        rows = [(*row, each.since_then(Outcome.describe) or "-") for row, each in zip(rows, changes, strict=True)]
     return headers, rows
 
 
@@ -321,7 +319,7 @@ def population_sheet(
 
     def more(change: RecordedChange) -> Iterator[object]:
         ratification = ratifications.of(change.change_uid)
-        yield from (change.type, change.afterward and change.afterward.explain(), list(change.freezes))
+        yield from (change.type, change.since_then(Outcome.explain), list(change.freezes))
         yield from (ratification and list(ratification.ratifiers), completeness, ratification and ratification.sentence)
 
     rows = [(*row, *map(_cell, more(change))) for row, change in zip(rows, changes, strict=True)]

@@ -13,6 +13,7 @@ from lockflight.policy.audit.events import (
     Applied,
     Compared,
     Decided,
+    Described,
     Event,
     Unreadable,
     ratification_debt,
@@ -154,5 +155,5 @@ def _is_shown(spec: AuditRecordSpec) -> bool:
     if spec.action is AuditAction.COMPARED:
         return bool(Compared.of(spec).findings)
     if spec.action is AuditAction.DESCRIBED:
-        return ratification_debt(spec) is not None
+        return bool(Described.of(spec).used_by) or ratification_debt(spec) is not None
     return spec.action is not AuditAction.SCANNED

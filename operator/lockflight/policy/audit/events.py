@@ -294,6 +294,7 @@ class ChangeFacts(Facts):
     change_system: str | None = None
     ticket: Ticket | None = None
     covers: tuple[Coverage, ...] = ()
+    used_by: tuple[Use, ...] = ()
 
 
 class RecordedVerdict(Facts):
@@ -357,7 +358,6 @@ class ChangeEnded(Event, ChangeFacts):
     reason: str | None = None
     message: str | None = None
     outcome: str | None = None
-    used_by: tuple[Use, ...] = ()
 
 
 class Described(Event):
@@ -371,11 +371,20 @@ class Described(Event):
     @property
     def debts(self) -> tuple[RecordedDebt, ...]:
         """Those of the change, without the cost of reading all of it."""
+        return self._status.debts
+
+    @property
+    def used_by(self) -> tuple[Use, ...]:
+        """The same for its uses."""
+        return self._status.used_by
+
+    @property
+    def _status(self) -> ChangeFacts:
         match self._json:
             case {"changeRequest": {"status": dict(status)}}:
-                return ChangeFacts.like(status, self._record, "changeRequest.status.").debts
+                return ChangeFacts.like(status, self._record, "changeRequest.status.")
         self.check()
-        return ()
+        return ChangeFacts()
 
 
 def ratification_debt(record: AuditRecordSpec) -> RecordedDebt | None:

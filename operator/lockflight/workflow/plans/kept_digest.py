@@ -31,7 +31,10 @@ from lockflight.workflow.runtime.deps import Deps
 async def with_kept_digest(
     deps: Deps, planned: Planned, release: Release, effective: EffectiveEnvironment, stored: StoredDigest | None
 ) -> Planned | PlanProblem:
-    """The plan with the ``stored`` digest if version 1 computes that for it; otherwise unchanged."""
+    """The plan with the ``stored`` digest if version 1 computes that for it; otherwise unchanged.
+
+    Version 1 only deployed to the hub, so a plan for another cluster never needs this.
+    """
     if stored is None or not stored.needs_check(planned.plan.digest):
         return planned
     if VERSION_1 not in planned.former_digests:

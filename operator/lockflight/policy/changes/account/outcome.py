@@ -98,8 +98,8 @@ def began_at(use: Use, stage: StageResult | None) -> datetime:
     return min(use.at, stage.at) if stage is not None and stage.at is not None else use.at
 
 
-def use_result(use: Use, stage: StageResult | None) -> str:
-    """How a promotion under the change has ended. The change's own status may be some seconds behind its ``stage``."""
+def use_setbacks(use: Use) -> str:
+    """Such as "applied, but was replaced by hand". Empty if nothing has gone wrong since it was applied."""
     setbacks = {
         "failed its watch period": use.unhealthy,
         "its watch period had no result": use.unwatched,
@@ -107,8 +107,21 @@ def use_result(use: Use, stage: StageResult | None) -> str:
         "was rolled back later": use.rolled_back_by,
         "was replaced by hand": use.replaced_by_hand,
     }
-    if later := [text for text, applies in setbacks.items() if applies]:
-        return f"applied, but {', and '.join(later)}"
+    later = [text for text, applies in setbacks.items() if applies]
+    return f"applied, but {', and '.join(later)}" if later else ""
+
+
+def describe_review(stated: str, by: str | None, closed_as: str | None) -> str:
+    """A change that was taken back does not close as successful, whatever its review has ``stated``."""
+    if closed_as in (None, stated):
+        return f"{stated}, reviewed by {by}"
+    return f"{closed_as}, although {by} reviewed it as {stated}"
+
+
+def use_result(use: Use, stage: StageResult | None) -> str:
+    """How a promotion under the change has ended. The change's own status may be some seconds behind its ``stage``."""
+    if setbacks := use_setbacks(use):
+        return setbacks
     if stage is None or stage.promotion is None:
         return "succeeded" if use.finished else "has not succeeded"
     if stage.result == "Pending":
