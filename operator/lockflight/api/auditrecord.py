@@ -161,8 +161,10 @@ class AuditRecordSpec(Schema):
 
         The API server and the archive give the keys of the facts sorted, so they are nearly always canonical already.
         """
-        fields = self.__dict__ | {"subject": dict(sorted(self.subject.__dict__.items()))}
-        content = {name: fields[name] for name in sorted(fields) if fields[name] and name != "hash"}
+        subject = self.subject
+        about = {"kind": subject.kind, "name": subject.name, "namespace": subject.namespace, "uid": subject.uid}
+        fields = self.__dict__ | {"subject": about}
+        content = {name: value for name in _HASHED if (value := fields[name])}
         try:
             return self._private("_written") is None and self.hash[7:] == sha256(to_json(content)).hexdigest()
         except ValueError:
@@ -172,6 +174,9 @@ class AuditRecordSpec(Schema):
     def instant(self) -> datetime:
         """When it was recorded, timezone-aware."""
         return datetime.fromisoformat(self.at)
+
+
+_HASHED = tuple(sorted(AuditRecordSpec.model_fields.keys() - {"hash"}))
 
 
 class AuditRecord(Schema):

@@ -360,6 +360,18 @@ def test_a_promotion_is_compared_with_its_records_only_for_a_period_in_which_it_
     assert "signOffs/0 has no audit record" in result.stdout
 
 
+@pytest.mark.parametrize(("tier", "differs"), [("Production", True), ("UAT", False)])
+def test_a_report_on_a_tier_compares_its_own_promotions_and_all_of_helms_storage(
+    api: FakeApi, tier: str, differs: bool
+) -> None:
+    api.put(promotion("2.4.0", "production", "Failed", deployedAt="2026-11-20T11:00:30Z"))
+    api.secrets[TARGET].append(secret(2))
+    result = run(api, "audit", "population", "--from", "2026-11-01", "--to", "2026-11-30", "--tier", tier, "-o", "json")
+    assert ("differs from its record in phase" in result.stdout) is differs
+    assert "has no audit record" not in result.stdout
+    assert "revision 2 is newer than the last recorded revision" in result.stdout
+
+
 def test_a_population_that_may_be_incomplete_fails(api: FakeApi) -> None:
     del api.objects["AuditRecord", ROOT, "payments-0000000002"]
     result = run(api, "audit", "population", "--from", "2026-11-01", "--to", "2026-11-30", "-o", "json")

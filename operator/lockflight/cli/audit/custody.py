@@ -13,7 +13,7 @@ from lockflight.cli.options import root_option
 from lockflight.insight.audit import queries as trail_view
 from lockflight.insight.supply_chain import view
 from lockflight.insight.supply_chain.report import Custody
-from lockflight.operations.audit.reports import audit_report
+from lockflight.operations.audit.reports import custody_report
 from lockflight.operations.common.errors import CliError
 from lockflight.ports.audit import Archive
 from lockflight.writers.notes import note
@@ -37,7 +37,7 @@ def custody(
     is 1 if commit ranges do not join, if the audit trail may be incomplete, or if no deployment was checked.
     """
     scope = trail_view.Scope(*quarter_or_days(app, quarter, start, end, ZoneInfo("UTC")), chosen_tier(tier))
-    report = audit_report(app, root, scope, archive)
+    report = custody_report(app, root, scope, archive)
     chain, findings = report.custody(), report.period.findings
     statement = trail_view.statement(report.changes, report.period, scope.begin, scope.end, scope.tier)
     problems = [": ".join(filter(None, (each.flaw.value, each.record, each.message))) for each in findings]

@@ -4,7 +4,7 @@ Each record has the hash of the one before. A "survey" checks those links, and c
 compared with the objects in the cluster and with Helm's storage.
 """
 
-from collections.abc import Iterable, Sequence
+from collections.abc import Container, Iterable, Sequence
 from datetime import datetime
 from typing import NamedTuple, Self
 
@@ -35,12 +35,18 @@ class ChainSurvey:
     """The result of reading a whole chain. It keeps only a few of the records."""
 
     def __init__(
-        self, stack: str, holds: Sequence[Head] = (), *, complete: bool = False, compares: bool = True
+        self,
+        stack: str,
+        holds: Sequence[Head] = (),
+        *,
+        complete: bool = False,
+        compares: bool = True,
+        tier: str | None = None,
     ) -> None:
         """Start an empty survey. ``holds`` are positions that the chain must contain, such as checkpoints.
 
         ``complete`` says that the archive is read, too. Without ``compares``, the content of records is not read, so
-        that even a chain with invalid content can be verified.
+        that even a chain with invalid content can be verified. For ``tier``, see ``ChainComparison``.
         """
         self.stack, self._holds, self._is_complete, self._compares = stack, holds, complete, compares
         self.count = 0
@@ -54,7 +60,7 @@ class ChainSurvey:
         """The accepted ones. That is only true of records that end with those in the cluster."""
         self._links: list[AuditRecord] = []
         self._verifier = ChainVerifier(stack, holds, partial=not complete)
-        self._comparison = ChainComparison()
+        self._comparison = ChainComparison(tier=tier)
         self._problem = ""
         self._differences: tuple[Finding, ...] | None = None
 
@@ -83,6 +89,11 @@ class ChainSurvey:
     def namespaces_in_use(self) -> frozenset[str]:
         """The namespaces in which something runs, according to the records."""
         return self._comparison.namespaces_in_use
+
+    @property
+    def not_compared(self) -> Container[str]:
+        """The UIDs of the promotions that need not be read for ``differences``."""
+        return self._comparison.in_other_tiers
 
     def add(self, record: AuditRecord) -> None:
         """Take in the next record."""

@@ -6,10 +6,12 @@ packs are checked offline from whole records.
 """
 
 from collections.abc import Callable, Iterable
+from typing import Final
 
 from lockflight.api.auditrecord import AuditAction, AuditRecord, AuditRecordSpec
 from lockflight.policy.audit.chain import Finding, Flaw
 from lockflight.policy.audit.events import (
+    TYPES,
     Applied,
     Compared,
     Decided,
@@ -109,6 +111,19 @@ def about_tier(tier: str | None) -> Choice:
     return _about_deployments(lambda start: tier is None or Applied.of(start).tier in (None, tier))
 
 
+def about_changes(tier: str | None) -> Choice:
+    """The same without what only custody and the archive's files need. Sign-offs are most of that."""
+    of_tier = about_tier(tier)
+    return lambda spec: spec.action not in _NOT_IN_LISTS and not _is_sign_off(spec) and of_tier(spec)
+
+
+_NOT_IN_LISTS: Final = (AuditAction.PRUNED, AuditAction.SOURCE_READ)
+
+
+def _is_sign_off(spec: AuditRecordSpec) -> bool:
+    return spec.subject.kind == "Promotion" and TYPES[spec.action] is Decided and Decided.of(spec).list == "signOffs"
+
+
 def about_environment(name: str) -> Choice:
     """Choose the records for an environment's history, which also lists the promotions that never started."""
     of_others = _about_deployments(lambda _: False)
@@ -135,12 +150,18 @@ def about_change(namespace: str, name: str, *, with_outcomes: bool = False) -> C
 def _about_deployments(is_in_scope: Choice) -> Choice:
     """Choose everything except the promotions outside the scope in which no person and no change took part."""
     targets: set[tuple[object, ...]] = set()
+    with_setbacks: set[str] = set()
 
     def is_needed(spec: AuditRecordSpec) -> bool:
+        if spec.action is AuditAction.DESCRIBED:
+            # No other record tells of these, nor that they have ended.
+            if any(use.rejected or use.replaced_by_hand for use in Described.of(spec).used_by):
+                with_setbacks.add(spec.subject.uid)
+            return spec.subject.uid in with_setbacks or ratification_debt(spec) is not None
         if spec.subject.kind != "Promotion":
             return _is_shown(spec)
         if spec.action is not AuditAction.APPLIED:
-            return (decision := Decided.at(spec)) is not None and decision.list == "signOffs"
+            return _is_sign_off(spec)
         # Older records of modifications by hand are matched with the known targets.
         start = Applied.of(spec)
         target = spec.stack, start.environment, start.application
@@ -154,6 +175,4 @@ def _about_deployments(is_in_scope: Choice) -> Choice:
 def _is_shown(spec: AuditRecordSpec) -> bool:
     if spec.action is AuditAction.COMPARED:
         return bool(Compared.of(spec).findings)
-    if spec.action is AuditAction.DESCRIBED:
-        return bool(Described.of(spec).used_by) or ratification_debt(spec) is not None
     return spec.action is not AuditAction.SCANNED

@@ -43,7 +43,7 @@ from lockflight.operations.audit.pack_tables import (
 )
 from lockflight.operations.audit.pruned import PrunedFiles, described_changes
 from lockflight.operations.audit.record_spool import using_temporary_files
-from lockflight.operations.audit.reports import AuditReport, check_trail, read_custody, survey_trail
+from lockflight.operations.audit.reports import CustodyReport, check_trail, read_custody, survey_trail
 from lockflight.operations.audit.signed_documents import OpenRegistries, collect_documents
 from lockflight.operations.audit.trail import Trail, chosen_stacks, read_trail, stacks
 from lockflight.operations.common.errors import CliError
@@ -163,11 +163,13 @@ def pack_period(  # noqa: PLR0913
     registries: OpenRegistries | None = None,
 ) -> Pack:
     """Return the pack for a period, with what ``audit_report`` says about its changes. Raises CliError."""
-    trail = _readable(survey_trail(app, root, archive, scope.stacks or chosen_stacks(app, also), everything))
+    trail = _readable(
+        survey_trail(app, root, archive, scope.stacks or chosen_stacks(app, also), everything, scope.tier)
+    )
     choice = about_tier(scope.tier)
     needed_chains = {stack: chosen(chain, choice, trail.unreadable) for stack, chain in trail.chains.items()}
     needed_records = replace(trail, chains=needed_chains)
-    report = AuditReport.of(scope, *check_trail(app, root, needed_records, scope, archive, also))
+    report = CustodyReport.of(scope, *check_trail(app, root, needed_records, scope, archive, also))
     subjects = {uid for change in report.changes for uid in (change.record.spec.subject.uid, change.change_uid) if uid}
     custody = report.custody()
     files, about_documents = _signed_documents(custody, archive, registries)
@@ -195,13 +197,13 @@ def pack_period(  # noqa: PLR0913
     return _completed(pack, files, app.now(), scope, about_tables(outside))
 
 
-def _report_from(chains: Mapping[str, Sequence[AuditRecord]], scope: Scope) -> AuditReport:
+def _report_from(chains: Mapping[str, Sequence[AuditRecord]], scope: Scope) -> CustodyReport:
     """Build the audit report from the records of a pack alone."""
     unreadable: list[Finding] = []
     needed = [r for _, chain in sorted(chains.items()) for r in chosen(chain, about_tier(scope.tier), unreadable)]
     shared = [record for record in needed if record.spec.stack == record.metadata.namespace]
     of_stacks = tuple(record for record in needed if record.spec.stack != record.metadata.namespace)
-    return AuditReport.of(scope, Period(of_stacks, (), tuple(unreadable)), SharedRecords("", shared, ()))
+    return CustodyReport.of(scope, Period(of_stacks, (), tuple(unreadable)), SharedRecords("", shared, ()))
 
 
 def _all(chains: Mapping[str, Sequence[AuditRecord]]) -> Iterator[AuditRecord]:
@@ -229,7 +231,7 @@ def _edited_change_records(
     yield from (Finding(Flaw.EDITED, name, "the records have no such change") for name in sorted(unexpected))
 
 
-def _files_with_tables(report: AuditReport) -> dict[str, bytes]:
+def _files_with_tables(report: CustodyReport) -> dict[str, bytes]:
     custody = report.custody()
     return {
         audit.REPORT: markdown.write(report.overview(ZoneInfo("UTC"))).encode(),
@@ -381,7 +383,7 @@ def _uid(item: Mapping[str, Any]) -> str:
 
 
 def _objects_of_changes(
-    app: Session, files: PrunedFiles, report: AuditReport, subjects: Container[str], gaps: list[str]
+    app: Session, files: PrunedFiles, report: CustodyReport, subjects: Container[str], gaps: list[str]
 ) -> Iterator[Mapping[str, Any]]:
     """The promotions and change requests of the listed changes, with their environments and releases."""
     changes = [change for change in report.changes if change.record.spec.stack == files.stack]

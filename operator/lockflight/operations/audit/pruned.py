@@ -4,7 +4,7 @@ An audit record names each such file with its digest, against which the file is 
 """
 
 import asyncio
-from collections.abc import Callable, Iterable, Iterator, Sequence
+from collections.abc import Callable, Container, Iterable, Iterator, Sequence
 from contextlib import suppress
 from dataclasses import dataclass, replace
 from datetime import datetime
@@ -200,11 +200,15 @@ def described_changes(records: Iterable[AuditRecord]) -> Iterator[Description]:
 
 
 def observe_with_archive(
-    app: Session, files: PrunedFiles, is_needed: Callable[[PrunedEntry], bool], since: datetime | None = None
+    app: Session,
+    files: PrunedFiles,
+    is_needed: Callable[[PrunedEntry], bool],
+    since: datetime | None = None,
+    ignored: Container[str] = (),
 ) -> Observed:
     """What the records of a stack are compared with, including the objects in the needed files. Raises CliError."""
     problems: list[Finding] = []
-    observed = observe_lazily(app, files.stack, problems, since)
+    observed = observe_lazily(app, files.stack, problems, since, ignored)
     changes: list[ChangeRequest] = []
 
     def archived_promotions() -> Iterator[Promotion]:

@@ -24,7 +24,7 @@ from lockflight.insight.audit.exceptions import ExceptionList, find_exceptions
 from lockflight.insight.audit.overview import Completeness, SharedRecords, audit_overview, shared_records
 from lockflight.insight.audit.population import RecordedChange, recorded_changes
 from lockflight.insight.audit.pruned import overlaps
-from lockflight.insight.audit.record_choice import Choice, about_tier
+from lockflight.insight.audit.record_choice import Choice, about_changes, about_tier
 from lockflight.insight.changes.record import change_record
 from lockflight.insight.common.document import Document
 from lockflight.insight.supply_chain import view as custody_view
@@ -76,6 +76,14 @@ class AuditReport:
         """The changes for a spreadsheet."""
         return population_csv(self.changes, self.ratifications, self.assurance.headline)
 
+    def overview(self, zone: ZoneInfo) -> Document:
+        """The exceptions, the changes, and the changed rules."""
+        return overview_document(self.period, self.shared, self.scope.begin, self.scope.end, self.scope.tier, zone)
+
+
+class CustodyReport(AuditReport):
+    """A report that also has the records of sign-offs and of commits."""
+
     def custody(self) -> Custody:
         """The commits and builds behind the deployments. Raises CliError."""
         return read_custody(self.scope, self.period.records, self.shared.records)
@@ -85,21 +93,31 @@ class AuditReport:
         completeness = f"{self.assurance.headline}. {custody_view.summary(custody)}"
         return write_table(custody_view.SHEET_HEADERS, custody_view.sheet_rows(custody, completeness))
 
-    def overview(self, zone: ZoneInfo) -> Document:
-        """The exceptions, the changes, and the changed rules."""
-        return overview_document(self.period, self.shared, self.scope.begin, self.scope.end, self.scope.tier, zone)
-
 
 def audit_report(
     app: Session, root: str, scope: view.Scope, archive: Archive | None = None, also: Sequence[str] = ()
 ) -> AuditReport:
     """Read and check the records. Without stacks in the scope: those of the session, and ``also``. Raises CliError."""
-    only, comparisons = scope.stacks or chosen_stacks(app, also), _Comparisons(app, root, scope.begin)
+    choice = about_changes(scope.tier) if archive is None else about_tier(scope.tier)
+    return AuditReport.of(scope, *_read_and_check(app, root, scope, archive, also, choice))
+
+
+def custody_report(
+    app: Session, root: str, scope: view.Scope, archive: Archive | None = None, also: Sequence[str] = ()
+) -> CustodyReport:
+    """The same for the chain of custody."""
+    return CustodyReport.of(scope, *_read_and_check(app, root, scope, archive, also, about_tier(scope.tier)))
+
+
+def _read_and_check(
+    app: Session, root: str, scope: view.Scope, archive: Archive | None, also: Sequence[str], choice: Choice
+) -> tuple[view.Period, SharedRecords]:
+    only, comparisons = scope.stacks or chosen_stacks(app, also), _Comparisons(app, root, scope)
     if archive is None:
-        trail = read_trail(app, root, None, only, about_tier(scope.tier), survey=comparisons.next_survey)
+        trail = read_trail(app, root, None, only, choice, survey=comparisons.next_survey)
     else:
-        trail = survey_trail(app, root, archive, only, about_tier(scope.tier))
-    return AuditReport.of(scope, *check_trail(app, root, trail, scope, archive, also, comparisons))
+        trail = survey_trail(app, root, archive, only, choice, scope.tier)
+    return check_trail(app, root, trail, scope, archive, also, comparisons)
 
 
 class _Comparisons:
@@ -108,8 +126,8 @@ class _Comparisons:
     That frees most of the memory of its survey, and leaves less time for a deployment whose records were not read.
     """
 
-    def __init__(self, app: Session, root: str, since: datetime) -> None:
-        self._app, self._root, self._since = app, root, since
+    def __init__(self, app: Session, root: str, scope: view.Scope) -> None:
+        self._app, self._root, self._scope = app, root, scope
         self._waiting: dict[str, ChainSurvey] = {}
         self.began = app.now()
         self.observed: dict[str, view.Observed] = {}
@@ -117,17 +135,22 @@ class _Comparisons:
     def next_survey(self, stack: str) -> ChainSurvey:
         """The survey for a chain whose first record has just been listed. Raises CliError."""
         for passed in [each for each in self._waiting if is_after_chain(record_name(stack, 1), each)]:
-            self.observed[passed] = observe_lazily(self._app, passed, [], self._since)
-            self._waiting.pop(passed).differences(self.observed[passed].state)
-        survey = ChainSurvey(stack)
+            survey = self._waiting.pop(passed)
+            self.observed[passed] = observe_lazily(self._app, passed, [], self._scope.begin, survey.not_compared)
+            survey.differences(self.observed[passed].state)
+        survey = ChainSurvey(stack, tier=self._scope.tier)
         if stack != self._root:
             self._waiting[stack] = survey
         return survey
 
 
-def survey_trail(app: Session, root: str, archive: Archive | None, only: Sequence[str], choice: Choice) -> Trail:
+def survey_trail(
+    app: Session, root: str, archive: Archive | None, only: Sequence[str], choice: Choice, tier: str | None
+) -> Trail:
     """Verify the chains of these stacks, or of all, and keep the needed records. Raises CliError."""
-    return read_trail(app, root, archive, only, choice, survey=partial(ChainSurvey, complete=archive is not None))
+    return read_trail(
+        app, root, archive, only, choice, survey=partial(ChainSurvey, complete=archive is not None, tier=tier)
+    )
 
 
 def check_trail(  # noqa: PLR0913
@@ -194,7 +217,11 @@ def _checked_period(  # noqa: PLR0913
     observed = {
         stack: known.get(stack)
         or observe_with_archive(
-            app, PrunedFiles(stack, chain, archive), lambda entry: overlaps(entry, begin, finish), begin
+            app,
+            PrunedFiles(stack, chain, archive),
+            lambda entry: overlaps(entry, begin, finish),
+            begin,
+            surveys[stack].not_compared,
         )
         for stack, chain in selected.items()
     }

@@ -10,7 +10,7 @@ import heapq
 import re
 from bisect import bisect_left
 from collections import defaultdict
-from collections.abc import Callable, Collection, Coroutine, Iterable, Iterator, Mapping, Sequence
+from collections.abc import Callable, Collection, Container, Coroutine, Iterable, Iterator, Mapping, Sequence
 from contextlib import suppress
 from dataclasses import dataclass, field
 from datetime import UTC, datetime, timedelta
@@ -426,11 +426,14 @@ class _Objects[O: (Promotion, ChangeRequest)]:
         return any(each.flaw is Flaw.NOT_COMPARED for each in self.problems)
 
 
-def observe_lazily(app: Session, stack: str, problems: list[Finding], since: datetime | None = None) -> Observed:
+def observe_lazily(
+    app: Session, stack: str, problems: list[Finding], since: datetime | None = None, ignored: Container[str] = ()
+) -> Observed:
     """Helm's storage and the objects of a stack, as far as the user may read them. Raises UnreachableError.
 
     The promotions and changes are only read while they are compared. That adds to ``problems``. The promotions that
-    ended before ``since`` are left out: they say nothing about a period that begins then.
+    ended before ``since`` are left out: they say nothing about a period that begins then. So are those whose UIDs are
+    ``ignored``.
     """
     deployed: list[Deployed] = []
     unread: dict[str, str] = {}
@@ -449,7 +452,7 @@ def observe_lazily(app: Session, stack: str, problems: list[Finding], since: dat
             raise
         except CliError as error:
             unread[namespace] = error.format_message()
-    promotions = _Objects(app, Promotion, stack, problems, partial(_may_concern, since) if since else bool)
+    promotions = _Objects(app, Promotion, stack, problems, partial(_may_concern, since, ignored) if since else bool)
     changes = _Objects(app, ChangeRequest, stack, problems)
     environments: Sequence[Environment] = ()
     with suppress(ForbiddenError):
@@ -457,8 +460,10 @@ def observe_lazily(app: Session, stack: str, problems: list[Finding], since: dat
     return Observed(ActualState(deployed, frozenset(read), promotions, changes, unread, environments), problems)
 
 
-def _may_concern(since: datetime, promotion: Manifest) -> bool:
+def _may_concern(since: datetime, ignored: Container[str], promotion: Manifest) -> bool:
     """Whether something may have happened to it since then. A sign-off can be rejected or withdrawn after its end."""
+    if promotion["metadata"].get("uid") in ignored:
+        return False
     if any(at(each, "decision") != "Approved" for each in at(promotion, "status", "signOffs") or ()):
         return True
     # The operator writes times in this form, which sorts as text.

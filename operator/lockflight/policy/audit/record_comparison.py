@@ -185,8 +185,14 @@ def compare(records: Sequence[AuditRecord], observed: ActualState) -> tuple[Find
 class ChainComparison:
     """The same as ``compare``, one record at a time. It keeps only what is compared."""
 
-    def __init__(self, observed: ActualState | None = None) -> None:
-        """If what is ``observed`` is known in advance, and has no objects, it keeps even less."""
+    def __init__(self, observed: ActualState | None = None, tier: str | None = None) -> None:
+        """If what is ``observed`` is known in advance, and has no objects, it keeps even less.
+
+        With a ``tier``, Helm's storage is still compared everywhere, but no Promotion whose start names another tier.
+        """
+        self._tier = tier
+        self.in_other_tiers: set[str] = set()
+        """The UIDs of those promotions."""
         self._has_objects = observed is None or bool(observed.promotions or observed.changes)
         self._in_helm = {each.revision.promotion_uid for each in observed.deployed} if observed else set()
         self._recorded = _RecordedState()
@@ -214,7 +220,10 @@ class ChainComparison:
         if spec.action in (AuditAction.ARCHIVED, AuditAction.IMPORTED):
             self._link = spec
         _note_record(self._recorded, record)
-        if self._has_objects and spec.action not in _NOT_IN_OBJECTS:
+        if self._tier and spec.action is AuditAction.APPLIED:
+            if Applied.of(spec).if_readable("tier") not in (None, self._tier):
+                self.in_other_tiers.add(spec.subject.uid)
+        elif self._has_objects and spec.action not in _NOT_IN_OBJECTS and spec.subject.uid not in self.in_other_tiers:
             entry = identity(spec.subject.uid, spec.action, spec.key)
             self._recorded.sealed[entry] = record.metadata.name, _lasting_part(spec)
         if not self._has_objects and spec.action is AuditAction.FINISHED and spec.subject.uid not in self._in_helm:
@@ -226,6 +235,7 @@ class ChainComparison:
         applied = {uid: start for uid, start in old.applied.items() if uid in in_helm}
         started_at = {uid: at for uid, at in old.started_at.items() if uid in old.under_way}
         self._recorded = replace(old, applied=applied, started_at=started_at, sealed={})
+        self.in_other_tiers.clear()
 
     def with_late(self, findings: Sequence[Finding], record: AuditRecord) -> tuple[Finding, ...]:
         """The ``findings`` after one more record, which may explain what an object or Helm's storage showed.
@@ -265,11 +275,12 @@ class ChainComparison:
                 for kept in handover.kept_running or ():
                     periods = recorded.away.setdefault((handover.namespace, kept.helm_release), [])
                     periods.append((handover.removed_at, None))
+        promotions = (each for each in observed.promotions if each.metadata.uid not in self.in_other_tiers)
         return (
             *recorded.unreadable,
             *_unrecorded(recorded, observed, first_record_at),
             *_missing(recorded, observed),
-            *_objects(recorded, observed, first_record_at, first),
+            *_objects(recorded, replace(observed, promotions=promotions), first_record_at, first),
         )
 
 

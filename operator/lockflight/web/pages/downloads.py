@@ -49,7 +49,7 @@ async def custody(visit: Visit) -> web.Response:
     query, visible = read_query(visit, _PRODUCTION), await visit.stacks()
 
     def make(app: PageSession) -> tuple[str, bytes]:
-        report = reports.audit_report(app, app.root, query.scope, also=visible)
+        report = reports.custody_report(app, app.root, query.scope, also=visible)
         content = report.custody_csv(report.custody()).encode("utf-8-sig")
         return f"custody-{_name(query)}{_completeness(report)}.csv", content
 
