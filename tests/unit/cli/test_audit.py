@@ -327,6 +327,24 @@ def test_the_list_does_not_call_an_activity_successful_that_was_closed_otherwise
     assert listed(started, review, end)[-1]["outcome"] == "Failed, although dora reviewed it as Successful"
 
 
+def test_a_start_whose_creator_is_damaged_is_not_blamed_on_the_operator() -> None:
+    back = deployed("2.4.1", "back", {"action": "Rollback"}, action="Rollback", creator=7)
+    *_, undone, rollback = listed(*deployed("2.4.1"), *deployed("2.5.0"), *back)
+    assert (rollback["by"], undone["fate"]["state"]) == (["unknown"], "RolledBack")
+    assert "automatic" not in undone["fate"]
+
+
+def test_an_activity_that_was_recorded_late_has_the_same_time_in_every_list() -> None:
+    schedule = {"start": "2026-11-02T08:00:00Z", "end": "2026-11-02T09:00:00Z"}
+    started = entry(AuditAction.STARTED, "ChangeRequest", "chg-2", environments=["production"], schedule=schedule)
+    period = ("audit", "population", "--from", "2026-11-01", "--to", "2026-11-03", "-o", "csv")
+    assert '"2026-11-02 08:00Z","Activity"' in run(FakeApi(*manifests([*ENTRIES, started])), *period).stdout
+
+
+def test_the_overview_says_that_a_rule_may_still_be_approved_after_its_period(api: FakeApi) -> None:
+    assert "As of today: Approved by, Effect." in run(api, "audit", "overview", "2026-Q4").stdout
+
+
 def test_the_removal_of_a_deleted_release_is_shown_with_its_name() -> None:
     removal = entry(AuditAction.APPLIED, "Promotion", "remove", **COMMON | {"action": "Remove"})
     assert listed(removal)[-1]["what"] == "release payments-2.4.0"

@@ -104,6 +104,11 @@ def audit_overview(  # noqa: PLR0913
         zone=zone,
         present=(
             "Exceptions: rejected, and later approved",
+            "Exceptions: tickets that do not match",
+            "Summary: Exceptions",
+            "Summary: Rejected, and later approved",
+            "Summary: Tickets that do not match",
+            "Changed rules: Approved by",
             "Outcome",
             "Review",
             "Ratified by",

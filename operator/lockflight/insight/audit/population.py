@@ -287,7 +287,7 @@ class RecordedChange:
     @property
     def started_by(self) -> tuple[str, ...]:
         """``by``, with "Lockflight" for the operator."""
-        if start := self.start:
+        if (start := self.start) and "creator" not in start.damaged:
             return (name_in(self.record, start.creator),)
         return (LOCKFLIGHT,) if self.kind is RecordedKind.REVERT else self.by
 
@@ -577,7 +577,7 @@ class _Context:
             what=self._describe_version(record, start),
             change=start.change_name,
             type=start.under.type and start.under.type.value,
-            by=(start.creator or "operator",),
+            by=(_UNKNOWN if "creator" in start.damaged else start.creator or "operator",),
             approvers=_names(approvals_of_start(start, [*map(Applied.of, same_change)])),
             outcome=outcome,
             cluster=cluster or None,

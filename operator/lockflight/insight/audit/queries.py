@@ -289,7 +289,7 @@ def population_row(row: RecordedChange) -> tuple[str, ...]:
     """A change, as a row below ``POPULATION_HEADERS``."""
     spec = row.record.spec
     return (
-        f"{spec.instant:%Y-%m-%d %H:%MZ}",
+        f"{row.at:%Y-%m-%d %H:%MZ}",
         row.kind.value,
         f"{spec.stack}/{row.environment}",
         row.application or "-",

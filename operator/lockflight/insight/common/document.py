@@ -264,6 +264,7 @@ def document(
 
     Digests are shortened, and an appendix lists them in full. The sections, columns, and facts that are named in
     ``present`` get a remark that they follow the present. All else is about the past, and must not change later.
+    A name such as "Summary: Exceptions" means only that of this section.
     """
     digests: dict[str, None] = {}
 
@@ -291,7 +292,7 @@ def _as_of_today(part: Section, present: Collection[str]) -> list[Paragraph]:
         return [Paragraph(f"{AS_OF_TODAY}this section.")]
     names = [name for block in part.blocks if isinstance(block, Table) for name in block.headers]
     names += [name for block in part.blocks if isinstance(block, Facts) for name, _ in block.rows]
-    named = ", ".join(dict.fromkeys(name for name in names if name in present))
+    named = ", ".join(dict.fromkeys(name for name in names if name in present or f"{part.title}: {name}" in present))
     return [Paragraph(f"{AS_OF_TODAY}{named}.")] if named else []
 
 

@@ -227,7 +227,7 @@ class SealedOutcomes:
         restore = self._lost.get((record.spec.stack, start.namespace))
         return deployment._replace(
             waves=tuple(each for each in deployment.waves if each.cluster == start.cluster),
-            is_automatic=name_in(record, start.creator) == LOCKFLIGHT,
+            is_automatic=name_in(record, start.creator) == LOCKFLIGHT and "creator" not in start.damaged,
             untracked_since=restore.instant if restore and restore.sequence > record.spec.sequence else None,
         )
 

@@ -14,7 +14,7 @@ from itertools import islice
 from typing import Final
 
 from lockflight.api.auditrecord import AuditAction, AuditRecordSpec
-from lockflight.api.changerequest import ChangePhase, ChangeRequest
+from lockflight.api.changerequest import ChangePhase, ChangeRequest, Use
 from lockflight.api.history import ChangeHistory, FormerCoverage, StageResult
 from lockflight.api.promotion import Promotion
 from lockflight.policy.audit.chain import json_differences
@@ -75,7 +75,7 @@ def course_of(account: Account, promotions: Sequence[Promotion], records: Iterab
     acts += edits_of(change, records)
     for use in change.status.used_by:
         stage = stages.get(use.promotion_uid)
-        who = _asked_by(stage) if stage is not None and stage.promotion else _asked_for_rollback(account, use.at)
+        who = _asked_by(stage) if stage is not None and stage.promotion else _asked_for_rollback(account, use)
         what, result = describe_use(change, use), End(use_result(use, stage), None, is_use=True)
         acts.append(Act(f"{what[0].upper()}{what[1:]}", who, Seen(began_at(use, stage)), ends=(result,)))
         acts += _checks_of(change, stage, sign_offs) if stage is not None else ()
@@ -152,7 +152,8 @@ def _edit_acts(versions: Iterable[tuple[ChangeRequest, Seen]]) -> Iterator[Act]:
         meta, spec = change.metadata, change.spec
         old = before.spec if before else spec.with_fields(hold=None, cancel=None)
         generation, editors = (before.metadata.generation, before.metadata.editors) if before else (1, frozenset())
-        who = editor_since(meta, generation, editors) or _one_of(sorted(meta.editors))
+        # The API server does not list the creator among the editors, so the creator is always a possible one.
+        who = editor_since(meta, generation, editors) or _one_of([*filter(None, [meta.creator]), *sorted(meta.editors)])
         # A version that waits for its submission is not recorded, so the edit can be older than this record.
         has_waited = any(each.generation == meta.generation and not each.answers for each in change.status.submissions)
         is_prompt = meta.generation <= generation + 1 and not has_waited
@@ -209,10 +210,11 @@ def _asked_by(stage: StageResult) -> str:
     return stage.by or f"{LOCKFLIGHT}, automatically"
 
 
-def _asked_for_rollback(account: Account, started_at: datetime) -> str:
+def _asked_for_rollback(account: Account, use: Use) -> str:
     """Return who ordered a rollback. It deploys another release, so only the change's history knows that."""
     events = (concern.event for concern in account.story.concerns if not concern.event.predecessor)
-    rollback = next((each for each in events if each.promotion and each.at and each.at >= started_at), None)
+    there = (each for each in events if use.environment in (each.environment, f"{each.stack}/{each.environment}"))
+    rollback = next((each for each in there if each.promotion and each.at and each.at >= use.at), None)
     if rollback is not None and rollback.automatic:
         return f"{LOCKFLIGHT}, automatically"
     return rollback.by if rollback is not None and rollback.by else "see the audit trail"
