@@ -333,7 +333,7 @@ class RecordedChange:
 
     def since_then(self, describe: Callable[[Outcome], str]) -> str:
         """What became of it: ``afterward`` in these words, and its ``setbacks``."""
-        return "; ".join(filter(None, (self.afterward and describe(self.afterward), self.setbacks)))
+        return "; ".join(filter(None, (describe(self.afterward) if self.afterward else "", self.setbacks)))
 
     def row(self) -> dict[str, Any]:
         """The change for tables and programs."""

@@ -508,7 +508,7 @@ def _what(record: AuditRecord) -> str:  # noqa: C901
         case events.TicketUpdated():
             return f"{event.event}: ticket {event.number or event.key} in {event.system}"
         case events.Prepared():
-            return ": ".join(filter(None, (event.helm_release, event.tool and event.tool.artifact)))
+            return ": ".join(filter(None, (event.helm_release, event.tool.artifact if event.tool else "")))
         case events.Measured():
             return f"{event.period} {event.state}: {event.message}"
         case events.EvidenceFailed():

@@ -166,7 +166,7 @@ class _Starts:
         for start in in_period:
             uid, deployment = start.record.spec.subject.uid, self._deployment(start)
             before = self._running.get(start.cluster)
-            if damaged := self._trail.outcomes.damaged_between(before and before.record, start.record):
+            if damaged := self._trail.outcomes.damaged_between(before.record if before else None, start.record):
                 name = record_name(damaged.stack, damaged.sequence)
                 gap = f"it is not known what ran before, because the records of the start {name} are damaged"
                 deployment = replace(deployment, since=None, gap=gap)

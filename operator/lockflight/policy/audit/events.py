@@ -130,8 +130,8 @@ def readable_part(record: AuditRecordSpec) -> AuditRecordSpec:
     shows or relies on one of those has to look at ``damaged``. Other records may still be unreadable.
     """
     event = type_of(record).of(record)
-    stand_ins = {Applied: {"action": Action.DEPLOY, "environment": UNKNOWN, "release": UNKNOWN}}.get(type(event), {})
-    stand_ins = {"phase": Phase.FAILED} if isinstance(event, Finished) else stand_ins
+    of_start = {"action": Action.DEPLOY, "environment": UNKNOWN, "release": UNKNOWN}
+    stand_ins = of_start if isinstance(event, Applied) else {"phase": Phase.FAILED} if type(event) is Finished else {}
     given, rest = event.dump(), event.salvaged().dump()
     damaged = {key for key in given if rest.get(key) != given[key]} | (stand_ins.keys() - rest.keys())
     return record.with_fields(facts=stand_ins | rest | {"damaged": sorted(damaged)})

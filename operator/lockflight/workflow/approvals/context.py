@@ -56,7 +56,7 @@ async def _rules_when_approved(
     approvals = await records_of(
         deps,
         AuditAction.APPROVED,
-        lambda spec: (spec.subject.uid, *map(Decided.of(spec).stored, ("generation", "plan_digest"))) == version,
+        lambda spec: (spec.subject.uid, *map(Decided.of(spec).if_readable, ("generation", "plan_digest"))) == version,
     )
     if not approvals:
         return effective.spec
