@@ -1,4 +1,4 @@
-"""Exports ``open_cluster`` from a second module, because the manual tells users to import it from here."""
+"""Exports ``open_cluster`` under a second public name, on which programs outside this project may rely."""
 
 from lockflight.devcluster.external import ClusterLike, open_cluster
 

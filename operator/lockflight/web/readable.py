@@ -131,7 +131,7 @@ class ReadableObjects:
         )
 
     def steps_of(self, obj: ChangeRequest | Promotion | Release, now: datetime) -> tuple[NextStep, ...]:
-        """The next steps in its status. Where those do not do, they are worked out from what the person may read."""
+        """Return the stored next steps, or work them out from what the person may read if those do not serve."""
         if isinstance(obj, Release) or (obj.status.has_ended if isinstance(obj, Promotion) else not obj.is_open):
             return obj.status.next_steps or ()
         if isinstance(obj, ChangeRequest):
