@@ -1,1 +1,1 @@
-"""``lockflight`` and ``kubectl lockflight``: what people and pipelines do, as themselves, never elevated."""
+"""The command line, ``lockflight`` or ``kubectl lockflight``. Every command acts with its caller's own rights."""

@@ -1,4 +1,7 @@
-"""The context of a command: API server, namespace, output format, and clock."""
+"""Defines ``App``, the context that every command gets as ``app``: API server, namespace, output format, and clock.
+
+It also adds the global options, such as ``-n`` and ``-o``. "Root" is the operator's namespace.
+"""
 
 import os
 import shlex

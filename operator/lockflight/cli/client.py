@@ -1,4 +1,7 @@
-"""Access to the API server with the permissions of the user."""
+"""Sends the requests of commands to the API server, with the user's permissions, and turns failures into errors.
+
+``Api`` is the protocol that commands use, and ``Server`` implements it.
+"""
 
 import json
 import re
@@ -80,7 +83,7 @@ class Api(Protocol):
         """Whether somebody has a permission in Lockflight's API group. Empty strings: no name, or all namespaces."""
 
     def can_i(self, verb: str, resource: str, namespace: str, name: str) -> bool:
-        """The same for the caller, who needs no permission to ask."""
+        """Whether the caller has a permission, which needs no permission to ask."""
 
     def own_rules(self, namespace: str) -> Manifest:
         """The caller's SelfSubjectRulesReview."""
@@ -142,7 +145,7 @@ class Server:
         return [*self.stream(kind, namespace, selector)]
 
     def stream(self, kind: Kind, namespace: str | None, selector: str | None = None) -> Iterator[Manifest]:
-        """The same, with only one page in memory at a time."""
+        """Like ``list``, with only one page in memory at a time."""
         # The API server may omit apiVersion and kind for items in a list.
         for item in self._listed(_path(kind, namespace), selector):
             yield {"apiVersion": API_VERSION, "kind": kind.name, **item}
@@ -154,7 +157,7 @@ class Server:
         return self._call("POST", _path(kind, namespace) + _MANAGER + strict, body)
 
     def try_create(self, kind: Kind, namespace: str, body: Manifest) -> None:
-        """The same without storing anything."""
+        """Like ``create``, without storing anything."""
         self.dry_run(_path(kind, namespace), body)
 
     def merge(self, kind: Kind, namespace: str, name: str, patch: Mapping[str, Any]) -> Manifest:
@@ -190,7 +193,7 @@ class Server:
         return bool(self.review("SubjectAccessReview", spec).get("status", {}).get("allowed"))
 
     def can_i(self, verb: str, resource: str, namespace: str, name: str) -> bool:
-        """The same for the caller, who needs no permission to ask."""
+        """Whether the caller has a permission, which needs no permission to ask."""
         attributes = {"group": GROUP, "verb": verb, "resource": resource, "namespace": namespace, "name": name}
         answer = self.review("SelfSubjectAccessReview", {"resourceAttributes": attributes})
         return bool(answer.get("status", {}).get("allowed"))

@@ -1,4 +1,4 @@
-"""Click commands that are imported only when they are called, their usage errors, and the exit codes."""
+"""Extends Click's commands and groups: they are imported only when called, and give advice on wrong usage."""
 
 import copy
 import importlib
@@ -102,7 +102,7 @@ class Command(click.Command):
         return extra
 
     def invoke(self, ctx: click.Context) -> Any:
-        """Run it. Any report can come upon a damaged audit record."""
+        """Run the command, and turn a damaged audit record, which any report can meet, into a CliError."""
         try:
             return super().invoke(ctx)
         except ValueError as error:

@@ -1,4 +1,7 @@
-"""Which command is for whom, and what people mean by words that are no command. Only loaded for help and errors."""
+"""Writes the main help, grouped by who uses each command, and suggests what to type after a wrong command or option.
+
+It is only loaded for help and errors.
+"""
 
 from collections.abc import Iterator, Mapping, Sequence
 from dataclasses import dataclass
@@ -159,7 +162,7 @@ def _commands_of(command: click.Command | None, ctx: click.Context) -> list[str]
 
 
 def _advise_on_listing(program: str, typed: Sequence[str]) -> str:
-    """For ``get releases``, ``release list``, and ``releases``."""
+    """Suggest a command for attempts to list things, such as ``get releases`` or ``release list``."""
     things = [word.removesuffix("s") for word in typed if word.removesuffix("s") in LISTS]
     is_only_a_plural = len(typed) == 1 and typed[0].endswith("s") and bool(things)
     if not (_LISTING & set(typed) or is_only_a_plural):
@@ -172,7 +175,7 @@ def _advise_on_listing(program: str, typed: Sequence[str]) -> str:
 
 
 def _meant_commands(root: click.Context, typed: Sequence[str], *, is_in_group: bool) -> Iterator[str]:
-    """For ``create release``, ``change approve``, and ``deploy``."""
+    """Yield the commands that may be meant by words such as ``create release``, ``change approve``, or ``deploy``."""
     names = _commands_of(root.command, root)
     first, second = typed[0], "".join(typed[1:])
     if {first, second} == {"change", "create"}:

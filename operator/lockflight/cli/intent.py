@@ -1,4 +1,8 @@
-"""Checks that a command which writes does what its options say, and states only what the person said."""
+"""Refuses options that a person has not really filled in, and warns of options that have no effect.
+
+Examples are a placeholder such as WHY copied from a hint, and an empty value from an unset shell variable, with which a
+command would apply to more than was meant.
+"""
 
 from collections.abc import Collection, Iterator
 from typing import Final

@@ -1,4 +1,4 @@
-"""The objects of ``operations.common.objects`` for commands, with a warning if no operator processes them."""
+"""Parses objects for commands, and warns if no operator is running to process them."""
 
 from lockflight.cli.app import App
 from lockflight.cli.client import Manifest

@@ -127,7 +127,6 @@ def facts(rows: Iterable[Fact]) -> None:
 
 
 def table(headers: Sequence[str], rows: Sequence[Sequence[str]], *, whole_words: bool = False) -> Table:
-    """Create a table."""
     return Table(tuple(headers), tuple(tuple(row) for row in rows), whole_words)
 
 

@@ -57,7 +57,7 @@ class Whereabouts:
         return self._with_environments(namespace) is not None
 
     def stacks_instead_of(self, namespace: str) -> list[str]:
-        """The caller's stacks; none if the caller may well mean ``namespace``."""
+        """Return the caller's stacks to suggest; none if the caller may well mean ``namespace``."""
         if self._with_environments(namespace) or namespace == self.root:
             return []
         # For example, a pipeline that may create releases, but read no environment.

@@ -141,7 +141,7 @@ def _agenda(app: App, meeting: datetime | None, selector: str | None, root: str,
 
 
 def _zone(app: App, root: str, stacks: Sequence[str]) -> ZoneInfo:
-    """That of the current stack, or else of the first one that follows a calendar."""
+    """Return the time zone of the current stack's calendar, or else of the first stack that follows one."""
     current = app.chosen_namespace or app.api.namespace
     sessions = (replace(app, chosen_namespace=name) for name in sorted(stacks, key=lambda name: name != current))
     return zone_of_calendars(
@@ -314,7 +314,7 @@ def minutes(
 def _with_archived_changes(
     app: App, root: str, items: view.Agenda, archive: Archive, *, everywhere: bool
 ) -> tuple[view.Agenda, list[str]]:
-    """Also returns what the archive has lost of that time."""
+    """Return the agenda with the archived changes of that day, and sentences on what the archive has lost."""
     begin = datetime.combine(items.day, time(0), items.zone)
     stacks: Iterable[str] = [app.namespace]
     if everywhere:

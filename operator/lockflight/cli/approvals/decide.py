@@ -1,4 +1,8 @@
-"""``approve``, ``reject``, ``withdraw``, ``rule``, ``sign-off``, and ``delegate``: decisions, and deputies for them."""
+"""The commands with which people decide: ``approve``, ``reject``, ``withdraw``, ``rule``, and ``sign-off``.
+
+Each goes through ``decide``, which shows the object, asks, and records a decision for exactly the version shown.
+``delegate`` names a deputy. A "relay" is a program that enters what people have decided in another system.
+"""
 
 from collections.abc import Callable, Sequence
 from contextlib import suppress
@@ -455,7 +459,7 @@ _on_rule("withdraw", "Withdrawn", "Withdraw your approval of a rule.")
 
 
 def _implied_upstream(app: App, rule_object: Rule) -> list[str]:
-    """What an approval covers of an environment that does not name the environments before it."""
+    """Say which environments come before one that does not name them, since an approval covers that, too."""
     stack = rule_object.metadata.namespace
     if not isinstance(rule_object, Environment) or rule_object.spec.promotes_from is not None or stack == app.root:
         return []

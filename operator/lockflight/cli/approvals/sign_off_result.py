@@ -1,4 +1,7 @@
-"""Tells whoever has just signed off if the operator finds that they have tested something else."""
+"""Warns a person who has just signed off if the operator finds that the release had been replaced by hand.
+
+What they have tested was then something else, and the sign-off does not count.
+"""
 
 from typing import Final
 

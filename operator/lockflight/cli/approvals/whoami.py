@@ -65,7 +65,7 @@ def _show_names(app: App, caller: Identity, others: Sequence[Identity]) -> None:
 
 
 def _environments_by_stack(app: App, root: str) -> Mapping[str, Sequence[Environment]]:
-    """What the caller may read. The operator's namespace is always there, because bulk changes are decided in it."""
+    """Return the readable environments by stack. The operator's namespace is always a key, for its bulk changes."""
     stacks: defaultdict[str, list[Environment]] = defaultdict(list, {root: []})
     if app.chosen_namespace is None:
         with suppress(ForbiddenError):

@@ -72,7 +72,7 @@ class ArchiveChoice:
         return command(None)
 
     def _open_in_time(self, bucket: Mapping[str, str]) -> S3Archive:
-        """Raises _UnusableError, also if a helper program for the login or the network does not answer."""
+        """Open the bucket. Raises _UnusableError, also if a login helper or the network does not answer in time."""
         result = Future["S3Archive"]()
 
         def connect() -> None:
@@ -120,7 +120,7 @@ class ArchiveChoice:
         return hub["endpoint"]
 
     def _open_bucket(self, location: str, hub: Mapping[str, str], *, unattended: bool) -> Archive:
-        """``hub`` is what the hub says about this bucket; empty if it is not the hub's."""
+        """Open an S3 bucket. ``hub`` is what the hub says about it; empty if it is not the hub's bucket."""
         keys = self.keys
         for file in (keys / "accessKey", keys / "secretKey") if keys else ():
             try:
@@ -142,7 +142,7 @@ def _name_of(location: str) -> str:
 
 
 def _bucket_of_hub(app: App) -> Mapping[str, str]:
-    """Its location, endpoint, and region; empty if the hub names none. Raises UnreachableError."""
+    """Return the location, endpoint, and region of the hub's bucket; empty for none. Raises UnreachableError."""
     try:
         data = app.api.config("ConfigMap", app.root, _CONFIG_MAP).get("data") or {}
     except UnreachableError:

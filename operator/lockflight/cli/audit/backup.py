@@ -1,4 +1,4 @@
-"""``backup`` and ``restore``: ask the operator, and wait for its answer."""
+"""The commands ``backup`` and ``restore``. They ask the operator through an annotation, and wait for its answer."""
 
 import re
 import secrets

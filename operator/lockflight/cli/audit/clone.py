@@ -1,4 +1,7 @@
-"""Asks git about an auditor's clone, so that nothing but the content of commits decides the answer."""
+"""Reads commits and tags from an auditor's own Git clone, to check what an evidence pack says about them.
+
+Git is run so that nothing but the content of commits decides its answers.
+"""
 
 import os
 import re

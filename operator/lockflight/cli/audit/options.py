@@ -25,7 +25,7 @@ def chosen_tier(choice: str | None) -> str | None:
 
 
 def parse_period(start: str, end: str, end_option: str = "--to") -> tuple[datetime, datetime]:
-    """The beginning and the end of a period, from days or times. The last day is included."""
+    """Return the beginning and the end of a period, from days or times. The last day is included."""
     begin, finish = parse_time(start), parse_time(end, last=True)
     if begin >= finish:
         msg = f"--from {start} is not before {end_option} {end}"

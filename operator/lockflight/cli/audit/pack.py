@@ -1,4 +1,8 @@
-"""``audit export`` and ``audit verify-pack``: write evidence packs, and verify them without a cluster."""
+"""The commands ``audit export`` and ``audit verify-pack``: write evidence packs, and verify them without a cluster.
+
+A pack holds each stack's hash chain of audit records. A "head" is the last position of a chain, and a "checkpoint" is a
+file with heads that the operator has signed.
+"""
 
 import os
 import tarfile
@@ -251,7 +255,7 @@ def _registries(hosts: Collection[str], *, plain_http: bool) -> ArtifactSignatur
 
 
 def _scope(app: App, quarter: str | None, start: str | None, end: str | None, tier: str | None) -> Scope | None:
-    """None: whole chains."""
+    """Return the period, tier, and stacks that the options ask for; None for whole chains."""
     if not (quarter or start or end or tier):
         return None
     if quarter and not (start or end):

@@ -1,4 +1,7 @@
-"""The part of ``audit verify-pack`` that is about the chain of custody."""
+"""Checks an evidence pack's chain of custody again, with the auditor's own clones and keys, for ``audit verify-pack``.
+
+The chain of custody is the way from reviewed commits, through signed artifacts, to deployments.
+"""
 
 import json
 from collections.abc import Iterator, Mapping, Sequence
@@ -61,7 +64,6 @@ class PackCustody:
         }
 
     def data(self) -> dict[str, Any]:
-        """For programs."""
         return {
             "summary": view.summary(self.custody),
             "exceptions": view.exception_data(self.custody),
@@ -73,7 +75,7 @@ class PackCustody:
         }
 
     def show(self) -> None:
-        """For people."""
+        """Print the summary, the exceptions, and the problems."""
         output.heading(f"Chain of custody: {view.summary(self.custody)}")
         if exceptions := [view.exception_row(each) for each in self.custody.exceptions]:
             output.show_table(output.table(view.EXCEPTION_HEADERS, exceptions, whole_words=True))
@@ -98,7 +100,7 @@ def recheck_pack(
     verifier: Verifier | None,
     applications: Sequence[str],
 ) -> PackCustody | None:
-    """From the records, not from the pack's report. None if nobody asks, and no rule did. Raises CliError."""
+    """Rebuild the chain from the pack's records; None if no auditor or rule asked for it. Raises CliError."""
     records = [record for chain in chains for record in chain.records]
     had_rules = any(each.had_rules_of_custody for each in Applied.among(records))
     if not (had_rules or clones or verifier or applications):

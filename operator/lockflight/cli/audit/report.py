@@ -142,7 +142,7 @@ def _process(app: App, *, paths: Sequence[str], delivery: Delivery, helm: str) -
 
 
 def _draft(app: App, paths: Sequence[str], helm: str) -> tuple[Document, ZoneInfo]:
-    """The strategy according to files. Raises CliError."""
+    """Build the process document from rules in files instead of the cluster. Raises CliError."""
     root, stack = app.chosen_root or DEFAULT_ROOT, app.chosen_namespace
     sources = read_files(paths, root, helm, stack or root)
     if problems := [*contradictions(sources), *(finding for source in sources for finding in source.findings)]:
@@ -267,7 +267,7 @@ def cadence(
 def _history(
     app: App, root: str, recorded: DeliveryRecords, production: Sequence[str], archive: Archive | None
 ) -> DeliveryHistory:
-    """The records tell nearly everything, but older ones not when a release was created."""
+    """Read the history of deliveries from audit records and objects. Older records lack a release's creation time."""
     stack, archived = app.namespace, list[object]()
     if archive is not None:
         files = pruned_files(app, root, stack, archive)

@@ -378,7 +378,7 @@ def _place(
 
 
 def _is_known(manifest: Manifest, application: str) -> bool:
-    """Whether the operator has found an application that is on hold."""
+    """Whether the operator has found that the application, which is on hold, exists."""
     return any(each.name == application for each in parse(Environment, manifest).status.known_names or ())
 
 

@@ -1,4 +1,7 @@
-"""``train promote`` and the other commands that take one step for a whole train."""
+"""The commands that take one step for all releases on a train, such as ``train promote``.
+
+They are generated from the steps in ``operations/calendar/train/``. Each lists its items, asks once, and then acts.
+"""
 
 from collections import Counter
 from collections.abc import Callable, Sequence
@@ -35,10 +38,9 @@ One that is refused stops no other. Run the command again after an interruption.
 
 
 class DayArgument(click.Argument):
-    """The group names it beside STEP. Otherwise, the usage of each step would have it, too."""
+    """The optional DAY of ``train``. It is left out of usage lines, where it would appear for each step."""
 
     def get_usage_pieces(self, ctx: click.Context) -> list[str]:
-        """Nothing."""
         return []
 
 
@@ -51,7 +53,7 @@ class TrainGroup(Group):
             self.add_command(_command(step))
 
     def parse_args(self, ctx: click.Context, args: list[str]) -> list[str]:
-        """A first word that names a step is no day."""
+        """Take a first word that names a step as that step, and not as a day."""
         if args and args[0] in self.commands:
             return super().parse_args(ctx, ["", *args])
         ctx.allow_interspersed_args, ctx.allow_extra_args = True, False
@@ -115,7 +117,7 @@ def _take(
     yes: bool,
     root: str,
 ) -> None:
-    """Raises CliError, after all others were tried, if an item was refused."""
+    """List the step's items, ask, and carry them out. Raises CliError at the end if one was refused."""
     stacks = stack_names(app, root, everywhere=all_namespaces)
     read = partial(read_listing, step, lambda name: replace(app, chosen_namespace=name), stacks, day, answers)
     listing = read()
@@ -149,14 +151,17 @@ def _take(
 
 
 def _note_other_stacks(app: App, listing: Listing) -> None:
-    """A calendar in the operator's namespace is there for several stacks."""
+    """Warn that only this stack is affected, if its calendar is shared with other stacks."""
     is_shared = any(view.calendar.partition("/")[0] != app.namespace for view in listing.views)
     if is_shared and not (app.whereabouts.sees_all and app.whereabouts.visible_stacks == [app.namespace]):
         note(f"this is only for {app.namespace}, not for other stacks on the train: -A covers all that you may see")
 
 
 def _named(listing: Listing, names: Sequence[str]) -> list[Item]:
-    """Raises click.UsageError for an unknown name, because a typo would take what should have been left out."""
+    """Return the named items.
+
+    An unknown name raises click.UsageError, as a typo could include what should be left out.
+    """
 
     def names_of(item: Item) -> set[str]:
         own = set(filter(None, (item.name, item.application, item.release)))
@@ -193,7 +198,7 @@ def _show(listing: Listing, items: Sequence[Item], chosen: Sequence[Item]) -> No
 
 
 def _conclude(app: App, stacks: Sequence[str], results: Sequence[Result], to_discuss: Sequence[Item]) -> None:
-    """Raises CliError if an item was refused, and UnreachableError if the cluster did not answer."""
+    """Report the results. Raises CliError if an item was refused, and UnreachableError after an outage."""
     if app.as_data:
         outcomes = [
             *((each.item, each.outcome.value, each.text) for each in results),

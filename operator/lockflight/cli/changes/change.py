@@ -342,7 +342,7 @@ def new(
 
 
 def _replacement(app: App, spec: ChangeRequestSpec, candidate: str | None, change: str | None = None) -> dict[str, Any]:
-    """The statement for --replaces. ``change`` is the one that is edited."""
+    """Return the spec's fields for --replaces. ``change`` names the change that is being edited, if any."""
     if not candidate:
         return {} if candidate is None else {"replaces": None}
     is_ordinary = spec.type is ChangeType.NORMAL and spec.hotfix is None and not spec.removes
@@ -356,7 +356,7 @@ def _replacement(app: App, spec: ChangeRequestSpec, candidate: str | None, chang
 
 
 def _existing_releases(app: App, names: Sequence[str]) -> list[str]:
-    """Raises NotFoundError, because a typo would keep the whole group waiting."""
+    """Return the names, sorted. Raises NotFoundError, because a typo would keep the whole group waiting."""
     return [get(app, Release, name).metadata.name for name in sorted(set(names))]
 
 
@@ -423,7 +423,7 @@ def edit(app: App, /, *, change: str, yes: bool, **given: Any) -> None:
 
 
 def _edits(app: App, shown: ChangeRequest, given: Mapping[str, Any]) -> dict[str, Any]:
-    """The statements for the options that were given. An empty text removes an optional field."""
+    """Return the spec's fields for the options that were given. An empty text removes an optional field."""
     statements: dict[str, Any] = {name: given[name] for name in ("title", "reason") if given[name] is not None}
     if given["assessment"] is not None:
         statements["risk"] = {"assessment": given["assessment"] or None}

@@ -1,4 +1,7 @@
-"""``diff``: what a change modifies."""
+"""The command ``diff``, which prints what a change would modify. Other commands show a change with its functions.
+
+The "account" is the list of statements about the change, of which the summary comes first.
+"""
 
 from typing import Any, Final
 from zoneinfo import ZoneInfo

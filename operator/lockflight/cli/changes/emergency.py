@@ -149,7 +149,7 @@ def rollback(app: App, *, environment: str, application: str | None, to: str | N
 
 
 def _change_behind(app: App, order: EarlierOrder) -> ChangeRequest | None:
-    """None if it has none, or a bulk change."""
+    """Return the change of an earlier rollback; None if it has none, or a bulk change."""
     name = change_of(order.promotion)
     with suppress(NotFoundError):
         return get(app, ChangeRequest, name) if name and "/" not in name else None
@@ -332,7 +332,7 @@ def _raise(app: App, request: Emergency, timeout: timedelta, *, current_values: 
 
 
 def _with_tests_under_way(change: ChangeRequest, release: Release, tests: Sequence[Manifest]) -> ChangeRequest:
-    """The operator may have assessed the change before these promotions existed, and then advises creating them."""
+    """Drop the advice to create test promotions, which the operator may have given before these existed."""
     name, stack = release.metadata.name, change.metadata.namespace
     environments = ", ".join(test["spec"]["environmentRef"]["name"] for test in tests)
     message = f"{name} has to pass {environments}, and is on its way: see lockflight -n {stack} why {name}"

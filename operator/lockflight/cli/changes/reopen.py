@@ -1,4 +1,4 @@
-"""``change reopen``, and the schedule of a change from options."""
+"""The command ``change reopen``, which asks again for a change that has ended, and the options for a schedule."""
 
 from collections.abc import Callable
 from datetime import datetime, timedelta

@@ -204,7 +204,7 @@ def _quorums_required(
 
 
 def login_in(folder: Path, keys: Sequence[str]) -> Mapping[str, bytes]:
-    """Those of the keys of a Secret that the folder has as files."""
+    """Read a login from a folder that has a file for each key of a Secret. Missing keys are left out."""
     secret = {}
     for file in (folder / key for key in keys if (folder / key).is_file()):
         try:

@@ -91,7 +91,7 @@ def _show(findings: Sequence[Finding], values: Mapping[str, Any]) -> None:
 
 
 def _save(path: str, values: Mapping[str, Any]) -> None:
-    """Never replaces a file: it may hold the values that an earlier run found, and that are now in use."""
+    """Write the values to a new file. An existing one may hold values of an earlier run that are now in use."""
     try:
         with click.open_file(path, "x", encoding="utf-8") as file:
             file.write(dump_documents([values]))

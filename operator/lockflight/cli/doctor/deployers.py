@@ -1,4 +1,4 @@
-"""Reads what the Argo CD and Flux of this cluster have for their target namespaces, in any cluster."""
+"""Reads for ``doctor`` the objects and rights that this cluster's Argo CD and Flux have for their target namespaces."""
 
 from collections.abc import Callable, Iterator, Mapping, Sequence
 from functools import cache
@@ -24,7 +24,10 @@ def tool_targets(
     releases: Sequence[Release],
     targets: Mapping[str, tuple[str, str]],
 ) -> Iterator[ToolTarget]:
-    """``read`` returns an empty object for what does not exist. ``targets`` has stack and environment by namespace."""
+    """Yield each namespace that a tool deploys to. ``targets`` has stack and environment by namespace.
+
+    ``read`` returns an empty object for what does not exist.
+    """
     read = cache(read)
     by_name = {(each.metadata.namespace, each.metadata.name): each for each in environments}
     for namespace, (stack, name) in {**targets, **dict(_remote_targets(environments, releases))}.items():
@@ -76,7 +79,7 @@ def tool_targets(
 def _remote_targets(
     environments: Sequence[Environment], releases: Sequence[Release]
 ) -> Iterator[tuple[str, tuple[str, str]]]:
-    """Stack and environment by address. Without a release, the namespaces in other clusters are not known."""
+    """Yield each target in another cluster with its stack and environment. Only those with a release are known."""
     for environment in environments:
         stack, name = environment.metadata.namespace, environment.metadata.name
         applications = sorted({each.spec.application for each in releases if each.metadata.namespace == stack})
@@ -85,6 +88,6 @@ def _remote_targets(
 
 
 def deployer_of(environment: Environment, environments: Sequence[Environment], root: str) -> Deployer | None:
-    """Its own, or that of its tier's baseline."""
+    """Return the environment's own deployer, or else that of its tier's baseline."""
     baselines = (e for e in environments if e.metadata.namespace == root and e.spec.tier is environment.spec.tier)
     return environment.spec.deployer or next((baseline.spec.deployer for baseline in baselines), None)

@@ -1,4 +1,4 @@
-"""Connects from this machine to registries, trusting only what the operator would trust."""
+"""Tests for ``doctor`` whether registries answer from this machine, trusting only the CAs that the operator would."""
 
 import re
 import ssl

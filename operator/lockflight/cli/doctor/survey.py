@@ -84,7 +84,7 @@ class _Reader:
 def take_survey(
     app: App, root: str, planned: Mapping[str, Any], registries: Sequence[str], namespaces: Sequence[str]
 ) -> Survey:
-    """``planned`` are chart values on top of the installed ones. Raises CliError."""
+    """Read the cluster. ``planned`` are chart values on top of the installed ones. Raises CliError."""
     api, reader, in_root = app.api, _Reader(app.api), f"namespaces/{quote(root, safe='')}"
     git_version = api.read("/version")["gitVersion"]
     groups = [group["name"] for group in api.read("/apis")["groups"]]
@@ -145,7 +145,7 @@ def take_survey(
 
 
 def _with_settings(reader: _Reader, targets: Iterable[ToolTarget]) -> list[ToolTarget]:
-    """Adds those of Argo CD."""
+    """Return the targets, with Argo CD's settings added to those that it deploys."""
     settings, completed = SettingsReader(reader.api), []
     for target in targets:
         site, argo_cd = Site(target.stack, target.environment, target.namespace, "", target.tool), None
@@ -242,7 +242,7 @@ def _refusal(error: CliError) -> str:
 
 
 def _missing_rights(reader: _Reader, operator: str) -> list[str]:
-    """Of the operator's account, or of the caller if there is none yet."""
+    """Return the rights that the operator's account lacks, or before the installation, those the caller lacks."""
     kind, who = ("SubjectAccessReview", {"user": operator}) if operator else ("SelfSubjectAccessReview", {})
     missing = []
     for verb, group, resource in _TO_OPERATE if operator else _TO_INSTALL:

@@ -25,14 +25,14 @@ from lockflight.policy.targets.deployers.settings.judgment import SettingsJudgme
 
 
 class SettingsReader:
-    """Its methods raise ForbiddenError, because half of the settings would lead to false findings."""
+    """Reads Argo CD's settings. Methods raise ForbiddenError, as half of them would lead to false findings."""
 
     def __init__(self, api: Api) -> None:
         self._api = api
         self._get = cache(self._read)
 
     def settings(self, site: Site) -> ArgoSettings:
-        """Those that concern the site's target."""
+        """Return the settings that concern the site's target namespace."""
         config, project = self._get(config_path(site, CONFIG)), self._get(project_path(site, site.project))
         names = installation.global_project_names(config, project)
         return ArgoSettings(
@@ -77,7 +77,7 @@ class SettingsReader:
 
 
 def argo_cd_sites(environments: Sequence[Environment], releases: Sequence[Release], root: str) -> Iterator[Site]:
-    """One for each target namespace to which Argo CD deploys, in any cluster."""
+    """Yield a site for each target namespace to which Argo CD deploys, in any cluster."""
     for environment in environments:
         stack, name = environment.metadata.namespace, environment.metadata.name
         if stack == root or environment.spec.retired:

@@ -224,7 +224,7 @@ Row = tuple[str, Difference, str, str]
 def _pairs(
     sides: tuple[Environment, Environment], application: str
 ) -> Iterator[tuple[list[str], tuple[Environment, Environment]]]:
-    """What has to be compared, with the clusters that it is about; none if they are all alike."""
+    """Yield the pairs of environments to compare, each with the clusters that it is about if those differ."""
     for (left_clusters, left), (right_clusters, right) in product(*(_by_release(side, application) for side in sides)):
         yield list(dict.fromkeys((*left_clusters, *right_clusters))), (left, right)
 

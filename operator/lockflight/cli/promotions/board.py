@@ -1,4 +1,4 @@
-"""``board``: what runs where."""
+"""The command ``board``, which prints a table of what runs in each environment, and what is waiting."""
 
 from collections import defaultdict
 from collections.abc import Iterator, Mapping, Sequence
@@ -91,7 +91,7 @@ def _read(app: App, namespaces: Sequence[str | None]) -> _Contents:
 
 
 def _read_board(app: App, namespace: str | None) -> _Contents:
-    """The namespace, or all for None. If that shows nothing, and was not chosen with ``-n``: the caller's stacks."""
+    """Read one namespace, or all for None. If it is empty, and was not chosen with ``-n``, read the caller's stacks."""
     if namespace is not None and app.chosen_namespace:
         return _read(app, [app.namespace])
     try:
@@ -206,7 +206,7 @@ def _advise_on_empty_board(app: App, namespace: str | None) -> str:
 
 
 def _changes_and_rules(app: App, namespaces: Sequence[str | None], root: str) -> list[Living]:
-    """Those of the stacks, and the rules for all stacks, as far as the caller may read them."""
+    """Read the stacks' changes and rules, and the rules for all stacks, as far as the caller may."""
     objects: list[Living] = []
     places: list[tuple[Any, str | None]] = [
         *product((ChangeRequest, FreezeWindow, ReleaseCalendar, StandardChange), namespaces)

@@ -1,4 +1,4 @@
-"""``status``, which is ``board`` or ``why``. Programs also find these and ``diff`` here."""
+"""The command ``status``, which runs ``board`` or ``why``. Those two and ``diff`` can also be imported from here."""
 
 import click
 

@@ -1,4 +1,4 @@
-"""What pipelines wait for: a step of a promotion, its sign-off, or a release that runs in an environment."""
+"""Waits, for pipelines, until a promotion's step is open, it can be signed off, or a release runs in an environment."""
 
 from collections.abc import Callable
 from datetime import timedelta
@@ -30,7 +30,7 @@ def wait_for_step(app: App, name: str, step: str, timeout: timedelta) -> Promoti
 
 
 def is_step_open(promotion: Promotion, step: str) -> bool:
-    """Raises CliError if it has been, or never will be."""
+    """Whether the step's result can be reported now. Raises CliError if that is over, or will never be."""
     name, status = promotion.metadata.name, promotion.status
     row = next((row for row in status.steps if row.name == step), None)
     external = next((row for row in status.verification if row.name == step and row.role), None)
@@ -153,7 +153,7 @@ def _describe_release(app: App, release: Release, otherwise: str) -> str:
 
 
 def _check_way(standstills: Standstills, release: Release, environment: str) -> None:
-    """Raise CliError if the release was refused, or has failed, on its way. What people have yet to do is no end."""
+    """Raise CliError if the release was refused or has failed on its way. Waiting for people is no error."""
     is_fix = may_take_a_route(release)
     for step in standstills.find(release, environment):
         # A fix may still skip that environment, or displace a higher version.

@@ -366,8 +366,10 @@ def attest(
 
 
 def _comment_of_step(result: str | None, reason: str | None, comment: str | None) -> str | None:
-    """A step has one text, which is also the reason to replace a failure. So it does not take in --url, which a
-    pipeline sends with every result. Raises click.UsageError."""
+    """Return a step's comment, which is also the reason to replace a failure. Raises click.UsageError.
+
+    So it does not take in --url, which a pipeline sends with every result.
+    """
     waiting = () if result else ("--run", "--timeout")
     warn_of_unused(("--step", "--result", "--role", "--reason", "--comment", *waiting), "on the result of a step")
     if result != "Failed" and (error := placeholder_error(comment)):
@@ -390,7 +392,7 @@ class _Test:
             raise click.UsageError(msg)
 
     def run(self, app: App) -> str:
-        """Passed or Failed. Raises CliError if it did not end by itself, which says nothing about the release."""
+        """Run the test, and return Passed or Failed. Raises CliError if it was killed, which proves nothing."""
         try:
             code = subprocess.run(self.arguments, stdout=_STDERR if app.as_data else None, check=False).returncode
         except OSError as error:
@@ -411,7 +413,10 @@ class _Test:
 def _test_to_run(
     command: str | None, step: str | None, environment: str | None, timeout: timedelta, *, is_stated: bool
 ) -> _Test | None:
-    """Raises click.UsageError if the options do not fit. ``is_stated``: whether they give a result themselves."""
+    """Return the test of --run, if any. Raises click.UsageError if the options do not fit together.
+
+    ``is_stated`` says whether they give a result themselves.
+    """
     if command is None and environment is None:
         return None
     if command is None or (step is None) == (environment is None):
@@ -461,7 +466,7 @@ def _test_release(app: App, name: str, environment: str, test: _Test, options: E
 
 
 def _stamps_before_run(app: App, options: EvidenceOptions) -> frozenset[Stamp]:
-    """What an earlier run has left. Returns only when a file that is written again is sure to get another time."""
+    """Return the times and sizes of the old reports, after waiting so that a rewritten file gets a newer time."""
     try:
         stamps = frozenset(stamp for path, _ in _report_paths(options) for stamp in stamps_of(path))
     except ReportError as error:

@@ -62,7 +62,7 @@ def report_scans(app: App, release: Release, scans: Sequence[Scan], url: str | N
 
 
 def _append(app: App, name: str, report: dict[str, Any]) -> Manifest | None:
-    """None if it has to be tried again, because the list is full or other jobs have just filled it."""
+    """Append a report; None if it has to be tried again, because the list is full or was just filled by others."""
     before = get(app, Release, name).status.scan_reports or ()
     if len(before) >= MAX_SCAN_REPORTS // 2:
         return None
@@ -113,7 +113,7 @@ def waiver(options: WaiverOptions, now: datetime) -> dict[str, Any]:
 
 
 def _end(text: str, now: datetime) -> datetime:
-    """A day ends in UTC."""
+    """Parse --until, a duration or a day, which ends in UTC. Raises click.UsageError."""
     try:
         is_duration = text.endswith(tuple("wdhms"))
         end = now + parse_duration(text) if is_duration else datetime.combine(read_day(text), time(23, 59, 59), UTC)
@@ -143,7 +143,7 @@ def send_waiver(app: App, release: Release, entry: dict[str, Any], *, for_all_re
 
 
 def _note_unknown_findings(release: Release, entry: dict[str, Any]) -> None:
-    """They are not refused: they may be in a scan of another release, or in one that is to come."""
+    """Warn of findings that no scan names. They may be in a scan of another release, or in a later one."""
     status = release.status
     if entry["result"] == "Withdrawn":
         known = {name for each in status.evidence for name in each.findings or ()}

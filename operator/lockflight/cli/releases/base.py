@@ -1,4 +1,8 @@
-"""What runs of an application, as far as the person who creates its next release may see that."""
+"""Finds which releases of an application run where, so that a new hotfix or Config release can start from one.
+
+That release is its "base". A "failed migration" is an irreversible release whose deployment failed; a fix has to start
+from that instead. Only what the person may read is known.
+"""
 
 from collections.abc import Mapping
 from contextlib import suppress
@@ -47,7 +51,7 @@ class WhatRuns:
 
     @cached_property
     def rules(self) -> Mapping[str, EnvironmentSpec]:
-        """Those of each environment, with its baseline."""
+        """The spec of each environment, merged with its baseline."""
         return {name: each.spec for name, each in self.stack.effective_environments.items()}
 
     @cached_property
@@ -77,7 +81,7 @@ class WhatRuns:
 
     @cached_property
     def latest(self) -> Mapping[str, Release]:
-        """The same, and where nothing runs, the release that ran last."""
+        """Like ``running``, but where nothing runs, the release that ran last."""
         deployment_records = [(row, each) for each in self.releases.values() for row in each.status.environments]
         return {row.name: each for row, each in sorted(deployment_records, key=lambda pair: pair[0].deployed_at)} | {
             **self.running
@@ -161,7 +165,7 @@ class WhatRuns:
             raise CliError(msg, advice=f"give {option} {migration.release}")
 
     def _may_run(self, base: Release, environment: Environment) -> bool:
-        """Also true if only Helm's storage can tell: after a restore or a handover, or while components differ."""
+        """Whether the base runs there, or only Helm's storage can tell, as after a restore or a handover."""
         if self.start_in(environment) == base.metadata.name:
             return True
         rows = environment.targets_of(self._application)

@@ -1,4 +1,4 @@
-"""``bring-back``: return to the test environments what fixes have displaced."""
+"""The command ``bring-back``, which promotes releases again after a fix has displaced them from test environments."""
 
 import click
 

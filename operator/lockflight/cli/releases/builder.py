@@ -1,4 +1,8 @@
-"""The one builder of releases. It checks what it can first, because creating a release uses up its version."""
+"""Builds and creates a Release from a command's options, for ``release create`` and for emergencies.
+
+Start with ``build_release``. A hotfix or a Config release takes over what it does not name from its "base", the release
+that it starts from. All that can be checked is checked first, because creating a release uses up its version.
+"""
 
 from collections.abc import Sequence
 from dataclasses import dataclass, replace

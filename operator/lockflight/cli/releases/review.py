@@ -1,4 +1,4 @@
-"""What the author of a release has to know before it is created: what it loses, and what it keeps unexpectedly."""
+"""Warns the author of a release, before it is created, of the values that it would lose or keep unexpectedly."""
 
 from collections.abc import Iterator
 from contextlib import suppress
@@ -47,7 +47,7 @@ def check_values(app: App, release: Release, runs: WhatRuns, repairs: Environmen
 
 
 def _lost_values(app: App, release: Release, runs: WhatRuns) -> Iterator[tuple[Environment, LostValues]]:
-    """With the layers that the person may read, production first."""
+    """Yield the values that would not reach a chart in each environment, production first, as far as is readable."""
     stack = runs.stack
     if not stack.effective_environments.keys() >= (release.spec.environments or {}).keys():
         # The name may be that of an environment in another stack.
@@ -84,7 +84,7 @@ def review(app: App, release: Release, runs: WhatRuns, base: Release | None) -> 
 
 
 def _missing_secrets(release: Release, runs: WhatRuns) -> Iterator[str]:
-    """The placeholders stay in the fix, because the chart would otherwise use its default password."""
+    """Warn of secret placeholders that no Secret fills. They stay, or the chart would use its default password."""
     for name, rules in ((name, each) for name, spec in runs.rules.items() for each in spec.by_cluster()):
         for part in () if rules.sources(release.spec.application) else release.spec.parts():
             values = by_path(merge_layers(release, part, name, rules, ()).values)

@@ -399,8 +399,11 @@ def _rules_waiting_for(app: App, user: str, role: str, timeout: timedelta) -> tu
 
 
 def _is_meant(app: App, rule: Rule, rules: Process) -> bool:
-    """A company's first stack stays closed until the first versions of the rules for all stacks are approved, too.
-    These concern nobody else and replace nothing, and scripts rely on approving them with ``-n STACK``."""
+    """Whether ``-n`` selects the rule. With the only stack, it also selects the first rules for all stacks.
+
+    A company's first stack stays closed until those are approved. They concern nobody else and replace nothing, and
+    scripts rely on approving them with ``-n STACK``.
+    """
     if app.chosen_namespace is None or rule.metadata.namespace == app.namespace:
         return True
     stacks = {each.metadata.namespace for each in rules.rules} - {app.root}

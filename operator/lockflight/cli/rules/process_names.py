@@ -1,4 +1,7 @@
-"""``process check``: the names that would match nothing once the files are applied."""
+"""Finds, for ``process check``, the names in rules that would match nothing once the files are applied.
+
+An example is a freeze for a misspelled environment.
+"""
 
 from collections.abc import Iterator, Sequence
 from contextlib import suppress
@@ -74,7 +77,7 @@ class _KnownNames:
         self.can_check_again = knows_roles and bool(files)
 
     def names(self, namespace: str, named: Named) -> set[str]:
-        """For an object in ``namespace``."""
+        """Return the names of that sort that an object in ``namespace`` can refer to."""
         stages = [each for each in self._process.stages if namespace in (self._process.root, each.stack)]
         stacks = {each.stack for each in stages}
         if named is Named.ENVIRONMENT or not stages:

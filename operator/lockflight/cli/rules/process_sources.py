@@ -1,4 +1,8 @@
-"""Reads the rules of a process, and who has which role, from files and from the cluster."""
+"""Reads a company's rules, and who has which role, from files and from the cluster, for the ``process`` commands.
+
+A ``Source`` is one file or the cluster. A file may have manifests, or values of the chart lockflight-stack, which are
+rendered with Helm. Later sources replace earlier ones, which gives the state after the files are applied.
+"""
 
 import re
 import shlex
@@ -199,14 +203,14 @@ def parse_source(name: str, content: bytes, root: str, helm: str | None, namespa
 
 
 def _documents(content: bytes) -> list[Document]:
-    """Like kubectl, whatever the name of the file is."""
+    """Parse JSON or else YAML, whatever the name of the file is, as kubectl does."""
     with suppress(YamlError):
         return read_json(content)
     return read_yaml(content)
 
 
 def _check_outline(name: str, document: Document) -> None:
-    """The fields that tell what a document is. Raises InvalidFileError."""
+    """Raise InvalidFileError unless the fields that tell what a document is, such as ``kind``, are valid."""
     value = document.value if isinstance(document.value, dict) else {}
     fields = ["stack"] if "stack" in value or "environments" in value else []
     if "kind" in value or "apiVersion" in value:
@@ -241,7 +245,7 @@ def _place(source: Source, manifest: Manifest, namespace: str | None) -> Manifes
 
 
 def _is_for_lockflight(manifest: Manifest) -> bool:
-    """Also with a mistake in its apiVersion. Other products have kinds of the same names, such as Environment."""
+    """Whether it is one of our kinds, even with a typo in its apiVersion. Other products have kinds of these names."""
     group = str(manifest.get("apiVersion")).rpartition("/")[0]
     is_mistaken = not group or bool(get_close_matches(group.lower(), [GROUP], cutoff=0.75))
     return group == GROUP or (manifest["kind"] in BY_NAME and is_mistaken)
@@ -428,7 +432,7 @@ def rbac_after_applying(sources: Sequence[Source], root: str, helm: str) -> list
 
 
 def _aggregated(role: Manifest, roles: Sequence[Manifest]) -> Manifest:
-    """With the rules that the cluster would fill in."""
+    """Return an aggregated ClusterRole with the rules that the cluster would fill in."""
     selectors = role["aggregationRule"].get("clusterRoleSelectors") or ()
     parts = (
         each

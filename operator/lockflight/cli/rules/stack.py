@@ -190,7 +190,7 @@ def init(
 
 
 def _scope_values(deployer: Deployer | None) -> dict[str, Any]:
-    """For ``--namespace-scoped``. Raises click.UsageError."""
+    """Return the stack's values for ``--namespace-scoped``. Raises click.UsageError."""
     if deployer is None or deployer.type is not DeployerType.ARGO_CD:
         msg = "--namespace-scoped is only for --deployer argocd"
         raise click.UsageError(msg)
@@ -198,7 +198,7 @@ def _scope_values(deployer: Deployer | None) -> dict[str, Any]:
 
 
 def _look_for_argo_cd(app: App, tool: Tool | None) -> None:
-    """Warn if it is not where the stack expects it, as with OpenShift GitOps. Raises CliError."""
+    """Warn if Argo CD is not where the stack expects it, as with OpenShift GitOps. Raises CliError."""
     if tool is None or tool.type is not DeployerType.ARGO_CD or tool.is_central:
         return
     settings = app.api.items("/api/v1/configmaps?fieldSelector=metadata.name%3Dargocd-cm")

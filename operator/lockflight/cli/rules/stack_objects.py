@@ -22,7 +22,6 @@ class ClusterReader(Reader):
     """Reads and caches everything else that gates need, with the permissions of the user."""
 
     def __init__(self, api: Api) -> None:
-        """``api`` has the permissions of the user."""
         self._api = api
         self._namespaces, self._stored = cache(self._namespace), cache(self._revisions)
         self._may = cache(partial(_may, api))

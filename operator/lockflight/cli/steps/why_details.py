@@ -1,4 +1,7 @@
-"""All of ``why`` that takes more than the status of one promotion."""
+"""Prints the long answers of ``why``: those about a release or a change, or that need more than a promotion's status.
+
+It is apart from ``why.py``, so that the common short answer does not have to import the gates.
+"""
 
 from collections.abc import Collection, Iterable, Iterator, Mapping, Sequence
 from contextlib import suppress
@@ -101,7 +104,7 @@ def explain_in_detail(app: App, name: str, root: str, *, everything: bool) -> No
 
 
 def _steps_after_denial(app: App, promotion: Promotion, release: Release | None) -> list[NextStep]:
-    """What the gates that have rejected a rollback or a removal ask for instead, until something else is deployed.
+    """Return the steps that the gates ask for after rejecting a rollback or a removal, until something is deployed.
 
     Its release has no steps for that, because nobody wants it to go further.
     """
@@ -130,7 +133,7 @@ def _how_it_ended(app: App, promotion: Promotion, steps: Sequence[NextStep]) -> 
 
 
 def _leads_on(steps: Sequence[NextStep]) -> bool:
-    """Whether they are about the way of a release, and not only about closing a change that was carried out."""
+    """Whether the steps take a release further, and do not only close a change that was carried out."""
     closing = (StepAction.REVIEW, StepAction.RATIFY, StepAction.WAIT)
     return bool(steps) and (steps[0].gate is not None or steps[0].action not in closing)
 
@@ -285,7 +288,7 @@ def _explain_release(app: App, release: str, root: str, *, everything: bool) -> 
 
 
 def _what_to_try(app: App, release: str, last: Sequence[Promotion]) -> str:
-    """For a release without an open promotion. ``last`` is its last one, if nothing else says how it goes on."""
+    """Suggest a command for a release without an open promotion. ``last`` is its last one, if it has no steps."""
     if failed := next((p for p in last if any(check.state == "Failed" for check in p.status.verification)), None):
         command = app.command(f"verify rerun {failed.metadata.name}")
         return f"if the test was wrong, and no later version has followed, repeat it: {command}"

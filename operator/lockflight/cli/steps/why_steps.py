@@ -1,4 +1,4 @@
-"""The short answer of ``why``, which only formats a status."""
+"""Prints the short answer of ``why`` from the next steps in a status: who has to do what, how, and why."""
 
 from collections.abc import Iterable, Sequence
 from datetime import datetime

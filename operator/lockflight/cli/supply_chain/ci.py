@@ -110,7 +110,7 @@ def _token(app: App, audience: str, file: Path | None) -> JobToken:
 
 
 def _free_path(name: str) -> Path:
-    """Raises CliError if the file has other content than from an earlier login. A runner may keep its own there."""
+    """Return the path for the kubeconfig. Raises CliError if a file there is not from an earlier login."""
     if os.pathsep in name:
         msg = f"{name} lists several files: set KUBECONFIG to one file of this job"
         raise CliError(msg)

@@ -1,4 +1,7 @@
-"""For ``guard open`` and ``guard close``: the activity that covers an opening, and what was written during one."""
+"""Helps ``guard open`` and ``guard close``: finds the change that permits an opening, and prints what was written.
+
+An "opening" lets people write to a guarded namespace for a time. An "activity" is a change for work by hand.
+"""
 
 from collections.abc import Iterator
 from datetime import datetime

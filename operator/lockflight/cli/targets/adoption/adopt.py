@@ -1,4 +1,7 @@
-"""``adopt``: its options, and the choice among its forms, which are in the package ``adoption``."""
+"""Defines the options of ``adopt``, and chooses its form: ``command.py``, ``single.py``, or ``team.py``.
+
+To adopt is to draft a Release that describes what already runs, so that Lockflight takes over without a restart.
+"""
 
 import re
 from collections.abc import Sequence

@@ -1,4 +1,8 @@
-"""Reads the tool's objects, writes the files of the draft, and prints the steps."""
+"""``adopt --from``: drafts the files that take over what Argo CD or Flux (the "tool") deploys, and prints the steps.
+
+Start with ``adopt_tool_objects``. An ``Origin`` is the tool's old object, the ``Draft`` has the components built from
+it, and the ``Goal`` is the stack and environment that they go to. Nothing in the cluster is changed.
+"""
 
 import json
 from base64 import b64encode
@@ -60,7 +64,7 @@ from lockflight.writers.yaml_output import dump_documents
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Options:
-    """Those of ``adopt``."""
+    """The options of ``adopt --from``."""
 
     namespace: str
     objects: Sequence[str]
@@ -83,7 +87,7 @@ class Options:
 
 
 def adopt_tool_objects(app: App, options: Options) -> None:
-    """Change nothing in the cluster. Raises click.ClickException."""
+    """Write the files, and print the steps. It changes nothing in the cluster. Raises click.ClickException."""
     reader, stack = Reader(app.api), Stack(app, options.stack_values)
     is_new_stack = not stack.environments
     _check_folder(options)
@@ -161,7 +165,7 @@ def values_secret(application: str, environment: str) -> str:
 
 
 def _check_folder(options: Options) -> None:
-    """Only a repetition of the same adoption replaces its files. Raises click.ClickException."""
+    """Raise click.ClickException unless the folder is new, or is that of the same adoption."""
     check_folder(options.folder)
     if (file := options.folder / steps.RELEASE).exists():
         specs = [obj.content.get("spec") or {} for obj in read_objects(file)]
@@ -171,7 +175,7 @@ def _check_folder(options: Options) -> None:
 
 
 def _free_version(stack: Stack, options: Options) -> str:
-    """Each adoption gets its own, because it is also the version of the charts that are generated from manifests."""
+    """Return an unused version. It also names the charts generated from manifests, so each adoption needs one."""
     taken = {each.spec.version for each in stack.releases.values() if each.spec.application == options.application}
     names = list(dict.fromkeys((*(each.name for each in stack.environments), options.environment)))
     versions = (f"0.0.{number}" for number in count(names.index(options.environment) + 1))
@@ -179,7 +183,7 @@ def _free_version(stack: Stack, options: Options) -> str:
 
 
 def _existing_deployer(stack: Stack, origins: Sequence[Origin], options: Options) -> Deployer | None:
-    """That of an environment which the stack has. Raises click.ClickException."""
+    """Return the deployer of an environment that the stack already has. Raises click.ClickException."""
     _check_destination(origins, options)
     deployer = stack.rules(options.environment, options.tier).deployer
     tool = tool_in(deployer, options.cluster)
@@ -189,7 +193,7 @@ def _existing_deployer(stack: Stack, origins: Sequence[Origin], options: Options
 
 
 def _add_to_stack(stack: Stack, values: Mapping[str, Any], draft: Draft, goal: Goal) -> None:
-    """An existing environment keeps its rules, and gets the application's Secret. Raises click.UsageError."""
+    """Add the application, and its environment if that is new, to the stack's values. Raises click.UsageError."""
     existing = next((each for each in stack.environments if each.name == goal.environment), None)
     if existing is None:
         (entry,) = values["environments"]
@@ -206,7 +210,7 @@ def _add_to_stack(stack: Stack, values: Mapping[str, Any], draft: Draft, goal: G
 
 
 def _without_secrets(draft: Draft) -> Iterator[Manifest]:
-    """A checksum would let the file's readers test guesses."""
+    """Yield the objects without secrets, and without checksums, with which a reader could test guesses."""
     withheld = [text for each in draft.components for text in each.withheld.values()]
     texts = [*(json.dumps(text)[1:-1] for text in withheld), *(b64encode(text.encode()).decode() for text in withheld)]
     for obj in draft.objects:
@@ -248,7 +252,7 @@ def _check_destination(origins: Sequence[Origin], options: Options) -> None:
 
 
 def _deployer(origins: Sequence[Origin], options: Options) -> Deployer | None:
-    """By default the tool of the first object, where it runs now. Raises click.ClickException."""
+    """Return the deployer of a new environment: by default the first object's tool. Raises click.ClickException."""
     _check_destination(origins, options)
     first = origins[0]
     choice = DEPLOYER_TYPES[options.deployer] if options.deployer else first.deployer
@@ -323,7 +327,7 @@ def _rendered_stack(values: dict[str, Any], options: Options) -> dict[str, str]:
 
 
 def _tool_objects(draft: Draft, goal: Goal, tool: Tool, *, plain_http: bool) -> list[dict[str, Any]]:
-    """A new Application looks like the old one to those who search for it or get its notifications."""
+    """Return the tool's new objects. An Application keeps the old one's labels and notifications."""
     objects = []
     for component in draft.components:
         # The name omits the application from the target. It has to keep it if the Helm release lacks it, because other
@@ -351,7 +355,7 @@ def _notes_on_sets(origins: Sequence[Origin], new: Sequence[Manifest]) -> Iterat
 
 
 def _renamed(objects: Sequence[dict[str, Any]], origins: Sequence[Origin]) -> Sequence[dict[str, Any]]:
-    """With other names than the old objects, which still exist, and by whose names Argo CD finds what to prune."""
+    """Rename new objects that have an old one's name. Those still exist, and Argo CD prunes by their names."""
     taken = {origin.obj["metadata"]["name"] for origin in origins}
     for obj in objects:
         if (name := obj["metadata"]["name"]) in taken:
@@ -383,7 +387,7 @@ def _release(draft: Draft, goal: Goal, registry: Registry, stack: Stack) -> dict
 
 
 def _with_namespace(obj: Manifest, namespace: str) -> Manifest:
-    """kubectl ignores it for cluster-scoped objects."""
+    """Set the namespace if the object has none. kubectl ignores it for cluster-scoped objects."""
     return {**obj, "metadata": {**obj["metadata"], "namespace": obj["metadata"].get("namespace") or namespace}}
 
 

@@ -1,4 +1,4 @@
-"""The Release, the change, and the Promotion of an adoption."""
+"""Builds the manifests with which a service that already runs is adopted: a Release, a change, and a Promotion."""
 
 import re
 from collections.abc import Iterable, Mapping, Sequence
@@ -30,12 +30,12 @@ def highest_version(*candidates: Iterable[object]) -> str | None:
 
 
 def component_name(application: str, helm_release: str) -> str:
-    """That of the Helm release without the application's prefix, shortened if necessary."""
+    """Name a component after its Helm release, without the application's prefix, and shortened if necessary."""
     return (helm_release.removeprefix(f"{application}-") or helm_release)[:40].rstrip("-")
 
 
 def checked_spec(spec: Mapping[str, Any]) -> ReleaseSpec:
-    """Raises CliError."""
+    """Validate the spec of a Release. Raises CliError."""
     try:
         return ReleaseSpec.model_validate(spec)
     except ValidationError as error:
@@ -44,7 +44,10 @@ def checked_spec(spec: Mapping[str, Any]) -> ReleaseSpec:
 
 
 def release_of(stack: Stack, spec: Mapping[str, Any], preferred_names: Sequence[str] = ()) -> dict[str, Any]:
-    """With the name from an earlier run, unless what runs has changed or its promotion failed. Raises CliError."""
+    """Return the Release. It keeps an earlier run's name, unless what runs has changed, or its promotion failed.
+
+    Raises CliError.
+    """
     wanted = checked_spec(spec)
     usual = f"{default_name(wanted.application, wanted.version)}-adopted-{wanted.adopts}"
 
@@ -59,7 +62,7 @@ def release_of(stack: Stack, spec: Mapping[str, Any], preferred_names: Sequence[
 
 
 def change_for(release: Manifest) -> dict[str, Any]:
-    """It has the name of the release."""
+    """Return the change that approves the adoption, with the name of the release."""
     adopted = release["spec"]
     spec = {
         "type": "Normal",
@@ -75,6 +78,6 @@ def change_for(release: Manifest) -> dict[str, Any]:
 
 
 def promotion_for(release: Manifest) -> dict[str, Any]:
-    """It has the name of the release."""
+    """Return the Promotion that adopts the release, with the same name."""
     spec = {"releaseRef": {"name": release["metadata"]["name"]}, "environmentRef": {"name": release["spec"]["adopts"]}}
     return {**release, "kind": "Promotion", "spec": spec}

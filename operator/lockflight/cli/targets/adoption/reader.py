@@ -1,4 +1,4 @@
-"""Reads what an adoption has to know of a cluster, in which Lockflight need not be installed."""
+"""Reads what ``adopt`` has to know of a cluster, in which Lockflight need not be installed."""
 
 from collections.abc import Iterator, Mapping, Sequence
 from contextlib import suppress
@@ -34,7 +34,7 @@ class Reader:
         self._resources: dict[str, Sequence[Manifest]] = {}
 
     def origin(self, namespace: str, text: str) -> Origin:
-        """For a value of ``--from``."""
+        """Read the object of Argo CD or Flux that a value of ``--from`` names."""
         given, _, name = text.partition("/")
         kind = next((kind for kind in ADOPTABLE if kind.lower() == given.lower()), None)
         if kind is None or not name:
@@ -46,12 +46,12 @@ class Reader:
 
     @cached_property
     def namespaces(self) -> Mapping[str, Manifest]:
-        """By name. Raises CliError."""
+        """All namespaces, by name. Raises CliError."""
         return {each["metadata"]["name"]: each for each in self.api.items("/api/v1/namespaces")}
 
     @cached_property
     def applications(self) -> Sequence[Manifest]:
-        """Those of Argo CD that the caller can see."""
+        """The Applications of Argo CD that the caller can see."""
         return self.visible("/apis/argoproj.io/v1alpha1/applications")
 
     def live(self, obj: Manifest, namespace: str) -> Manifest | None:
@@ -68,7 +68,7 @@ class Reader:
 
     @cached_property
     def template_options(self) -> list[str]:
-        """What charts see of the cluster."""
+        """Return the options that make ``helm template`` see this cluster's version and APIs."""
         versions = [each["groupVersion"] for group in self._groups.values() for each in group["versions"]]
         apis = list(versions)
         for version in versions:
@@ -78,23 +78,23 @@ class Reader:
         return [f"--kube-version={self.api.read('/version')['gitVersion']}", *(f"--api-versions={api}" for api in apis)]
 
     def visible(self, path: str) -> Sequence[Manifest]:
-        """A list that only adds to the notes."""
+        """List objects that only add to the notes; empty if that is forbidden, or the kind does not exist."""
         with suppress(ForbiddenError, NotFoundError):
             return self.api.items(path)
         return ()
 
     def pods(self, namespace: str) -> Sequence[Manifest]:
-        """Those that the caller can see."""
+        """Return the namespace's pods; empty if the caller may not list them."""
         return self.visible(f"/api/v1/namespaces/{quote(namespace, safe='')}/pods")
 
     def optional(self, kind: str, namespace: str, name: str) -> Manifest:
-        """Empty if it does not exist, or the caller may not read it."""
+        """Return an object; empty if it does not exist, or the caller may not read it."""
         with suppress(ForbiddenError, NotFoundError):
             return self._lookup(kind, namespace, name)
         return {}
 
     def projects(self, origins: Sequence[Origin]) -> list[OldProject]:
-        """Those of the Applications. Raises CliError."""
+        """Return the AppProjects of the Applications. Raises CliError."""
         applications: dict[tuple[str, str], list[Manifest]] = {}
         for origin in (origin for origin in origins if origin.deployer is DeployerType.ARGO_CD):
             name = text_at(origin.obj, "spec", "project") or "default"
@@ -135,7 +135,7 @@ class Reader:
         raise NotFoundError(msg)
 
     def _paths(self, kind: str, namespace: str) -> list[str]:
-        """One for each version of the group, because a kind may be missing in the newest."""
+        """Return a kind's API path in each version of its group, because it may be missing in the newest."""
         plural, _, group = RESOURCES[kind].partition(".")
         if group and group not in self._groups:
             msg = f"this cluster has no {RESOURCES[kind]}: check --context"

@@ -1,4 +1,4 @@
-"""Finds the services that run in namespaces, and who deploys each."""
+"""Finds, for ``adopt``, the services that run in namespaces, and whether Helm, Argo CD, or Flux deploys each."""
 
 import re
 from collections import defaultdict
@@ -75,13 +75,13 @@ class Service:
 
     @property
     def verdict(self) -> Verdict:
-        """So far."""
+        """Whether it can be adopted, according to what has been found so far."""
         by_deployer = {"Helm": Verdict.READY, "Lockflight": Verdict.MANAGED}
         return Verdict.REFUSED if self.refusals else by_deployer.get(self.deployer, Verdict.SEPARATE)
 
     @property
     def environment(self) -> str:
-        """Empty if it is in none."""
+        """The name of its environment; empty if its namespace fits none."""
         return self.place.environment.name if self.place.environment else ""
 
 
@@ -99,7 +99,10 @@ def places_in(
 
 
 def _place(cluster: str, namespace: str, environments: Sequence[StackEnvironment]) -> Place:
-    """The most specific pattern wins, as ``{application}-uat`` does over ``{application}``."""
+    """Match a namespace to an environment.
+
+    The most specific pattern wins: ``{application}-uat`` over ``{application}``.
+    """
     for environment in sorted(environments, key=lambda each: -len(each.namespace(""))):
         if found := re.fullmatch(environment.namespace("(.+)"), namespace):
             is_shared = APPLICATION not in environment.namespace(APPLICATION)
@@ -169,7 +172,7 @@ def _running(reader: Reader, namespace: str, history: Sequence[Manifest]) -> Hel
 
 
 def _workloads(reader: Reader, namespace: str) -> Iterator[tuple[str, Manifest]]:
-    """Without those that a controller has created, hooks, and what a tool has applied for Lockflight."""
+    """Yield the workloads, without those that a controller has created, hooks, and those applied for Lockflight."""
     for resource, group in _WORKLOADS.items():
         found = reader.api.items(f"/apis/{group}/v1/namespaces/{quote(namespace, safe='')}/{resource}")
         for obj in found:
@@ -178,7 +181,7 @@ def _workloads(reader: Reader, namespace: str) -> Iterator[tuple[str, Manifest]]
 
 
 def _flux_object(obj: Manifest) -> tuple[str, str, str] | None:
-    """Kind, namespace, and name of the one that has applied ``obj``."""
+    """Return the kind, namespace, and name of the Flux object that has applied ``obj``, if any."""
     labels = at(obj, "metadata", "labels") or {}
     for kind, group in _FLUX_LABELS.items():
         if name := labels.get(f"{group}/name"):

@@ -31,7 +31,7 @@ from lockflight.writers.notes import note
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class SingleOptions:
-    """Those of ``adopt``."""
+    """The options of this form of ``adopt``."""
 
     namespace: str
     environment: str
@@ -46,7 +46,7 @@ class SingleOptions:
 
 
 def adopt_namespace(app: App, options: SingleOptions) -> None:
-    """Change nothing in the cluster. Raises click.ClickException."""
+    """Print the drafts. It changes nothing in the cluster. Raises click.ClickException."""
     records, stack, application = _deployed(app, options.namespace, options.only), Stack(app), options.application
     existing = stack.stored.get(options.environment)
     if existing is not None and (target := namespace_in(existing.target_namespace(application))) != options.namespace:
@@ -84,7 +84,7 @@ def _deployed(app: App, namespace: str, only: Sequence[str]) -> Sequence[HelmRec
 
 
 def _component(app: App, record: HelmRecord, options: SingleOptions) -> dict[str, Any]:
-    """Raises CliError if its chart does not render what runs."""
+    """Draft the component for a Helm release. Raises CliError if its chart does not render what runs."""
     chart, comparison = chart_in(options.source, record.chart["name"], record.chart["version"]), None
     with TemporaryDirectory() as scratch:
         try:

@@ -1,4 +1,4 @@
-"""The stack that adopts: its values, which an adoption adds to, and what the cluster has of it so far."""
+"""Reads and edits, for ``adopt``, the stack that takes services over: its chart values, and its objects so far."""
 
 import json
 import re
@@ -35,7 +35,7 @@ def pattern_of(namespace: str, application: str) -> str:
 
 
 class Stack:
-    """Without ``files`` of values, it is as the cluster has it. Raises click.ClickException."""
+    """A stack as its values ``files`` describe it, or else as the cluster has it. Raises click.ClickException."""
 
     def __init__(self, app: App, files: Sequence[str] = ()) -> None:
         self._app = app
@@ -52,12 +52,12 @@ class Stack:
 
     @property
     def applications(self) -> list[str]:
-        """Those of its values."""
+        """The applications in its values."""
         return self.values.get("applications") or [self.name]
 
     @property
     def environments(self) -> list[StackEnvironment]:
-        """Those of its values, from the lowest tier on."""
+        """The environments in its values, from the lowest tier on."""
         return sorted(map(StackEnvironment.model_validate, self.values["environments"]), key=lambda e: e.tier.rank)
 
     @cached_property
@@ -68,7 +68,7 @@ class Stack:
 
     @cached_property
     def releases(self) -> Mapping[str, Release]:
-        """By name."""
+        """Its releases in the cluster, by name."""
         return {each.metadata.name: each for each in self._list(Release, self.name)}
 
     @cached_property
@@ -82,11 +82,11 @@ class Stack:
         return [each for each in self.releases.values() if each.spec.adopts == environment and each.awaits_adoption]
 
     def entry(self, environment: str) -> dict[str, Any] | None:
-        """That of ``environments`` in its values."""
+        """Return an environment's entry in the values; None if there is none."""
         return next((each for each in self.values["environments"] if each["name"] == environment), None)
 
     def rules(self, environment: str, tier: Tier) -> EnvironmentSpec:
-        """Those of an environment, which may be new, together with its baseline."""
+        """Return the spec of an environment, which may be new, merged with its baseline."""
         try:
             spec = EnvironmentSpec.model_validate({"tier": tier, **(self.entry(environment) or {}).get("spec", {})})
         except ValidationError as error:

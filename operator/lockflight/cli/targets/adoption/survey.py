@@ -1,4 +1,7 @@
-"""All services of a team, each with its verdict. Whatever is wrong with one affects no other."""
+"""Surveys all services of a team for ``adopt``, and shows for each whether it can be adopted (its "verdict").
+
+Whatever is wrong with one service affects no other.
+"""
 
 from collections import defaultdict
 from collections.abc import Iterator, Mapping, Sequence
@@ -39,7 +42,7 @@ class Survey:
         self.services.sort(key=lambda each: (each.application, order.index(each.environment)))
 
     def examine(self, services: Sequence[Service], examiner: Examiner) -> None:
-        """Find the verdicts."""
+        """Have the examiner fill in each service, and record why any of them is refused."""
         by_application = defaultdict(list)
         for service in services:
             by_application[service.application].append(service)
@@ -54,7 +57,7 @@ class Survey:
             _compare_clusters([each for each in siblings if each.verdict is Verdict.READY])
 
     def labels(self, cluster: str, namespace: str) -> Mapping[str, str] | None:
-        """Those of a namespace; None if it does not exist. Raises CliError."""
+        """Return the labels of a namespace; None if it does not exist. Raises CliError."""
         if (key := (cluster, namespace)) not in self._labels:
             try:
                 self._labels[key] = at(self.readers[cluster].api.read_namespace(namespace), "metadata", "labels") or {}
@@ -63,7 +66,7 @@ class Survey:
         return self._labels[key]
 
     def services_at(self, cluster: str, namespace: str) -> Sequence[Service]:
-        """Also in a namespace that nobody has asked about. Raises CliError."""
+        """Return the services in a namespace, also in one that nobody has asked about. Raises CliError."""
         found = [each for each in self.services if (each.place.cluster, each.place.namespace) == (cluster, namespace)]
         return found or self._read(Place(cluster, namespace))
 
@@ -116,7 +119,7 @@ class Survey:
 
 
 def _compare_clusters(services: Sequence[Service]) -> None:
-    """``services`` are one application in several environments and clusters."""
+    """Refuse a service unless all clusters of its environment run the same. ``services`` are one application."""
     for service in services:
         if service.place.environment is None:
             continue
@@ -126,7 +129,7 @@ def _compare_clusters(services: Sequence[Service]) -> None:
 
 
 def show_services(app: App, services: Sequence[Service]) -> None:
-    """One row for each."""
+    """Print a table with a row for each service, or the same as data."""
     if app.as_data:
         output.show_data(app, [_as_data(service) for service in services])
         return

@@ -1,4 +1,4 @@
-"""``adopt`` for all Helm releases of a team: the verdicts, the files for Git, and the steps."""
+"""``adopt`` for all Helm releases of a team: shows which can be adopted, writes files for Git, and prints the steps."""
 
 from collections import defaultdict
 from collections.abc import Iterator, Mapping, Sequence
@@ -32,7 +32,7 @@ _PROMOTIONS: Final = "promotions"
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class TeamOptions:
-    """Those of ``adopt``."""
+    """The options of this form of ``adopt``."""
 
     only_checks: bool
     namespaces: Sequence[str]
@@ -52,7 +52,10 @@ class TeamOptions:
 
 
 def adopt_team(app: App, options: TeamOptions) -> None:
-    """Change nothing in the cluster. Raises click.ClickException, at the very end if only a service is refused."""
+    """Draft the adoption. It changes nothing in the cluster. Raises click.ClickException.
+
+    If only some services are refused, that is raised at the very end.
+    """
     stack = Stack(app, options.stack_values)
     _check(stack, options)
     for environment, pattern in options.patterns.items():
@@ -94,7 +97,7 @@ def _check(stack: Stack, options: TeamOptions) -> None:
 
 
 def _contexts(app: App, stack: Stack, options: TeamOptions) -> dict[str, str]:
-    """By cluster, the hub first."""
+    """Return the kubeconfig context of each cluster, the hub first."""
     further = sorted({name for each in stack.environments for name in each.clusters()} - {""})
     return {"": app.context or "", **{name: options.contexts.get(name, name) for name in further}}
 
@@ -120,7 +123,7 @@ def _chosen(services: Sequence[Service], only: Sequence[str]) -> list[Service]:
 
 
 def _write(app: App, survey: Survey, services: Sequence[Service], options: TeamOptions) -> str:
-    """Returns the steps."""
+    """Write the files, and return the script with the steps."""
     stack, folder = survey.stack, options.folder
     ready = [each for each in services if each.verdict is Verdict.READY]
     for each in ready:

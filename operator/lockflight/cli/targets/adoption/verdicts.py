@@ -1,4 +1,4 @@
-"""Tells in advance what the operator would refuse of a service, and drafts its components on the way."""
+"""Predicts for ``adopt`` whether the operator would refuse a service that Helm deployed, and drafts its components."""
 
 import re
 from collections.abc import Iterator, Mapping, Sequence
@@ -54,14 +54,14 @@ def chart_in(source: str | None, name: str, version: str) -> dict[str, str]:
 
 
 def spec_of(service: Service) -> dict[str, Any]:
-    """That of its Release."""
+    """Return the spec of the service's Release."""
     adopts = {"adopts": service.environment} if service.environment else {}
     return {"application": service.application, "version": service.version, **adopts, "components": service.components}
 
 
 @dataclass(frozen=True, slots=True)
 class Examiner:
-    """It only reads."""
+    """Examines services, without writing anything to the cluster."""
 
     stack: Stack
     builder: Builder
@@ -115,7 +115,10 @@ class Examiner:
             )
 
     def _chart(self, record: HelmRecord, namespace: str, reader: Reader) -> tuple[dict[str, str], Manifest, list[str]]:
-        """From the first source whose chart renders what Helm has recorded, with values and notes. Raises CliError."""
+        """Return the first chart among the sources that renders Helm's record, its values, and notes.
+
+        Raises CliError.
+        """
         name, version = record.chart["name"], record.chart["version"]
         if not self.sources:
             return chart_in(None, name, version), *drafted_values(record, self.secrecy)
@@ -143,7 +146,7 @@ class Examiner:
 
 
 def _version_of(records: Sequence[HelmRecord]) -> str:
-    """An appVersion counts only if an image has it, because many charts keep the one from ``helm create``."""
+    """Guess the version. An appVersion counts only if an image has it, as many charts keep that of ``helm create``."""
     images = " ".join(image for record in records for obj in record.objects for image in images_of(obj))
     stated = (str(record.chart.get("appVersion")).removeprefix("v") for record in records)
     tags, charts = [at(each.values, "image", "tag") for each in records], [each.chart["version"] for each in records]
@@ -161,7 +164,7 @@ def _beyond_the_namespace(needs: Manifest) -> Iterator[str]:
 
 
 def _compare_with_live(service: Service, reader: Reader, rules: EnvironmentSpec) -> None:
-    """Some differences remain unsure, because only the operator knows its profiles, and may make a dry run."""
+    """Compare Helm's record with the live objects. Some differences only the operator can judge, so become notes."""
     ignored, additions = IgnoredFields(drift_ignored_fields(rules)), accepted_additions(rules, WORKLOAD_IDENTITY)
     namespace, sidecars = (
         service.place.namespace,
