@@ -184,7 +184,7 @@ def _review_warnings(company: Company) -> Iterator[str]:
 
 
 def _move_out_of_freeze(calendar: ReleaseCalendar, name: str, planned: datetime, now: datetime) -> MovedTrain | None:
-    """The same weekday in the first week that is free; None if the next train comes first."""
+    """Move a train to the same weekday of the first free week; None if the next train comes first."""
     for weeks in range(1, _TRAIN_LENGTH.days // 7):
         production = planned + timedelta(weeks=weeks)
         move = MovedTrain(name=name, production=production.isoformat(), reason="Year-end freeze")

@@ -155,7 +155,7 @@ def _typed(setting: re.Match[str], path: ValuePath, before: Sequence[Any]) -> An
 
 
 def _unescaped(text: str) -> str:
-    """Without the backslashes that Helm removes. Raises click.UsageError if Helm would not take it for one value."""
+    """Remove backslashes as Helm does. Raises click.UsageError if Helm would not take the text for one value."""
     syntax = _ESCAPED.sub("_", text)
     if syntax.startswith("{"):
         msg = """give a list like --set-json 'hosts=["a","b"]', or write \\{ for a brace at the start of a text"""
@@ -176,7 +176,7 @@ def _as_helm_reads(text: str) -> str | int | None:
 
 
 def _from_json(text: str) -> Any:
-    """With the numbers and the limits of a values file. Raises click.UsageError."""
+    """Parse JSON with the numbers and the limits of a values file. Raises click.UsageError."""
     try:
         given = {"value": json.loads(text)}
         # Unlike Helm, Python reads NaN and infinite numbers.

@@ -1,4 +1,4 @@
-"""The web server: every page, who may see it, and live updates."""
+"""Assembles the web application: the routes of all pages, the login check, error pages, and live updates."""
 
 from collections.abc import Awaitable, Callable, Collection, Iterable
 from contextlib import suppress

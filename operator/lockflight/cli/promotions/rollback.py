@@ -93,7 +93,7 @@ def note_earlier_order(app: App, earlier: EarlierOrder, incident: str | None = N
 
 
 def release_named_by_to(app: App, target: Environment, application: str | None, name: str) -> Release:
-    """Raises click.UsageError if it belongs to another application, which would be rolled back instead."""
+    """Return the release of --to. Raises click.UsageError if it belongs to another application."""
     release = release_to_return_to(app, name)
     if application and release.spec.application not in service_of(target, application).all_names:
         msg = f"--to {name} is a release of {release.spec.application}: name one of {application}"

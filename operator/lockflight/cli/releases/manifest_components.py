@@ -129,7 +129,7 @@ def _paths_by_component(options: Sequence[str], named: Sequence[str]) -> Mapping
 
 
 def _targets(app: App, application: str) -> Mapping[str, Sequence[Target]]:
-    """By environment. Empty for somebody who may not read them: the operator checks the namespaces, too."""
+    """Return the target namespaces by environment; empty if unreadable, since the operator checks them, too."""
     try:
         environments = list_all(app, Environment, app.namespace)
     except ForbiddenError:

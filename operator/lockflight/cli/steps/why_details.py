@@ -331,7 +331,7 @@ def _dump(app: App, promotion: Promotion, outcomes: Outcomes) -> dict[str, objec
 
 
 def _failed_migrations(app: App, release: str) -> dict[str, FailedMigration]:
-    """By environment: where the release is the failed migration."""
+    """Return, by environment, the failed migrations that are about this release."""
     return {
         environment.metadata.name: each
         for environment in readable_objects(app, Environment, app.namespace)

@@ -44,7 +44,7 @@ def show_steps(name: str, steps: Sequence[NextStep], now: datetime) -> None:
 
 
 def show_state(promotion: Promotion, steps: Sequence[NextStep], remarks: Iterable[str]) -> None:
-    """Its phase, the ``remarks`` on its route, and one line for each closed gate whose message is not shown yet."""
+    """Print the phase, the ``remarks`` on the route, and each closed gate, with its message unless that was shown."""
     output.heading(f"{promotion.metadata.name}: {promotion.status.phase}")
     for text in remarks:
         output.line(text, 2)

@@ -1,4 +1,4 @@
-"""Write the configuration of the programs on a real node."""
+"""Writes the configuration files of the embedded cluster's real node: for containerd, the kubelet, and the network."""
 
 import json
 from collections.abc import Mapping

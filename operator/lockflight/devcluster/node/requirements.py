@@ -1,4 +1,4 @@
-"""What a real node needs: checks of this machine, and images in the cluster's registry."""
+"""Checks that this machine can run the embedded cluster's real node, and pushes the images that the node needs."""
 
 import http.client
 import json

@@ -1,4 +1,4 @@
-"""The approval roles that rules name."""
+"""Finds the approval roles, such as cab, that the spec of a rule requires anywhere."""
 
 from collections.abc import Iterator, Mapping, Sequence
 from typing import Any

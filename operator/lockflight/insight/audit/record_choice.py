@@ -112,7 +112,7 @@ def about_tier(tier: str | None) -> Choice:
 
 
 def about_changes(tier: str | None) -> Choice:
-    """The same without what only custody and the archive's files need. Sign-offs are most of that."""
+    """Like ``about_tier``, without what only custody and the archive's files need, which is mostly sign-offs."""
     of_tier = about_tier(tier)
     return lambda spec: spec.action not in _NOT_IN_LISTS and not _is_sign_off(spec) and of_tier(spec)
 

@@ -891,7 +891,7 @@ def _standing_with(way: Way, steps: Sequence[TrainStep]) -> tuple[Standing, str]
 
 
 def _closing_before_start(way: Way) -> NamedVerdict | None:
-    """A gate that is open now, and so has no step, although what has opened it expires too early."""
+    """Return a gate that is open now, and so has no step, but that will have closed again by the start."""
     stage = way.path.stages[-1] if way.path is not None else None
     if stage is None or stage.forecast_input is None or stage.start is None:
         return None

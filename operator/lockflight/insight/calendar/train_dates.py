@@ -1,4 +1,4 @@
-"""The dates of a release train, from its cut-off to the end of its time in production."""
+"""Computes the dates of a release train, from its cut-off for new releases to the end of its time in production."""
 
 from collections.abc import Iterator
 from contextlib import suppress

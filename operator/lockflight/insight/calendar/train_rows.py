@@ -1,4 +1,4 @@
-"""The tables about a release train: its applications, and other changes at that time."""
+"""Formats the tables of ``lockflight train``: the releases on the train, and other changes at that time."""
 
 from collections.abc import Callable, Iterator, Sequence
 from datetime import datetime

@@ -28,7 +28,7 @@ class OwingChange:
 
 
 def abandoned_debts(records: Iterable[AuditRecord]) -> Iterator[tuple[AuditRecordSpec, OwingChange]]:
-    """Each record of a deleted environment, with each change that owed something there. Chains must be in order."""
+    """Yield each environment's deletion with each change that still had debts there. Chains must be in order."""
     owing: dict[str, OwingChange] = {}
     settled: set[str] = set()
     for spec in (record.spec for record in records):

@@ -1,4 +1,4 @@
-"""The table of what changes cover, for minutes and reports."""
+"""Builds the table of the releases, work items, and commits that changes bring, for minutes and reports."""
 
 from collections.abc import Callable, Iterable
 

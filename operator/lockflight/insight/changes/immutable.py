@@ -1,4 +1,4 @@
-"""What approvers are told about objects whose immutable fields would change."""
+"""Tells approvers what a promotion will do with an object whose immutable fields would change, such as replace it."""
 
 from lockflight.api.replacing import ImmutableChange, ReplacementPolicy
 

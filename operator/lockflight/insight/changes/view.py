@@ -298,7 +298,7 @@ def drift_note(row: EnvironmentDiff) -> str:
 
 
 def field_headers(row: EnvironmentDiff) -> tuple[str, ...]:
-    """``FIELD_HEADERS``. After a change by hand, the old values are only those that were promoted."""
+    """Return the headers of the table of fields. After drift, the old values are "promoted", not "running"."""
     if row.is_used:
         return *FIELD_HEADERS[:2], "before", "after"
     return tuple("promoted" if row.drift and header == "running" else header for header in FIELD_HEADERS)

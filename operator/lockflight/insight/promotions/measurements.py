@@ -80,7 +80,7 @@ def series_of_release(release: str, promotions: Iterable[Promotion]) -> tuple[Se
 
 
 def value_of(measurement: Measurement) -> str:
-    """Its value, or why it has none."""
+    """Return the measured value, or why there is none."""
     return measurement.value or _WITHOUT_VALUE.get(measurement.outcome, "no value")
 
 

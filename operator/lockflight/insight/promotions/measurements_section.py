@@ -1,4 +1,4 @@
-"""The section of a document with what was measured of a release."""
+"""Builds the section "Metrics" of a report: the queries, thresholds, and values that were measured for a release."""
 
 from collections.abc import Iterable, Iterator
 from zoneinfo import ZoneInfo

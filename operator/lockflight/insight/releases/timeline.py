@@ -125,7 +125,7 @@ def progress(pipeline: Pipeline, release: Release, promotions: Iterable[Promotio
 
 
 def earlier_setbacks(pipeline: Pipeline, release: Release, environment: str) -> list[Outcome]:
-    """Each time that a release was taken back, except the one that its state there is about."""
+    """Return the release's rollbacks and removals in an environment, except the one that its state already shows."""
     place = pipeline.stack.name, release.metadata.name, environment
     outcomes = pipeline.stack.outcomes.with_release(release)
     outcome, setbacks = outcomes.of_release(*place), outcomes.setbacks(*place)

@@ -69,7 +69,7 @@ def deployment_facts(custody: Custody, deployment: Deployment) -> Mapping[str, S
 
 
 def describe_artifact(artifact: CheckedArtifact) -> str:
-    """Its name and digest, and only what was sealed about its signatures."""
+    """Describe a chart or an image by its name, its digest, and what the audit trail says about its signatures."""
     signed = dict.fromkeys(
         f"{statement.noun} by {each.signer}" for each in artifact.signatures if (statement := statement_of(each))
     )

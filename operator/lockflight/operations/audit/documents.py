@@ -442,7 +442,7 @@ def _first_created(objects: Iterable[Pruned | None]) -> datetime | None:
 
 
 def _needed_since(m: Material, environment: Environment, start: datetime, end: datetime) -> datetime | None:
-    """From when the history of a period needs records: since its promotions and changes began. None: all of them."""
+    """Return from when a period's history needs records: since its promotions and changes began; None for all."""
     name, specs = environment.metadata.name, [each.spec for each in m.records or ()]
     in_period = [each for each in specs if start <= each.instant < end]
     # Only an earlier version may tell whether an edited or deleted rule has applied to the environment.

@@ -105,7 +105,7 @@ def audit_report(
 def custody_report(
     app: Session, root: str, scope: view.Scope, archive: Archive | None = None, also: Sequence[str] = ()
 ) -> CustodyReport:
-    """The same for the chain of custody."""
+    """Like ``audit_report``, for the chain of custody."""
     return CustodyReport.of(scope, *_read_and_check(app, root, scope, archive, also, about_tier(scope.tier)))
 
 

@@ -225,7 +225,7 @@ class StackPreview:
             yield Verdict.NOT_CHECKED, "what the Git server says about its commit, branch, and tag"
 
     def _with_known_images(self, plan: Plan) -> Plan:
-        """Without the images for which only the user has got no digest, so that no gate objects to them."""
+        """Leave out the images for which only this user has got no digest, so that no gate objects to them."""
         unknown = self._gaps.images
         components = (replace(c, images=tuple(i for i in c.images if i not in unknown)) for c in plan.components)
         unresolved = {image: why for image, why in plan.unresolved_images.items() if image not in unknown}

@@ -37,7 +37,7 @@ _UNREADABLE: Final = (OSError, EOFError, RuntimeError, ValueError, zlib.error, l
 
 
 def may_contain_reports(path: Path, families: Collection[Format]) -> bool:
-    """False for a file that is not compressed. An archive that cannot be searched may contain anything."""
+    """Whether the file is an archive that has a report, or that cannot be searched, and so may have one."""
     if not _is_compressed(path.name.lower()):
         return False
     remaining = _MAX_UNPACKED_BYTES

@@ -90,7 +90,7 @@ def _count(tally: Tally, success: str | None, errors: int | None) -> None:
 
 
 def _lines(chunks: Iterable[str]) -> Iterator[str]:
-    """Raises ReportError for a line, or a record of several lines, that does not end."""
+    """Yield the lines. Raises ReportError for a line, or a record of several lines, that does not end."""
     rest, quotes, size = "", 0, 0
     for chunk in chunks:
         *lines, rest = list(StringIO(rest + chunk, newline="")) or [""]

@@ -96,7 +96,7 @@ class Component:
 
 
 def _hierarchy(name: str | None) -> Iterator[str]:
-    """``a/b``, then ``a``: a result may name a part of a rule."""
+    """Yield ``a/b``, and then ``a``, because a result may name a part of a rule."""
     while name:
         yield name
         name = name.rpartition("/")[0]

@@ -1,4 +1,4 @@
-"""The delivery figures (DORA) of one stack, or of all that a person may read."""
+"""Renders the page with the delivery figures (DORA) of one stack, or of all that the visitor may read."""
 
 import asyncio
 from collections.abc import Mapping, Sequence

@@ -1,4 +1,4 @@
-"""Who the API server takes the person for, what they may decide, and settings of the pages."""
+"""Renders the page "me": who the API server takes the visitor for, what they may decide, and their settings."""
 
 import asyncio
 from collections.abc import Collection

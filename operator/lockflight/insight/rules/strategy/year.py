@@ -1,4 +1,4 @@
-"""The next twelve months of a release calendar: as a planner, and as tables with the exact times."""
+"""Lays out the next twelve months of a release calendar for the process document, as a year planner and as tables."""
 
 from collections.abc import Iterator, Sequence
 from datetime import date, datetime, timedelta

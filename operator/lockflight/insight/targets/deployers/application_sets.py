@@ -18,7 +18,7 @@ _CLUSTER: Final = "{{.name}}"
 
 
 def application_sets(placed: Sequence[Placed]) -> Iterator[dict[str, Any]]:
-    """One for each application and environment, and a further one for each cluster that needs another template."""
+    """Yield an ApplicationSet for each application and environment, and for each cluster with its own template."""
     groups: dict[tuple[str, str], list[Placed]] = {}
     for tool, placement in placed:
         prefix = placement.stack + ("" if placement.application == placement.stack else f"-{placement.application}")

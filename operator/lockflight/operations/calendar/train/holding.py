@@ -119,7 +119,7 @@ def _stops_of(app: Session, view: TrainView) -> list[FreezeWindow]:
 
 
 def to_unhold(train: Train, _answers: Answers) -> Iterator[Item]:
-    """Each release that is not in production, and each hold that is for more than those."""
+    """Yield an item for each release that is not in production, and for each hold that covers more than those."""
     members = [each for each in train.members if each.passenger.standing in _STOPPABLE or each.passenger.stops]
     stops = {stop.metadata.uid: stop for view in train.views for stop in view.stops}
     stops |= {stop.metadata.uid: stop for each in members for stop in each.passenger.stops}
