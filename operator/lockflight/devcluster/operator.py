@@ -122,11 +122,15 @@ def install(
         "--create-namespace",
         # The API server checks the same, and Helm would first download the schema of every kind in the cluster.
         "--disable-openapi-validation",
-        "--set",
-        f"settings.plainHttpRegistries={{{cluster.registry}}}",
     ]
+    # --set replaces a whole list, so it has to repeat what the user has added.
+    installed = _installed_values(cluster) if keep_values else {}
+    needed = {("settings", "plainHttpRegistries"): cluster.registry}
     if isinstance(cluster, Cluster) and not cluster.real_node:
-        command += ["--set", "guard.platforms={KWOK}"]
+        needed["guard", "platforms"] = "KWOK"
+    for (section, name), item in needed.items():
+        items = dict.fromkeys([item, *((installed.get(section) or {}).get(name) or ())])
+        command += ["--set-json", f"{section}.{name}={json.dumps(list(items))}"]
     if not isinstance(cluster, Cluster):
         # The operator runs as a process. On real nodes, a pod would be a second one.
         command += ["--set", "replicas=0"]
@@ -148,6 +152,21 @@ def install(
         msg = f"the chart could not be installed: {result.stderr.decode()}"
         raise OperatorError(msg)
     finish_installation(cluster)
+
+
+def _installed_values(cluster: ClusterLike) -> Mapping[str, Any]:
+    """The values that were given to the operator's chart; none if it is not installed. Raises OperatorError."""
+    result = subprocess.run(
+        ["helm", "get", "values", "lockflight", "--namespace", NAMESPACE, "--output", "json"],
+        env={**cluster.env, "KUBECONFIG": str(cluster.kubeconfig("admin"))},
+        capture_output=True,
+        text=True,
+        check=False,
+    )
+    if result.returncode and "release: not found" not in result.stderr:
+        msg = f"the values of the installed chart could not be read: {result.stderr}"
+        raise OperatorError(msg)
+    return json.loads(result.stdout or "null") or {}
 
 
 def finish_installation(cluster: ClusterLike) -> None:
