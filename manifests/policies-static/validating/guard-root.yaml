@@ -483,8 +483,13 @@ spec:
       || variables.ownToken
     messageExpression: |-
       'a token for service account ' + request.?name.orValue('') + ' is refused because namespace '
-      + variables.place
-      + ' is guarded. For regular access, ask the platform team to add this line to annotation lockflight.dev/guard-writers of the namespace: '
+      + variables.place + ' is guarded'
+      + (
+        variables.user.startsWith('system:serviceaccount:')
+          ? '. For an add-on, guard.platforms of the chart may have a profile'
+        : ''
+      )
+      + '. For regular access, ask the platform team to add this line to annotation lockflight.dev/guard-writers of the namespace: '
       + variables.self + ' ' + (variables.restart ? 'restart' : variables.operation) + ' ' + variables.what
       + variables.advice
     message: refused by lockflight-guard-root
@@ -515,7 +520,12 @@ spec:
     messageExpression: |-
       variables.user + ' cannot ' + variables.operation + ' ' + variables.what + ' in namespace '
       + variables.place + ', where Lockflight runs: ask for the permission bind on targetnamespaces/'
-      + variables.place
+      + variables.place + ''
+      + (
+        variables.user.startsWith('system:serviceaccount:')
+          ? '. For an add-on, guard.platforms of the chart may have a profile'
+        : ''
+      )
       + '. For regular access, ask the platform team to add this line to annotation lockflight.dev/guard-writers of the namespace: '
       + variables.self + ' ' + (variables.restart ? 'restart' : variables.operation) + ' ' + variables.what
       + variables.advice

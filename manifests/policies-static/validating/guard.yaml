@@ -522,8 +522,13 @@ spec:
       variables.what != 'serviceaccounts/token' || variables.controller || variables.named
     messageExpression: |-
       'a token for service account ' + request.?name.orValue('') + ' is refused because namespace '
-      + variables.place
-      + ' is guarded. For regular access, ask the platform team to add this line to annotation lockflight.dev/guard-writers of the namespace: '
+      + variables.place + ' is guarded'
+      + (
+        variables.user.startsWith('system:serviceaccount:')
+          ? '. For an add-on, guard.platforms of the chart may have a profile'
+        : ''
+      )
+      + '. For regular access, ask the platform team to add this line to annotation lockflight.dev/guard-writers of the namespace: '
       + variables.self + ' ' + (variables.restart ? 'restart' : variables.operation) + ' ' + variables.what
       + variables.advice
     message: refused by lockflight-guard
@@ -574,6 +579,12 @@ spec:
           ? '. Break-glass access is open, but only for the group lockflight-break-glass: log in as a member of it'
         : variables.routine || variables.fromCronJob
           ? '. For routine work, the platform team can add your group to spec.access of the Environment with purpose OnCall, unless you are a cluster administrator'
+        : ''
+      )
+      + ''
+      + (
+        variables.user.startsWith('system:serviceaccount:')
+          ? '. For an add-on, guard.platforms of the chart may have a profile'
         : ''
       )
       + '. For regular access, ask the platform team to add this line to annotation lockflight.dev/guard-writers of the namespace: '

@@ -28,7 +28,7 @@ spec:
   validations:
   - expression: 'false'
     messageExpression: |-
-      'sha256:4c8985a4ac3d3bb9f682fcd832ceb38fec70dcea30f77205e2d7e1b4301df0f1 '
+      'sha256:27c55d33e1b2467246b943a2f1f77d71760a503801dc53ee3c83276c8b8fac40 '
       + object.metadata.?annotations.orValue({})[?'lockflight.dev/static-policies'].orValue('none')
     message: refused by lockflight-static
     reason: Forbidden

@@ -293,6 +293,8 @@ VARIABLES = {
 }
 
 _ASK = (
+    "' + (variables.user.startsWith('system:serviceaccount:') ? '. For an add-on, guard.platforms of the chart may "
+    "have a profile' : '') + '"
     f". For regular access, ask the platform team to add this line to annotation {GUARD_WRITERS_ANNOTATION} of the "
     "namespace: ' + variables.self + ' ' + (variables.restart ? 'restart' : variables.operation) + ' ' + "
     "variables.what + variables.advice"
