@@ -69,6 +69,7 @@ ENVIRONMENT = _kind(
         Column("Message", _ready("Ready", "message"), priority=1),
         _AGE,
         Column("Values pending", _ready("ConfigurationPending", "status")),
+        Column("Approved", _ready("Approved", "status")),
     ),
 )
 RELEASE = _kind(

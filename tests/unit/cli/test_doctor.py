@@ -20,7 +20,7 @@ from lockflight.policy.targets.deployers.objects import Site
 from lockflight.policy.targets.deployers.settings.installation import config_path, project_path
 from tests.company_network import OldAuthority, Server
 from tests.fakes.tool_settings import argo_settings, window
-from tests.unit.cli.fakes import DIGEST, NOW, FakeApi, environment, release
+from tests.unit.cli.fakes import DIGEST, NOW, FakeApi, environment, obj, release
 
 RBAC = "/apis/rbac.authorization.k8s.io/v1"
 OPERATOR = "/apis/apps/v1/namespaces/lockflight-system/deployments/lockflight"
@@ -557,3 +557,12 @@ def test_a_guard_without_an_incident_manager_is_a_warning(cluster, doctor, verb,
     rule = {"apiGroups": ["lockflight.dev"], "resources": ["targetnamespaces"], "verbs": [verb], "resourceNames": names}
     cluster.binds(rule, kind="Group", name="incident")
     assert ("can open the guard of payments-production" in " ".join(doctor().output.split())) == warns
+
+
+@pytest.mark.parametrize(("approved", "is_named"), [("False", True), ("True", False)])
+def test_rules_that_nobody_has_approved_yet_are_a_warning(cluster, findings, approved, is_named):
+    cluster.paths["/apis"] = {"groups": [{"name": "lockflight.dev"}]}
+    condition = {"type": "Approved", "status": approved, "reason": "ApprovalsMissing", "message": ""}
+    status = {"conditions": [{**condition, "lastTransitionTime": "2026-11-24T10:00:00Z"}]}
+    cluster.put(obj("Environment", "production", {"tier": "Production"}, status))
+    assert ("until their rules are approved: payments/production" in findings()[0]) == is_named

@@ -45,6 +45,9 @@ spec:
     - jsonPath: .status.conditions[?(@.type=="ConfigurationPending")].status
       name: Values pending
       type: string
+    - jsonPath: .status.conditions[?(@.type=="Approved")].status
+      name: Approved
+      type: string
     name: v1alpha1
     schema:
       openAPIV3Schema:

@@ -21,6 +21,7 @@ from lockflight.policy.plans.values.file import merge_values
 _CHECKS = (
     platform.version,
     platform.operator,
+    platform.unapproved_rules,
     platform.profiles,
     platform.other_controllers,
     pods.admission,

@@ -10,9 +10,10 @@ from fnmatch import fnmatchcase
 from typing import Final
 
 from lockflight.admission.writers import Guard
-from lockflight.api.common import CREATOR_ANNOTATION, Manifest
+from lockflight.api.common import CREATOR_ANNOTATION, Manifest, find, listed
 from lockflight.api.environment_rules import AccessLevel
 from lockflight.api.profiles import Profile
+from lockflight.api.reasons import APPROVED
 from lockflight.insight.doctor.survey import Finding, Level, Survey, first_few
 from lockflight.policy.targets.access.profiles import PROFILES
 from lockflight.policy.targets.access.rbac import access_level, binding_subjects, role_rules
@@ -87,6 +88,19 @@ def operator(survey: Survey) -> Iterator[Finding]:
         yield Finding("operator", Level.PROBLEM, survey.operator_problem, fix)
     else:
         yield Finding("operator", Level.OK, f"runs in {survey.root}")
+
+
+def unapproved_rules(survey: Survey) -> Iterator[Finding]:
+    """The environments and baselines of which no approved version is in force. That is usual right after the setup."""
+    names = [
+        f"{each.metadata.namespace}/{each.metadata.name}"
+        for each in survey.environments
+        if each.status.in_force is None and (approved := find(each.status.conditions, APPROVED))
+        if approved.status == "False"
+    ]
+    if names:
+        message = f"nothing is deployed under these environments until their rules are approved: {listed(names)}"
+        yield Finding("rules", Level.WARNING, message, "their approvers run: lockflight process approve")
 
 
 def profiles(survey: Survey) -> Iterator[Finding]:
