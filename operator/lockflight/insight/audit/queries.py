@@ -368,7 +368,9 @@ def assurance(checked_period: Period, begin: datetime, end: datetime, zone: tzin
     findings, up_to = checked_period.findings, checked_period.verified_up_to
     if problems := tuple(finding for finding in findings if finding.flaw is not Flaw.NOT_COMPARED):
         headline = f"Not verified: {len(problems)} problem{'s' if len(problems) > 1 else ''}"
-        return Assurance(headline, "The list is NOT shown to be complete.", problems)
+        may_be_new = all(each.flaw is Flaw.DECISION_WITHOUT_RECORD for each in problems)
+        again = " A decision that was made a moment ago has no record yet: try again." if may_be_new else ""
+        return Assurance(headline, f"The list is NOT shown to be complete.{again}", problems)
     if up_to is None:
         cause = findings[0].message if findings else "nothing in this period has been compared with Helm's storage yet"
         return Assurance("Not verified", f"No fault was found, but the list is NOT shown to be complete: {cause}.")
@@ -594,7 +596,7 @@ def rules_for(records: Iterable[AuditRecord], root: str, stack: str, environment
     return [
         r
         for r in versions
-        if r.spec.subject.kind != "Environment"
+        if (r.spec.subject.kind != "Environment" and not RulesChanged.of(r.spec).is_personal)
         or r is of_environment
         or (r.spec.subject.namespace == root and RulesChanged.of(r.spec).tier == tier)
     ]

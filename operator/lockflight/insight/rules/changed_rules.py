@@ -49,8 +49,12 @@ def changed_rules(in_period: Iterable[AuditRecord], all_records: Sequence[AuditR
         decisions[decision.record.subject.uid].append(decision)
     versions = {(each.record.subject.uid, each.generation or 0): each for each in RulesChanged.among(all_records)}
     effects = list(TookEffect.among(all_records))
+    # The record of a deletion may have no spec. A Notifier that was ever a team's stays in the list.
+    personal = {uid for (uid, _), each in versions.items() if each.is_personal}
+    personal -= {uid for (uid, _), each in versions.items() if each.spec and not each.is_personal}
+    of_rules = (each for each in in_period if each.spec.subject.uid not in personal)
     rows = []
-    for edit in RulesChanged.among(sorted(in_period, key=lambda r: (r.spec.at, r.spec.stack, r.spec.sequence))):
+    for edit in RulesChanged.among(sorted(of_rules, key=lambda r: (r.spec.at, r.spec.stack, r.spec.sequence))):
         spec, generation = edit.record, edit.generation
         given = [each for each in decisions[spec.subject.uid] if each.generation == generation]
         without_diff = "new" if generation in (None, 1) else "not known"

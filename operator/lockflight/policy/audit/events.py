@@ -777,6 +777,11 @@ class RulesChanged(RuleEvent):
     deleted: bool = False
     baselines: tuple[Baseline, ...] = ()
 
+    @property
+    def is_personal(self) -> bool:
+        """Whether it is about the messages to one person, which are no rule."""
+        return self.record.subject.kind == "Notifier" and bool(self.spec.get("person"))
+
 
 class TookEffect(RuleEvent):
     """An edit got its approvals. Only that of a freeze has its spec."""
