@@ -160,6 +160,8 @@ def works_in_a_stack(command: click.Command) -> bool:
             for each in used
             if isinstance(each, FunctionType)
             and each not in known
+            # All commands have this decorator, which reads the namespace only for those that take a name.
+            and each.__name__ != "command_options"
             and each.__module__.startswith(("lockflight.cli.", "lockflight.operations."))
         ]
     return False

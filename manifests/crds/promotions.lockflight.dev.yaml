@@ -129,6 +129,11 @@ spec:
               abort:
                 description: 'true: ends the promotion and cancels a running Helm action. Cannot be undone.'
                 type: boolean
+              abortReason:
+                description: Why it is aborted. Sealed in the audit trail.
+                maxLength: 1024
+                pattern: \S
+                type: string
               action:
                 description: Deploy, Rollback to a release that ran before, or Remove. Default Deploy.
                 enum:
@@ -302,6 +307,10 @@ spec:
             - fieldPath: .abort
               message: 'an aborted promotion cannot be resumed: create another one'
               rule: '!(has(oldSelf.abort) && oldSelf.abort) || (has(self.abort) && self.abort)'
+            - fieldPath: .abortReason
+              message: abortReason can only be set together with abort, and cannot be changed
+              rule: 'has(oldSelf.abort) && oldSelf.abort ? (has(self.abortReason) == has(oldSelf.abortReason) && (!has(self.abortReason)
+                || self.abortReason == oldSelf.abortReason)) : (!has(self.abortReason) || (has(self.abort) && self.abort))'
           status:
             default:
               attestations: []

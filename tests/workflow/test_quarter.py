@@ -45,7 +45,7 @@ async def test_the_bank_example_plays_a_quarter() -> None:
     # The business has until the board's last meeting, and the board's turn comes after that.
     assert [row["by"] for row in found["lending"]["missing"]] == ["2027-01-05T13:00:00Z", None]
     assert found["lending"]["actBy"] == "2027-01-05T13:00:00Z"
-    agenda = bank.read("cab", "agenda").stdout
+    agenda = bank.read("cab", "agenda", "--all").stdout
     assert "Not passed: uat" in agenda
 
     # The board approves two changes in its meeting; both releases go live.

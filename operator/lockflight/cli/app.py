@@ -10,7 +10,7 @@ import time
 from collections.abc import Callable
 from dataclasses import dataclass, field
 from datetime import UTC, datetime
-from functools import partial, wraps
+from functools import wraps
 from typing import TYPE_CHECKING, Any, Final, cast
 lazy from zoneinfo import available_timezones
 
@@ -22,6 +22,7 @@ from lockflight.operations.common.errors import CliError, ForbiddenError, NotFou
 from lockflight.writers.notes import note
 lazy from lockflight.cli.client import Server
 lazy from lockflight.cli.csv_output import check_is_list
+lazy from lockflight.cli.names import with_names_resolved
 lazy from lockflight.cli.whereabouts import Whereabouts
 
 if TYPE_CHECKING:
@@ -41,6 +42,9 @@ _ONLY_READING: Final = frozenset(
     | {"cab agenda", "cab minutes", "drift show", "audit show", "audit rules"}
 )
 """Commands, and groups of commands, that change nothing and permit nothing."""
+
+_QUICK: Final = frozenset({"board", "status", "why"})
+"""Commands whose time is mostly that of their imports. They resolve names themselves."""
 
 type _Whereabouts = Whereabouts
 """A dataclass evaluates its annotations, but not an alias, so the import stays lazy."""
@@ -236,7 +240,12 @@ def command_options[F: Callable[..., Any]](command: F) -> F:
         app.finds_stack = name not in _WITHOUT_ONE_STACK and not kwargs.get("all_namespaces")
         if not app.finds_stack:
             return command(*args, **kwargs)
-        return app.run_in_stack(partial(command, *args, **kwargs), only_reads=only_reads)
+
+        def run() -> Any:
+            given = kwargs if name in _QUICK else with_names_resolved(app, name, kwargs, only_reads=only_reads)
+            return command(*args, **given)
+
+        return app.run_in_stack(run, only_reads=only_reads)
 
     return global_options(cast("F", checked), hidden=True)
 

@@ -4,7 +4,7 @@ import copy
 import importlib
 from collections.abc import Mapping, Sequence
 from dataclasses import dataclass
-from typing import Any
+from typing import Any, Final
 
 import click
 from click.shell_completion import get_completion_class
@@ -21,6 +21,9 @@ EXIT_CODES = (
     (TIMED_OUT, "timed out"),
     (UNREACHABLE, "the API server cannot be reached"),
 )
+
+YES: Final = f"{__name__}.yes"
+"""Is in the context's ``meta`` if a command that has no --yes of its own was given one."""
 
 
 class GlobalOption(click.Option):
@@ -69,8 +72,20 @@ class _ChoiceInAnyCase(click.Choice[str]):
         return super().convert(meant[0] if len(meant) == 1 else value, param, ctx)
 
 
+def _note_yes(ctx: click.Context, _: click.Parameter, is_given: object) -> None:
+    if is_given:
+        ctx.meta[YES] = True
+
+
 class Command(click.Command):
     """A command whose usage line contains the required options."""
+
+    def __init__(self, *args: Any, **kwargs: Any) -> None:
+        """Every command takes --yes, so that nobody has to remember which ones ask."""
+        super().__init__(*args, **kwargs)
+        if all("--yes" not in each.opts for each in self.params):
+            yes = click.Option(["-y", "--yes"], is_flag=True, hidden=True, expose_value=False, callback=_note_yes)
+            self.params = [*self.params, yes]
 
     def collect_usage_pieces(self, ctx: click.Context) -> list[str]:
         """Arguments, required options, then the rest."""

@@ -200,7 +200,7 @@ _MEANT_OPTIONS: Final = _by_word(
         "--stack, --team, --project": "--namespace",
         "-e, --to, --target, --stage": "--env",
         "-a": "--application",
-        "-m, --message, --reason, --comment, --note": "--reason --comment",
+        "-m, --message, --reason, --comment, --note": "--reason --comment --summary",
         "-r, --as-role": "--role",
         "--until, --for, --duration": "--end",
         "-w, --watch, --follow": "--wait",
@@ -214,6 +214,7 @@ _MEANT_OPTIONS: Final = _by_word(
 
 _NO_SUCH_THING: Final = _by_word(
     {
+        "-m, --message, --reason, --comment, --note": "This command has no place to record a reason.",
         "--json": "Write -o json.",
         "--yaml": "Write -o yaml.",
         "--force, --skip-gates": "No option opens a gate: `why` says what does, and `emergency` is for incidents.",
@@ -254,6 +255,8 @@ def advise_on_extra_argument(command: click.Command, extra: str, args: Sequence[
     takes_release = any("RELEASE" in each.human_readable_name for each in command.params)
     if takes_release and position and extra[:1].isdigit():
         return f"A release has one name, such as {args[position - 1]}-{extra}."
-    places = {"--env": "an environment with --env", "-n": "a stack with -n"}
+    if command.name == "sign-off":
+        return "It takes one promotion. For several, use train sign-off NAME...; name a stack with -n."
+    places = {"--release": "a release with --release", "--env": "an environment with --env", "-n": "a stack with -n"}
     named = [text for option, text in places.items() if option in options]
     return f"Name {', and '.join(named)}." if named else ""

@@ -50,7 +50,7 @@ ENTRIES = {
     "bring-back": _own(
         "releases.bring_back", "bring_back", "Bring back to all test environments what fixes have displaced."
     ),
-    "abort": _own("promotions.promote", "abort", "Abort a promotion, and back out what it has already deployed."),
+    "abort": _own("promotions.promote", "abort", "Abort a promotion. A deployment that is under way is backed out."),
     "canary": _own(
         "promotions.canary",
         "canary",

@@ -1,5 +1,6 @@
 """Parses objects for commands, and warns if no operator is running to process them."""
 
+from lockflight.cli import output
 from lockflight.cli.app import App
 from lockflight.cli.client import Manifest
 from lockflight.operations.common import objects
@@ -15,6 +16,11 @@ def note_missing_operator(app: App, root: str) -> None:
     problem = missing_operator(app, root)
     if problem is not None:
         note(f"{problem}, so nothing is being processed: {_FIX.format(root=root)}")
+
+
+def show_unchanged(app: App, obj: AnyObject) -> None:
+    """Answer a command that was repeated."""
+    output.show_object(app, obj.dump(), objects.kind_of(type(obj)).plural, "unchanged")
 
 
 def parse[T: AnyObject](model: type[T], manifest: Manifest) -> T:

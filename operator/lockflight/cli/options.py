@@ -142,7 +142,8 @@ class RoleType(click.ParamType[str]):
             self.fail(f"{value!r} is not a valid role: use lower-case letters, digits, and -", param, ctx)
 
 
-comment_option = click.option("--comment", metavar="TEXT", help="Comment, kept permanently.")
+comment_option = click.option("--comment", "--reason", "comment", metavar="TEXT", help="Comment, kept permanently.")
+reason_option = click.option("--reason", metavar="TEXT", help="Why. It is kept in the audit trail.")
 behalf_option = click.option(
     "--on-behalf-of", metavar="USER", help="Person for whom you decide as a deputy (see lockflight delegate)."
 )

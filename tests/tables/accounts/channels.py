@@ -41,7 +41,7 @@ _COMMANDS = {
     Channel.DIFF: "diff {name}",
     Channel.JSON: "diff {name} -o json",
     Channel.RECORD: "report change {name}",
-    Channel.AGENDA: f"cab agenda -l {LABEL}={{name}}",
+    Channel.AGENDA: f"cab agenda --all -l {LABEL}={{name}}",
     Channel.MINUTES: f"cab minutes -l {LABEL}={{name}}",
     Channel.AUDIT: "audit show {name}",
     Channel.DELIVERY: "report cadence --format md",

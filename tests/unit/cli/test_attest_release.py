@@ -199,7 +199,7 @@ def test_evidence_of_a_pull_request_has_its_reviewers() -> None:
 )
 def test_invalid_usage_says_which_option_is_missing(options: tuple[str, ...], says: str) -> None:
     api = FakeApi(release())
-    result = run(api, "attest", NAME, *options)
+    result = run(api, "attest", f"{NAME}-uat" if "--step" in options else NAME, *options)
     assert result.exit_code != 0
     assert says in result.stderr
     assert api.writes == []

@@ -40,7 +40,7 @@ def decided(name: str = "chg-1", **entry: Any) -> dict[str, Any]:
 def test_the_agenda_lists_undecided_changes() -> None:
     late = change("chg-over")
     late["spec"]["schedule"] = {"start": "2026-11-01T09:00:00Z", "end": "2026-11-02T09:00:00Z"}
-    found = run(api(change("chg-1"), decided("chg-2"), late), "cab", "agenda")
+    found = run(api(change("chg-1"), decided("chg-2"), late), "cab", "agenda", "--all")
     assert "chg-1" in found.stdout
     assert "payments-2.4.0 to production" in found.stdout
     assert "Impact on security: not stated" in found.stdout
@@ -184,7 +184,7 @@ def test_the_agenda_has_conflicts_freezes_and_impact() -> None:
         notPassed="uat",
     )
     made["spec"]["impact"] = {"security": "opens port 8443", "customers": "none", "downtime": "5m"}
-    found = run(api(made), "cab", "agenda").stdout
+    found = run(api(made), "cab", "agenda", "--all").stdout
     for text in (
         "Conflicts: chg-9 in production, 2026-11-24 11:00 to 12:00 UTC, which goes first; next free slot: 2026-11-24",
         "Freezes: root/year-end (Year end) in production, 2026-11-24 11:00 UTC until lifted; NOTHING CAN START",

@@ -89,7 +89,7 @@ CONTENT = (
     "--current-images --irreversible --set-json --path --scope-since"
 )
 READ = {
-    "abort": "",
+    "abort": "--reason",
     "audit accept-loss": "--reason",
     "audit hold": "--all --reason",
     "audit unhold": "--all",

@@ -31,7 +31,7 @@ def stack(*more: dict[str, object]) -> FakeApi:
 
 
 def test_the_plan_shows_the_start_the_next_person_and_the_path() -> None:
-    result = run(stack(), "plan", "payments-2.4.0", "--env", "production")
+    result = run(stack(), "plan", "payments-2.4.0", "--env", "production", "--all")
     assert result.exit_code == 0, result.output
     assert result.stdout.splitlines()[:2] == [
         "payments-2.4.0 to production: earliest start Tue 2026-12-01 23:00 UTC, if people act now",
@@ -88,9 +88,9 @@ def test_revoked_approvers_do_not_count_if_rights_can_be_checked() -> None:
     spec = {"planDigest": PLAN, "plans": plans, "approvals": approvals}
     api = stack(change(phase="Scheduled", **spec))
     words = "not checked for ChangeControl: whether the approvers still have their roles"
-    assert words in run(api, "plan", "payments-2.4.0", "--env", "production").stdout
+    assert words in run(api, "plan", "payments-2.4.0", "--env", "production", "--all").stdout
     api.holds = {"bea": {("approve", "approvalroles", "cab")}}
-    text = run(api, "plan", "payments-2.4.0", "--env", "production").stdout
+    text = run(api, "plan", "payments-2.4.0", "--env", "production", "--all").stdout
     assert words not in text
     assert "waits for CAB to approve change chg-1042" in text
 
@@ -98,7 +98,7 @@ def test_revoked_approvers_do_not_count_if_rights_can_be_checked() -> None:
 def test_an_unbound_target_namespace_is_noticed() -> None:
     api = stack()
     api.put({"kind": "Namespace", "metadata": {"name": "payments-uat", "namespace": ""}})
-    text = run(api, "plan", "payments-2.4.0", "--env", "uat").stdout
+    text = run(api, "plan", "payments-2.4.0", "--env", "uat", "--all").stdout
     assert "closed when it is reached: Binding" in text
     assert "kubectl label namespace payments-uat lockflight.dev/stack=payments" in text
     assert "waits for the platform team to label the target namespace" in text
@@ -110,7 +110,7 @@ def test_the_running_release_is_read_from_helms_storage_if_allowed() -> None:
     api = stack()
     name = "sh.helm.release.v1.payments-app.v4"
     api.secrets["payments-uat"] = [{"name": name, "labels": labels, "creationTimestamp": "2026-11-20T10:00:00Z"}]
-    text = run(api, "plan", "payments-2.4.0", "--env", "uat").stdout
+    text = run(api, "plan", "payments-2.4.0", "--env", "uat", "--all").stdout
     assert "closed when it is reached: Concurrency" in text
     assert "not checked for Concurrency" not in text
 
@@ -200,7 +200,7 @@ def test_the_plan_does_not_look_for_the_namespaces_of_other_clusters_on_the_hub(
         environment("production", "Production", promotesFrom=[], changeControl=CAB, target=target_clusters),
         release("2.4.0", source={"branch": "main", "tag": "v2.4.0"}, evidence=EVIDENCE),
     )
-    result = run(api, "plan", "payments-2.4.0", "--env", "production")
+    result = run(api, "plan", "payments-2.4.0", "--env", "production", "--all")
     assert result.exit_code == 0, result.output
     assert "does not exist" not in result.stdout
     for cluster in ("eu", "us"):

@@ -93,8 +93,12 @@ def test_another_kind_is_invalid_usage(which: str) -> None:
 def test_an_approval_can_be_renewed_with_the_same_command() -> None:
     """Each entry counts from the time when it was first seen, so an expired approval needs a new one."""
     api = _api("Environment")
-    for _ in range(2):
+    for seen in ("2026-11-24T11:59:00Z", "2026-11-20T10:00:00Z", None):
         run(api, "rule", "approve", "lfenv/main", "--role", "cab", "-y")
+        if seen:
+            assert len(_entries(api, "Environment")) == 1
+            (rule,) = (each for key, each in api.objects.items() if key[::2] == ("Environment", "main"))
+            rule["status"]["observed"] = [{"index": 0, "at": seen}]
     assert [entry["decision"] for entry in _entries(api, "Environment")] == ["Approved", "Approved"]
 
 

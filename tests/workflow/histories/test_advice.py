@@ -189,7 +189,7 @@ async def test_the_plan_of_a_standard_change_says_what_the_operator_has_found(co
     await company.ask("std", patch, "HelmRollback", type="Standard", standardChangeRef={"name": "patch-upgrade"})
     told = await company.run("jo", f"plan {patch} --env production")
     assert "nothing runs" not in told
-    assert ("not checked for StandardPattern" in told) == fits
+    assert any("not checked" in each and "StandardPattern" in each for each in told.splitlines()) == fits
 
 
 async def test_a_rejected_lower_version_is_not_told_to_raise_the_change_that_it_has_got_since(company):

@@ -37,6 +37,9 @@ from lockflight.operations.common.errors import CliError, ForbiddenError
 from lockflight.operations.common.objects import list_all
 from lockflight.operations.common.reading import zone_of_calendars
 from lockflight.operations.common.stacks import calendars_of_stack
+from lockflight.policy.changes.account import account_of
+from lockflight.policy.changes.account.request import subject
+from lockflight.policy.changes.account.statements import Part, by_label
 from lockflight.policy.changes.emergency import owes_ratification
 from lockflight.policy.common.kubectl import approve_arguments
 from lockflight.ports.audit import Archive
@@ -64,17 +67,26 @@ _everywhere = click.option("-A", "--all-namespaces", is_flag=True, help="All sta
 @_meeting
 @selector_option
 @_everywhere
+@click.option("--all", "everything", is_flag=True, help="Show all facts of each change, as the documents do.")
 @document_options
 @root_option
 @command_options
 @pass_app
 def agenda(
-    app: App, *, meeting: datetime | None, selector: str | None, all_namespaces: bool, delivery: Delivery, root: str
+    app: App,
+    *,
+    meeting: datetime | None,
+    selector: str | None,
+    all_namespaces: bool,
+    everything: bool,
+    delivery: Delivery,
+    root: str,
 ) -> None:
-    """List what the CAB has to decide, ratify, and review, with everything that it needs for that.
+    """List what the CAB has to decide, ratify, and review.
 
     Lists undecided changes that were raised by the day of the meeting and whose schedule has not ended by then,
     emergencies to ratify, unauthorized modifications and other changes to review, and rules that wait for approval.
+    Each change has its risk, its approvals, and all that is unusual about it.
     """
     items = _agenda(app, meeting, selector, root, everywhere=all_namespaces)
     if delivery.form or delivery.target:
@@ -87,13 +99,14 @@ def agenda(
     if items.empty:
         note("nothing to decide")
         return
-    _show(items, app.now())
+    _show(items, app.now(), everything=everything)
     if items.to_decide:
         selected = f" -l {shlex.quote(selector)}" if selector else ""
         for namespace in _namespaces(items.to_decide):
             differences = app.command_in(namespace, "diff CHANGE")
             approval = app.command_in(namespace, f"cab approve --meeting {items.day} --role ROLE")
-            note(f"for all differences: {differences}; to approve: {approval}{selected}")
+            facts = "" if everything else "for all facts, add --all; "
+            note(f"{facts}for all differences: {differences}; to approve: {approval}{selected}")
     for namespace in sorted(set(_namespaces(items.to_review)) - set(_namespaces(items.to_decide))):
         note(f"for all that happened: {app.command_in(namespace, 'diff CHANGE')}")
     for rule in items.rules:
@@ -105,23 +118,29 @@ def _namespaces(changes: Sequence[ChangeRequest]) -> list[str]:
     return sorted({change.metadata.namespace for change in changes})
 
 
-def _show(items: view.Agenda, now: datetime) -> None:
+def _show(items: view.Agenda, now: datetime, *, everything: bool) -> None:
     for change in items.to_decide:
         output.heading(f"{change.metadata.namespace}/{change.metadata.name}: {change.spec.title}")
-        output.line(f"{change.spec.type.value} change", 2)
+        kind, account = f"{change.spec.type.value} change", account_of(change, items.zone)
+        approvals = change.status.approvals_summary or "none required"
+        output.line(
+            kind if everything else f"{kind}: {subject(change)}; risk: {account.risk}; approvals: {approvals}", 2
+        )
         if waits_for := _why_not_ready(change, now, items.zone):
             output.line(f"Not ready: {waits_for}", 2)
-        for name, text in view.agenda_facts(change, items.zone):
+        not_passed = () if waits_for else (each for each in account.key(Part.WAY) if each.result == "NotPassed")
+        unusual = ((each.label, each.whole) for each in by_label((*account.unusual, *not_passed)))
+        for name, text in view.agenda_facts(change, items.zone) if everything else unusual:
             output.line(f"{name}: {text}", 2)
-        click.echo()
+        if everything:
+            click.echo()
     if items.to_review:
         output.heading("To ratify and to review")
         for change in items.to_review:
             output.line(f"{change.metadata.namespace}/{change.metadata.name}: {change.spec.title}", 2)
             output.line(view.review_tasks(change, now, items.zone, items.all_rules), 4)
-            for text in view.what_happened(change, items.zone):
+            for text in view.what_happened(change, items.zone, is_brief=not everything):
                 output.line(text, 4)
-        click.echo()
     if items.rules:
         output.heading("Rules and standard changes to approve")
         for rule in items.rules:

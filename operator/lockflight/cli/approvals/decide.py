@@ -7,7 +7,7 @@ Each goes through ``decide``, which shows the object, asks, and records a decisi
 from collections.abc import Callable, Sequence
 from contextlib import suppress
 from dataclasses import dataclass, replace
-from datetime import UTC, datetime
+from datetime import UTC, datetime, timedelta
 from functools import cache, partial
 from typing import Any, Final, cast
 from zoneinfo import ZoneInfo
@@ -31,7 +31,7 @@ from lockflight.cli.approvals.sign_off_result import check_that_it_counts
 from lockflight.cli.changes.diff import read_change_diff, show_change_diff
 from lockflight.cli.client import Manifest
 from lockflight.cli.commands import Command, Group
-from lockflight.cli.objects import parse
+from lockflight.cli.objects import parse, show_unchanged
 from lockflight.cli.options import (
     RoleType,
     behalf_option,
@@ -50,7 +50,15 @@ from lockflight.insight.rules.rule import describe_settings, describe_versions
 from lockflight.operations.approvals.decisions import Decider, Vote, change_of, conditions_to_confirm, require_valid
 from lockflight.operations.approvals.delegations import overlapping_delegations
 from lockflight.operations.approvals.rejections import rejections_to_accept, roles_to_take_back
-from lockflight.operations.approvals.subjects import APPROVALS, APPROVED, REJECTED, SIGN_OFFS, VERBS, ToDecide
+from lockflight.operations.approvals.subjects import (
+    APPROVALS,
+    APPROVED,
+    REJECTED,
+    SIGN_OFFS,
+    VERBS,
+    ToDecide,
+    why_closed,
+)
 from lockflight.operations.approvals.vote_effects import warnings_for
 from lockflight.operations.calendar.under_way import note_too_late_for_change
 from lockflight.operations.common.errors import CliError, ForbiddenError, InputError, NotFoundError
@@ -69,6 +77,8 @@ from lockflight.writers.notes import note
 Decision = Choice
 
 _RULE_KINDS: Final = [BY_NAME[model.__name__] for model in RULE_MODELS]
+_MOMENT: Final = timedelta(minutes=10)
+"""Within this time, the same approval or delegation is a repeated command. Later, it is meant to last longer."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -175,6 +185,10 @@ def decide(
 ) -> Manifest | None:
     """Check the decision, show the object, ask, and append the decision. None if the user declines."""
     decider, to_decide = subject.read(app)
+    if _is_repeated(decider, to_decide, options, decision, app.now()):
+        if not app.as_data:
+            show_unchanged(app, to_decide.subject)
+        return to_decide.subject.dump()
     vote = decider.check(to_decide, options.vote(decision))
     digest = subject.digest
     if to_decide.is_no(decision):
@@ -202,6 +216,27 @@ def decide(
         message = f"{result or decision.lower()} as {vote.role} by {who}{f', plan {digest}' if digest else ''}"
         output.show_object(app, written, subject.kind.plural, message)
     return written
+
+
+def _is_repeated(
+    decider: Decider, to_decide: ToDecide, options: DecisionOptions, decision: Decision, now: datetime
+) -> bool:
+    """Whether the person has decided exactly this already.
+
+    An approval that is older than a moment is renewed instead, because approvals expire. One of something that has
+    failed since is refused.
+    """
+    subject, vote, digest = to_decide.subject, options.vote(decision), to_decide.digest or ""
+    has_succeeded = isinstance(subject, Promotion) and subject.status.phase is Phase.SUCCEEDED
+    is_refused = decider.name in to_decide.barred or (not has_succeeded and why_closed(to_decide, decision))
+    is_same_version = options.plan in (None, digest) and options.generation in (None, subject.metadata.generation)
+    seen = () if isinstance(subject, Promotion) else subject.status.observed
+    last = to_decide.last_index(decider.name, options.role)
+    is_renewal = any(each.index == last and each.at < now - _MOMENT for each in seen)
+    # A deferral can be renewed after its answer, which Decider.check knows.
+    if (decision == APPROVED and (is_refused or is_renewal)) or not is_same_version or decision == "Deferred":
+        return False
+    return decider.has_recorded(to_decide, lambda role: replace(vote, role=role).fields(digest), options.role)
 
 
 def _with_reason(app: App, vote: Vote, *, yes: bool) -> Vote:
@@ -606,6 +641,11 @@ def delegate_to(
         )
     except ValidationError as error:
         raise click.UsageError(first_problem(error)) from error
+    for each in readable_objects(app, Delegation, app.namespace):
+        is_same = each.spec.with_fields(start=spec.start, end=spec.end) == spec and name in (None, each.metadata.name)
+        if is_same and each.spec.start <= spec.start < each.spec.end >= spec.end - _MOMENT:
+            show_unchanged(app, each)
+            return
     created = create(app, Delegation, name, spec.dump(), prefix="delegation-")
     output.show_object(app, created, DELEGATION.plural, f"{deputy} decides for {person} as {', '.join(roles)}")
 

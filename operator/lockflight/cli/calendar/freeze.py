@@ -331,7 +331,8 @@ def unhold(app: App, release: str | None, environment: str | None, application: 
 
 def _one_of(release: str | None, environment: str | None, application: str | None) -> None:
     if bool(release) == bool(environment):
-        msg = "give a release, or an environment with --env"
+        one = "; for one application there, add --application" if environment else ""
+        msg = f"give a release, or an environment with --env{one}"
         raise click.UsageError(msg)
     if application and not environment:
         msg = "--application is only for --env: omit it for a release"

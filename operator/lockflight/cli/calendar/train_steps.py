@@ -72,7 +72,8 @@ def stack_names(app: App, root: str, *, everywhere: bool) -> list[str]:
 
 def _option(question: Question) -> Callable[[Any], Any]:
     kind: dict[str, Any] = {"metavar": question.metavar} if question.metavar else {"flag_value": "yes"}
-    return click.option(f"--{question.name}", required=question.required, help=f"{question.label}.", **kind)
+    aliases = ["--reason"] if question.name == "comment" else []
+    return click.option(f"--{question.name}", *aliases, required=question.required, help=f"{question.label}.", **kind)
 
 
 def _command(step: Step) -> click.Command:

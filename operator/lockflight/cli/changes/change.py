@@ -16,8 +16,8 @@ from lockflight.api.release import Release
 from lockflight.cli import output
 from lockflight.cli.app import App, command_options, pass_app
 from lockflight.cli.changes import life_cycle
-from lockflight.cli.changes.diff import read_change_diff, show_change_diff
-from lockflight.cli.changes.reopen import reopen, schedule_of, schedule_options
+from lockflight.cli.changes.diff import read_change_diff, show_summary
+from lockflight.cli.changes.reopen import reopen, schedule_of, schedule_options, stated_schedule
 from lockflight.cli.commands import Group
 from lockflight.cli.objects import parse
 from lockflight.cli.options import DURATION, change_argument, confirm, environments_option, yes_option
@@ -277,7 +277,7 @@ def new(
 
     The change deploys a release or describes an activity. The rollback plan is taken from the release, if it has
     one. The command waits until the operator has added plan, risk, and conflicts. You cannot approve the change
-    yourself.
+    yourself. Repeating the command raises no second change.
 
     With --bulk, or a release for several environments, give --title, --reason, and --strategy, too.
     """
@@ -319,10 +319,16 @@ def new(
     if strategy or steps:
         statements["rollbackPlan"] = _plan(drafted, strategy, steps)
     spec = completed(drafted, {**statements, "schedule": schedule})
-    spec = completed(spec.dump(), _replacement(app, spec, replaces))
     called = name or (default_name(app, release_name, environments[0], standard) if release_name else None)
-    check_fit(app, spec, called)
-    called = make(app, ChangeRequest, called, spec.dump(), prefix="chg-")["metadata"]["name"]
+    statements["schedule"] = stated_schedule(schedule_start, schedule_end)
+    if (earlier := changes.raised_before(app, spec, called, statements)) is not None:
+        called = earlier.metadata.name
+        changes.require_same(app, earlier, _replacement(app, spec, replaces, called))
+        note(f"change {called} was raised before, and is unchanged")
+    else:
+        spec = completed(spec.dump(), _replacement(app, spec, replaces))
+        check_fit(app, spec, called)
+        called = make(app, ChangeRequest, called, spec.dump(), prefix="chg-")["metadata"]["name"]
 
     def assessed() -> ChangeRequest | None:
         change_request = get(app, ChangeRequest, called)
@@ -336,8 +342,9 @@ def new(
     if app.as_data:
         output.show_data(app, change_request.dump())
         return
-    show_change_diff(read_change_diff(app, change_request), zone_of_stack(app))
+    show_summary(read_change_diff(app, change_request).account(zone_of_stack(app)), max_lines=None)
     note(f"waiting for: {change_request.status.waits_for or 'nothing'}")
+    note(f"to see all details, and what it modifies: {app.command(f'diff {called}')}")
     _note_next_steps(app, change_request)
 
 

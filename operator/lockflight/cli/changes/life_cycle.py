@@ -5,7 +5,6 @@ from contextlib import suppress
 from dataclasses import replace
 from datetime import timedelta
 from typing import Any
-lazy from datetime import UTC, datetime
 
 import click
 lazy from pydantic import ValidationError
@@ -21,6 +20,7 @@ from lockflight.cli.app import App, command_options, pass_app
 from lockflight.cli.approvals.decide import own_role_option
 from lockflight.cli.changes.diff import read_change_diff, show_change_diff
 from lockflight.cli.commands import Command
+from lockflight.cli.objects import show_unchanged
 from lockflight.cli.options import (
     RoleType,
     change_argument,
@@ -64,14 +64,22 @@ def submit(app: App, *, change: str, role: str, comment: str | None) -> None:
     if change_request.status.phase is not None and change_request.status.phase.ended:
         msg = f"change {change} is {change_request.status.phase}: raise another one"
         raise CliError(msg)
-    written = changes.submit_change(app, change, change_request.metadata.generation, role, comment=comment)
+    generation, user = change_request.metadata.generation, app.api.whoami().user
+    if any(
+        (each.by, each.generation, each.role, each.comment) == (user, generation, role, comment or None)
+        and not each.answers
+        for each in change_request.status.submissions
+    ):
+        show_unchanged(app, change_request)
+        return
+    written = changes.submit_change(app, change, generation, role, comment=comment)
     by = written["status"]["submissions"][-1]["by"]
     output.show_object(app, written, CHANGE_REQUEST.plural, f"submitted as {role} by {by}")
 
 
 @click.command(cls=Command)
 @change_argument
-@click.option("--comment", required=True, metavar="TEXT", help="The answer. Kept permanently.")
+@click.option("--comment", "--reason", "comment", required=True, metavar="TEXT", help="The answer. Kept permanently.")
 @command_options
 @pass_app
 def answer(app: App, *, change: str, comment: str) -> None:
@@ -128,6 +136,9 @@ def review(
     to_decide = decider.read(CHANGE_REQUEST, change, REVIEW)
     change_request = change_of(to_decide)
     assessment = Assessment(ReviewOutcome(outcome), summary, role or "", accepts, security_impact=security or "")
+    if decider.has_recorded(to_decide, lambda role: replace(assessment, role=role).fields(), role) and not revert_drift:
+        show_unchanged(app, change_request)
+        return
     assessment = decider.check_review(to_decide, assessment, is_script=yes)
     drift = decider.drift(change_request) if revert_drift else None
     if revert_drift and drift is None:
@@ -282,7 +293,9 @@ def regularize(app: App, *, change: str, incident: str, severity: str, opened_at
     if change_request.spec.unauthorized is None:
         msg = f"change {change} was authorized: only unauthorized changes can be regularized"
         raise CliError(msg)
-    fields = incident_of(incident, severity, opened_at, datetime.now(UTC).isoformat())
+    known = change_request.spec.incident
+    opened = known.opened_at if known is not None and known.id == incident else app.now()
+    fields = incident_of(incident, severity, opened_at, opened.isoformat())
     _edited(app, change, {"incident": fields}, f"regularized with {incident}")
 
 

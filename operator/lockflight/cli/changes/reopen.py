@@ -11,8 +11,9 @@ from lockflight.api.kinds import CHANGE_REQUEST
 from lockflight.cli import output
 from lockflight.cli.app import App, command_options, pass_app
 from lockflight.cli.commands import Command
+from lockflight.cli.objects import show_unchanged
 from lockflight.cli.options import change_argument, parse_time
-from lockflight.operations.changes.raising import check_fit, completed
+from lockflight.operations.changes.raising import check_fit, completed, is_usable, require_same
 from lockflight.operations.changes.states import why_not_editable
 from lockflight.operations.common.errors import CliError
 from lockflight.operations.common.objects import create, get, list_all
@@ -49,6 +50,11 @@ def schedule_of(app: App, start: str | None, end: str | None) -> dict[str, Any] 
     return {"start": start or _text(app.now()), "end": end or _text(parse_time(str(start)) + _OPEN_FOR)}
 
 
+def stated_schedule(start: str | None, end: str | None) -> dict[str, str]:
+    """The part of a schedule that does not depend on when the command runs."""
+    return {name: text for name, text in (("start", start), ("end", end)) if text}
+
+
 def _text(instant: datetime) -> str:
     return f"{instant:%Y-%m-%dT%H:%M:%SZ}"
 
@@ -80,7 +86,14 @@ def reopen(app: App, *, change: str, schedule_start: str | None, schedule_end: s
     spec |= {"reason": reason} if reason else {}
     references = [row for row in spec.get("externalRefs") or () if row["system"] != "lockflight"]
     spec["externalRefs"] = [*references, {"system": "lockflight", "id": change}]
-    names = {each.metadata.name for each in list_all(app, ChangeRequest, app.namespace)}
+    changes = list_all(app, ChangeRequest, app.namespace)
+    for each in changes:
+        asks_again = any((ref.system, ref.id) == ("lockflight", change) for ref in each.spec.external_refs or ())
+        if asks_again and is_usable(each):
+            require_same(app, each, {"reason": reason, "schedule": stated_schedule(schedule_start, schedule_end)})
+            show_unchanged(app, each)
+            return
+    names = {each.metadata.name for each in changes}
     name = next(text for number in range(2, len(names) + 3) if (text := f"{change}-{number}") not in names)
     check_fit(app, completed(spec, {}), name)
     created = create(app, ChangeRequest, name, spec, prefix="chg-")

@@ -15,7 +15,13 @@ from lockflight.cli import output
 from lockflight.cli.app import App, command_options, pass_app
 from lockflight.cli.commands import Command, Group
 from lockflight.cli.objects import note_missing_operator, parse
-from lockflight.cli.options import environment_option, promotion_argument, release_argument, timeout_option
+from lockflight.cli.options import (
+    environment_option,
+    promotion_argument,
+    reason_option,
+    release_argument,
+    timeout_option,
+)
 from lockflight.cli.promotions.waits import waits_for_upstream
 from lockflight.insight.steps.wording import describe_standstill, describe_wait
 from lockflight.operations.calendar.under_way import left_by_abort
@@ -43,7 +49,7 @@ _STARTED = (Phase.DEPLOYING, Phase.VERIFYING)
     help="Change to run under; for a bulk change, NAMESPACE/NAME. [default: the open change for both]",
 )
 @click.option("--rollback", is_flag=True, help="Roll back to RELEASE, which ran there before.")
-@click.option("--reason", help="Why, such as for a rollback. It is kept in the audit trail.")
+@reason_option
 @click.option("--wait", is_flag=True, help="Wait until the promotion has ended; exit code 0 only if it succeeded.")
 @timeout_option
 @command_options
@@ -178,14 +184,18 @@ def describe_result(app: App, promotion: Promotion) -> str:
 
 @click.command(cls=Command)
 @promotion_argument
+@reason_option
 @command_options
 @pass_app
-def abort(app: App, promotion: str) -> None:
-    """Abort a promotion, and back out what it has already deployed."""
-    manifest, result = abort_promotion(app, promotion)
+def abort(app: App, promotion: str, reason: str | None) -> None:
+    """Abort a promotion. A deployment that is under way is backed out.
+
+    A release that only waits for its sign-off, or for the tests of others, stays deployed: use rollback to undo it.
+    """
+    manifest, result = abort_promotion(app, promotion, reason)
     current = parse(Promotion, manifest)
     output.show_object(app, manifest, PROMOTION.plural, result)
-    if app.as_data:
+    if app.as_data or current.status.has_ended:
         return
     if left := left_by_abort(app, current):
         note(left)
@@ -204,9 +214,10 @@ def verify() -> None:
 
 @verify.command()
 @promotion_argument
+@reason_option
 @command_options
 @pass_app
-def rerun(app: App, *, promotion: str) -> None:
+def rerun(app: App, *, promotion: str, reason: str | None) -> None:
     """Run the failed verification of a promotion again.
 
     Creates a new promotion of the same release under the same change. It passes all gates again, deploys the same
@@ -234,7 +245,8 @@ def rerun(app: App, *, promotion: str) -> None:
         raise CliError(msg)
     named = change_of(previous) if previous.spec.change_request_ref else None
     DryRun(app, release, environment).check(named)
-    spec = {key: value for key, value in previous.spec.dump().items() if key != "abort"}
+    spec = {key: value for key, value in previous.spec.dump().items() if key not in ("abort", "abortReason")}
+    spec |= {"reason": reason} if reason else {}
     name = free_name(release, environment, Action.DEPLOY, {p.metadata.name for p in same_request})
     created = create(app, Promotion, name, spec)
     output.show_object(app, created, PROMOTION.plural, f"created, to verify {release} in {environment} again")

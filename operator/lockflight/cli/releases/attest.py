@@ -21,7 +21,7 @@ from lockflight.cli import output
 from lockflight.cli.app import App, command_options, pass_app
 from lockflight.cli.intent import warn_of_unused
 from lockflight.cli.objects import parse
-from lockflight.cli.options import DURATION, RoleType, attested_argument, comment_option
+from lockflight.cli.options import DURATION, RoleType, attested_argument
 from lockflight.cli.releases import attest_scans
 from lockflight.cli.releases.evidence import DEFAULT_TYPES, ParsedEvidence, ReportsCommand, from_reports, ignore_option
 from lockflight.cli.releases.withdrawals import note_standing_results
@@ -268,7 +268,7 @@ _OPTIONS_OF_EVIDENCE = (
     show_default=True,
     help="How long to wait for the release's charts; with --run, for the deployment, by default 3h.",
 )
-@comment_option
+@click.option("--comment", metavar="TEXT", help="With --step: a comment, kept permanently.")
 @command_options
 @pass_app
 def attest(

@@ -6,6 +6,7 @@ from lockflight.api.release import Release
 from lockflight.cli import output
 from lockflight.cli.app import App, command_options, pass_app
 from lockflight.cli.commands import Command
+from lockflight.cli.options import reason_option
 from lockflight.operations.common.errors import CliError, NotFoundError
 from lockflight.operations.releases import bring_back as operation
 from lockflight.operations.releases.builds import list_present
@@ -15,9 +16,10 @@ from lockflight.writers.notes import note
 @click.command("bring-back", cls=Command)
 @click.argument("application")
 @click.option("--interrupt", is_flag=True, help="Also where the fix still needs its verification, sign-off, or soak.")
+@reason_option
 @command_options
 @pass_app
-def bring_back(app: App, *, application: str, interrupt: bool) -> None:
+def bring_back(app: App, *, application: str, interrupt: bool, reason: str | None) -> None:
     """Bring back to all test environments what fixes have displaced.
 
     It promotes each displaced release again, or the release that has replaced it on its train. It leaves out
@@ -27,7 +29,7 @@ def bring_back(app: App, *, application: str, interrupt: bool) -> None:
     if application not in applications:
         msg = f"{app.namespace} has no application {application}: it has {', '.join(applications) or 'none'}"
         raise NotFoundError(msg)
-    comebacks = operation.bring_back(app, application, interrupts=interrupt)
+    comebacks = operation.bring_back(app, application, interrupts=interrupt, reason=reason)
     if app.as_data:
         output.show_data(app, {"application": application, "items": list(map(_dump, comebacks))})
     elif not comebacks:

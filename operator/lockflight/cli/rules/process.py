@@ -362,6 +362,8 @@ def approve(app: App, *, role: str, comment: str | None, yes: bool, timeout: tim
         try:
             with command.make_context("approve", arguments, parent, obj=in_namespace) as context:
                 command.invoke(context)
+        except click.UsageError as error:
+            raise click.UsageError(error.message, parent) from error
         except CliError as error:
             note(f"{name_of(rule)}: {error.format_message()}")
             failed += 1

@@ -37,6 +37,7 @@ from lockflight.policy.gates.forecast.path import (
     gates_at_time,
 )
 from lockflight.policy.releases.routes.status import route_lines
+from lockflight.writers.notes import note
 
 
 @click.command(cls=Command)
@@ -48,10 +49,11 @@ from lockflight.policy.releases.routes.status import route_lines
     metavar="TIME",
     help="Also explain whether it could start at this date or RFC 3339 time, past or future.",
 )
+@click.option("--all", "everything", is_flag=True, help="Also show dates, durations, gates, and what was not checked.")
 @root_option
 @command_options
 @pass_app
-def plan(app: App, release: str, *, environment: str, day: str | None, root: str) -> None:
+def plan(app: App, release: str, *, environment: str, day: str | None, root: str, everything: bool) -> None:
     """Show when a release could start in an environment, and what has to happen first.
 
     Evaluates all gates for later times, assuming that people act now. What you cannot read yourself, or what needs
@@ -84,8 +86,7 @@ def plan(app: App, release: str, *, environment: str, day: str | None, root: str
             output.line(f"in {name}: {outcome.explain(zone)}", 2)
     click.echo()
     _timeline(path, zone)
-    for stage in () if path.has_ended else path.stages:
-        _details(path, stage, role_holders, zone)
+    _stages_ahead(app, path, role_holders, zone, everything=everything)
     if gates_then is not None:
         _why_not(gates_then, path, zone)
 
@@ -144,10 +145,22 @@ def _when(instant: datetime | None, zone: ZoneInfo) -> str:
     return "-" if instant is None else wording.at(instant, zone)
 
 
-def _details(path: ReleasePath, stage: PathStage, role_holders: RoleHolders, zone: ZoneInfo) -> None:
-    if stage.passed is not None:
-        return
-    click.echo()
+def _stages_ahead(app: App, path: ReleasePath, role_holders: RoleHolders, zone: ZoneInfo, *, everything: bool) -> None:
+    ahead = [stage for stage in path.stages if stage.passed is None and not path.has_ended]
+    for stage in ahead:
+        if everything or stage is ahead[0]:
+            click.echo()
+        _obstacles(path, stage, role_holders, zone)
+        if everything:
+            _details(stage, zone)
+    if ahead and not everything:
+        unchecked = dict.fromkeys(gate for each in ahead for gate in _not_checked(each.forecast_input, each.gates))
+        gap = f"not checked in full: {', '.join(unchecked)}; " if unchecked else ""
+        command = app.command(f"plan {path.release} --env {path.stages[-1].environment} --all")
+        note(f"{gap}to see all details: {command}")
+
+
+def _obstacles(path: ReleasePath, stage: PathStage, role_holders: RoleHolders, zone: ZoneInfo) -> None:
     output.heading(f"{stage.environment} ({stage.tier})")
     for step in (each for each in stage.steps if each.who):
         holders = role_holders.holders(step)
@@ -160,10 +173,13 @@ def _details(path: ReleasePath, stage: PathStage, role_holders: RoleHolders, zon
         output.line("not reached: a previous environment is blocked", 2)
     for delay in stage.delays:
         output.line(f"{delay.gate} is closed until {wording.at(delay.until, zone)}: {delay.message}", 2)
-    for note in stage.notes:
-        output.line(f"{_when(note.at, zone)}: {note.text}", 2)
     if stage.blocked is not None:
         output.line(f"{stage.blocked.gate} stays closed: {stage.blocked.verdict.message}", 2)
+
+
+def _details(stage: PathStage, zone: ZoneInfo) -> None:
+    for each in stage.notes:
+        output.line(f"{_when(each.at, zone)}: {each.text}", 2)
     if stage.duration is not None:
         environment = stage.forecast_input.gate_input.environment if stage.forecast_input is not None else None
         where = " in each cluster" if environment is not None and environment.clusters else ""

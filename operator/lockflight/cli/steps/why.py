@@ -27,8 +27,9 @@ lazy from lockflight.cli.steps.why_details import explain_in_detail
 def why(app: App, promotion: str, root: str, *, everything: bool) -> None:
     """Say who has to do what next for a release, a promotion, or a change.
 
-    The first three lines name the step, its command, and its cause. The later steps and the closed gates follow. With
-    -o json, the steps are in nextSteps, and the promotions of a release are in items.
+    An application stands for its current release. The first three lines name the step, its command, and its cause. The
+    later steps and the closed gates follow. With -o json, the steps are in nextSteps, and the promotions of a release
+    are in items.
     """
     explain_named(app, promotion, root, everything=everything)
 

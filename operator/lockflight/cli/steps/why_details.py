@@ -38,7 +38,7 @@ from lockflight.operations.common.reading import (
     releases_behind,
     zone_of_stack,
 )
-from lockflight.operations.releases.builds import promotions_of
+from lockflight.operations.releases.builds import list_present, promotions_of
 from lockflight.policy.approvals.answers import quoted_objection
 from lockflight.policy.changes.debts import SETTLED_BY_REVIEW, acceptance, describe_debt, in_working_order, open_debts
 from lockflight.policy.common.commands import schedule_command
@@ -49,6 +49,7 @@ from lockflight.policy.history.outcomes import Outcomes
 from lockflight.policy.releases.routes.status import route_lines, route_warnings
 from lockflight.policy.targets.health.text import health_lines
 from lockflight.writers.notes import note
+lazy from lockflight.cli.names import release_meant
 lazy from lockflight.operations.promotions.next_steps import Standstills, read_next_steps
 
 _COLOURS = {Outcome.PASSED: "green", Outcome.NOT_APPLICABLE: None, Outcome.WAITING: "yellow", Outcome.DENIED: "red"}
@@ -56,7 +57,7 @@ _COLOURS = {Outcome.PASSED: "green", Outcome.NOT_APPLICABLE: None, Outcome.WAITI
 
 @listing_once()
 def explain_in_detail(app: App, name: str, root: str, *, everything: bool) -> None:
-    """Explain the promotion with this name, or else the release, or else the change."""
+    """Explain the promotion with this name, or else the release, the change, or the application's current release."""
     try:
         current = get(app, Promotion, name)
     except NotFoundError as error:
@@ -69,8 +70,11 @@ def explain_in_detail(app: App, name: str, root: str, *, everything: bool) -> No
                 raise NotFoundError(problem) from error
             _explain_change(app, change, root)
             return
+        if (current_release := release_meant(app, name)) != name:
+            _explain_release(app, current_release, root, everything=everything)
+            return
         if advice := _if_misspelled(app, name, changes):
-            msg = f"{app.namespace} has no promotion, release, or change {name}"
+            msg = f"{app.namespace} has no promotion, release, change, or application {name}"
             raise NotFoundError(msg, advice=advice) from error
         raise NotFoundError(error.problem, advice=if_archived(app, name)) from error
     errors = _internal_errors(app, current.spec.release_ref.name, [current])
@@ -119,9 +123,12 @@ def _steps_after_denial(app: App, promotion: Promotion, release: Release | None)
 
 
 def _if_misspelled(app: App, name: str, changes: Iterable[ChangeRequest]) -> str:
-    """The advice for a name that is nearly that of a change."""
-    similar = get_close_matches(name, [each.metadata.name for each in changes], n=1, cutoff=0.8)
-    return f"if you mean change {similar[0]}, run {app.command(f'why {similar[0]}')}" if similar else ""
+    """The advice for a name that is nearly that of a change, a release, or an application."""
+    releases = list_present(app, Release, app.namespace)
+    kinds = {each.metadata.name: "change" for each in changes} | {each.metadata.name: "release" for each in releases}
+    kinds |= {each.spec.application: "application" for each in releases}
+    similar = get_close_matches(name, kinds, n=1, cutoff=0.8)
+    return f"if you mean {kinds[similar[0]]} {similar[0]}, run {app.command(f'why {similar[0]}')}" if similar else ""
 
 
 def _how_it_ended(app: App, promotion: Promotion, steps: Sequence[NextStep]) -> str:

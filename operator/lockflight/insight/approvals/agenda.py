@@ -138,10 +138,14 @@ def review_tasks(change: ChangeRequest, now: datetime, zone: ZoneInfo, rules: It
     return "; ".join(filter(None, tasks)) or "review the result"
 
 
-def what_happened(change: ChangeRequest, zone: tzinfo) -> list[str]:
-    """Return the lines for whoever reviews a change: why and when it was carried out, and all that was unusual."""
+def what_happened(change: ChangeRequest, zone: tzinfo, *, is_brief: bool = False) -> list[str]:
+    """Return the lines for whoever reviews a change: why and when it was carried out, and all that was unusual.
+
+    ``is_brief`` leaves one line of a change about which nothing is unusual.
+    """
     account = account_of(change, zone)
-    return [each.line for each in (*account.key(Part.OUTCOME, Part.REQUEST), *account.unusual)]
+    statements = (*account.key(Part.OUTCOME, Part.REQUEST), *account.unusual)
+    return [each.line for each in (statements[:1] if is_brief and not account.unusual else statements)]
 
 
 def rule_name(rule: Rule) -> str:

@@ -7,7 +7,7 @@ Unlike the pages, a command with ``--yes`` may reject without a reason. Failing 
 that a script rejects, and a default text would record words that nobody said.
 """
 
-from collections.abc import Iterable, Mapping, Sequence
+from collections.abc import Callable, Iterable, Mapping, Sequence
 from contextlib import suppress
 from dataclasses import dataclass, replace
 from functools import cached_property
@@ -289,6 +289,14 @@ class Decider:
             require_unchanged(to_decide, generation, fields.get("planDigest"))
         entry = signed(self.name, self._user.groups, generation, **fields)
         return self._app.api.append(to_decide.kind, self._app.namespace, to_decide.name, to_decide.field, entry)
+
+    def has_recorded(self, to_decide: ToDecide, fields: Callable[[str], Mapping[str, Any]], role: str | None) -> bool:
+        """Whether the person's last entry has these ``fields`` already, for its role, and still counts."""
+        index = to_decide.last_index(self.name, role)
+        generation = to_decide.subject.metadata.generation
+        return index is not None and is_repeated(
+            to_decide, self.name, generation, fields(to_decide.entries[index].role)
+        )
 
     def _where_to_look(self, to_decide: ToDecide) -> str:
         if to_decide.field == REVIEW:

@@ -42,6 +42,8 @@ from lockflight.policy.promotions.automatic import draft_change
 
 BY_PEOPLE: Final = (Strategy.MANUAL, Strategy.RESTORE, Strategy.ROLL_FORWARD)
 """The strategies that need steps."""
+_SUBJECT: Final = ("type", "releaseRef", "releases", "activity", "environments", "standardChangeRef", "removal")
+"""The fields that say what a change is for."""
 
 
 def default_name(app: Session, release: str, environment: str, standard: str | None = None) -> str:
@@ -62,6 +64,41 @@ def default_name(app: Session, release: str, environment: str, standard: str | N
         repeated = {name for name, refusal in spent.items() if only_waits(refusal) and patterns.get(name) == standard}
         over |= spent.keys() - repeated
     return free_name(release, environment, Action.DEPLOY, over)
+
+
+def is_usable(change: ChangeRequest) -> bool:
+    """Whether something may still start under it."""
+    return not (change.status.has_ended or change.status.phase is ChangePhase.REVIEW or change.spec.cancel)
+
+
+def raised_before(
+    app: Session, spec: ChangeRequestSpec, name: str | None, statements: Mapping[str, Any]
+) -> ChangeRequest | None:
+    """The change that an earlier run of the same command has raised, under this ``name`` or a generated one.
+
+    ``statements`` are what the person has given. Raises CliError if the change with this name says something else.
+    """
+    subject = {key: value for key, value in spec.dump().items() if key in _SUBJECT}
+    for each in list_all(app, ChangeRequest, app.namespace):
+        is_same = is_usable(each) and subject == {key: v for key, v in each.spec.dump().items() if key in _SUBJECT}
+        if is_same and each.metadata.name == name:
+            require_same(app, each, statements)
+            return each
+        if is_same and name is None and not _differing(each, statements):
+            return each
+    return None
+
+
+def require_same(app: Session, change: ChangeRequest, statements: Mapping[str, Any]) -> None:
+    """Raise CliError if a change that exists already differs from the ``statements``, which would be lost."""
+    if differing := _differing(change, statements):
+        name = change.metadata.name
+        msg = f"change {name} is open for this already, and differs in {', '.join(differing)}"
+        raise CliError(msg, advice=f"see {app.command(f'diff {name}')}, and correct it with change edit")
+
+
+def _differing(change: ChangeRequest, statements: Mapping[str, Any]) -> list[str]:
+    return list(edited_fields(change, {key: value for key, value in statements.items() if value}))
 
 
 def check_fit(app: Session, spec: ChangeRequestSpec, name: str | None) -> None:

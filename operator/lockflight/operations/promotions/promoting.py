@@ -281,13 +281,15 @@ def free_name(release: str, environment: str, action: Action, taken_names: set[s
     return numbered(promotion_name(release, environment) + suffix, taken_names)
 
 
-def abort_promotion(app: Session, name: str) -> tuple[Manifest, str]:
-    """Abort a promotion, and return it with ``aborted`` or ``unchanged``. Raises CliError if it has ended."""
-    get(app, Promotion, name)  # For a wrong name, this lists the similar ones.
+def abort_promotion(app: Session, name: str, reason: str | None = None) -> tuple[Manifest, str]:
+    """Abort a promotion, and return it with ``aborted`` or ``unchanged``. Raises CliError if it ended otherwise."""
+    promotion, reason = get(app, Promotion, name), (reason or "").strip() or None
     manifest = app.api.get(PROMOTION, app.namespace, name)
-    if _still_open(app, manifest).spec.abort:
+    if promotion.status.phase is Phase.ABORTED or _still_open(app, manifest).spec.abort:
+        if reason not in (None, promotion.spec.abort_reason):
+            app.note("it was aborted before, so your reason is not recorded")
         return manifest, "unchanged"
-    manifest = edit_by_name(app, PROMOTION, manifest, {"abort": True})
+    manifest = edit_by_name(app, PROMOTION, manifest, {"abort": True, **({"abortReason": reason} if reason else {})})
     # It can end between reading and writing.
     _still_open(app, manifest)
     return manifest, "aborted"

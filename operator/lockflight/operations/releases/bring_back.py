@@ -29,20 +29,23 @@ class Comeback:
     promotion: str | None = None
 
 
-def bring_back(app: Session, application: str, *, interrupts: bool = False) -> list[Comeback]:
+def bring_back(
+    app: Session, application: str, *, interrupts: bool = False, reason: str | None = None
+) -> list[Comeback]:
     """Promote what was displaced wherever the fix is done, or with ``interrupts`` everywhere.
 
     A refusal in one environment does not stop the others. Raises CliError if the stack cannot be read.
     """
-    return [_promote(app, each, interrupts=interrupts) for each in read_displaced(app, application)]
+    return [_promote(app, each, reason, interrupts=interrupts) for each in read_displaced(app, application)]
 
 
-def _promote(app: Session, displaced: Displaced, *, interrupts: bool) -> Comeback:
+def _promote(app: Session, displaced: Displaced, reason: str | None, *, interrupts: bool) -> Comeback:
     if displaced.obstacle is not None and not (interrupts or displaced.is_promoted):
         return Comeback(displaced, "postponed", str(displaced))
     name, environment, fix = displaced.release.metadata.name, displaced.environment, displaced.fix.metadata.name
+    why = f"Brought back after {fix}{f': {reason}' if reason else ''}"
     try:
-        promotion, result = ensure_promotion(app, name, environment, None, Action.DEPLOY, f"Brought back after {fix}")
+        promotion, result = ensure_promotion(app, name, environment, None, Action.DEPLOY, why)
     except UnreachableError:
         raise
     except CliError as error:

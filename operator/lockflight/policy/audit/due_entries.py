@@ -254,7 +254,8 @@ def abort_entry(promotion: Promotion) -> AuditEntry | None:
     """
     if not promotion.spec.abort or promotion.status.phase is not Phase.ABORTED:
         return None
-    facts = Event(release=promotion.spec.release_ref.name, environment=promotion.spec.environment_ref.name)
+    spec = promotion.spec
+    facts = Event(release=spec.release_ref.name, environment=spec.environment_ref.name, comment=spec.abort_reason)
     return _edit_entry(AuditAction.ABORTED, promotion, "", facts)
 
 
