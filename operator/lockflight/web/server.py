@@ -27,6 +27,10 @@ _KEEP_ALIVE: Final = 20.0
 """Seconds after which a page without changes gets an empty message, so that proxies keep the connection."""
 _MAX_BYTES: Final = 262_144
 """The largest form: decisions on some hundred changes."""
+_TEXTS: Final = frozenset(
+    {"comment", "condition", "summary", "security", "reason", "assessment", "title", "steps", "customers"}
+)
+"""The fields in which people write sentences."""
 
 
 def application(site: Site, entrance: Entrance, hosts: Collection[str]) -> web.Application:
@@ -49,7 +53,14 @@ def application(site: Site, entrance: Entrance, hosts: Collection[str]) -> web.A
     app.add_routes([web.get(f"{site.base}/healthz", _healthy), web.get(f"{site.base}/live", _live(entrance))])
     for method, path, name in PAGES:
         app.router.add_route(method, site.base + path, _seen(name, entrance))
+    for path in {path for _, path, _ in PAGES} - {path for method, path, _ in PAGES if method == "GET"}:
+        app.router.add_get(site.base + path, _page_of_form)
     return app
+
+
+async def _page_of_form(request: web.Request) -> web.Response:
+    """A browser asks for the address of a form after a login, or from its history. The form's page is one level up."""
+    return protection.go_to(request.rel_url.parent.raw_path)
 
 
 def _seen(name: str, entrance: Entrance) -> Handler:
@@ -75,38 +86,36 @@ async def _answer(request: web.Request, handler: Handler, site: Site, entrance: 
     try:
         answer = await handler(request)
     except LoginNeeded as needed:
-        return _problem(request, site, 401, "Please log in", needed.message, needed.link)
+        return await _problem(request, 401, "Please log in", needed.message, needed.link)
     except LoginUnavailableError as error:
         log.warning("the login does not work", problem=str(error))
         advice = "Nothing was sent. Reload this page in a moment."
-        return _problem(request, site, 503, "The login does not work right now", f"{error}. {advice}")
+        return await _problem(request, 503, "The login does not work right now", f"{error}. {advice}")
     except UnauthenticatedError:
         entrance.forget(request)
-        return _problem(request, site, 401, "Please log in again", "Your login has ended. Nothing was sent.",
-                        f"{site.base}/")  # fmt: skip
+        message = "Your login has ended. Nothing was sent."
+        return await _problem(request, 401, "Please log in again", message, f"{site.base}/")
     except GoneError as error:
-        return _problem(request, site, 404, "Not found", str(error))
+        return await _problem(request, 404, "Not found", str(error))
     except RefusedError as error:
         if isinstance(error, NotPermittedError) and _VISIT in request:
             message = "You do not have the right to do this. If you need it, ask the platform team."
-            return request[_VISIT].page(
-                "refusal.html", status=403, title="Not permitted", message=message, detail=str(error)
-            )
-        return _problem(request, site, 403, "Not permitted", str(error))
+            return await _problem(request, 403, "Not permitted", message, detail=str(error))
+        return await _problem(request, 403, "Not permitted", str(error))
     except PortError as error:
-        return _problem(request, site, 503, "The cluster does not answer", f"{error}. {_again(request)}")
+        return await _problem(request, 503, "The cluster does not answer", f"{error}. {_again(request)}")
     except web.HTTPException as error:
         if error.status < 400:
             error.headers.update(protection.HEADERS)
             raise
         titles = {403: "Not permitted", 404: "Not found", 413: "Too much at once", 503: "Not ready yet"}
-        return _problem(request, site, error.status, titles.get(error.status, "This did not work"),
-                        error.text or error.reason)  # fmt: skip
+        title = titles.get(error.status, "This did not work")
+        return await _problem(request, error.status, title, error.text or error.reason)
     except Exception as error:
         log.exception("a page failed", path=request.path)
         is_known = isinstance(error, UnreadableRecordError)
         why = f"The {error}: {USE_NEWER}." if is_known else f"The web server's log says why. {_again(request)}"
-        return _problem(request, site, 500, "This page failed", why)
+        return await _problem(request, 500, "This page failed", why)
     if request.match_info.route.name is None and request.path.startswith(f"{site.base}/static/"):
         answer.headers["Cache-Control"] = "public, max-age=31536000, immutable"
     return answer
@@ -119,13 +128,22 @@ def _again(request: web.Request) -> str:
     return "Try again in a moment."
 
 
-def _problem(
-    request: web.Request, site: Site, status: int, title: str, message: str, link: str | None = None
+async def _problem(
+    request: web.Request, status: int, title: str, message: str, link: str | None = None, *, detail: str = ""
 ) -> web.Response:
+    site, values = request.app[SITE], {"title": title, "message": message, "typed": await _typed(request)}
     if _VISIT in request and status != 401:
-        return request[_VISIT].page("refusal.html", status=status, title=title, message=message, detail="")
-    text = templates().get_template("problem.html").render(title=title, message=message, link=link, site=site)
-    return html(request, text, status)
+        return request[_VISIT].page("refusal.html", status=status, detail=detail, **values)
+    return html(request, templates().get_template("problem.html").render(link=link, site=site, **values), status)
+
+
+async def _typed(request: web.Request) -> list[str]:
+    """The texts in a form from one of our pages. Nothing from another website is shown."""
+    if request.method == "POST" and protection.refusal(request) is None:
+        with suppress(web.HTTPException, ValueError, LookupError):
+            form = await request.post()
+            return [text for name, text in form.items() if name in _TEXTS and isinstance(text, str) and text.strip()]
+    return []
 
 
 async def _healthy(_: web.Request) -> web.Response:

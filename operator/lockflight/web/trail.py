@@ -21,6 +21,10 @@ from lockflight.web.visit import Visit
 
 Chains = dict[str, list[AuditRecord]]
 ALL_TIERS: Final = "all"
+FOR_AUDITORS: Final = (
+    "The audit trail of all stacks is kept in one place, so being an auditor of one stack is not enough: ask the "
+    "platform team for the ClusterRole lockflight-auditor, which people.auditors of the operator's chart grants."
+)
 _LONG_TRAIL: Final = 10_000
 """So many records take seconds to verify."""
 _KEPT_FOR: Final = timedelta(minutes=5)
@@ -105,7 +109,7 @@ async def as_auditor[R](visit: Visit, work: Callable[[PageSession], R]) -> R:
     except RefusedError as error:
         if not isinstance(error.__cause__, ForbiddenError):
             raise
-        msg = f"{error}. Auditors may: to become one, ask the platform team for the ClusterRole lockflight-auditor."
+        msg = f"{error}. Auditors may. {FOR_AUDITORS}"
         raise RefusedError(msg) from error
 
 

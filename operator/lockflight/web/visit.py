@@ -45,7 +45,6 @@ MENU: Final = (
     ("Audit", "audit"),
 )
 """The pages that every page links to: name and path."""
-ZONE_COOKIE: Final = "lockflight-zone"
 READING: Final = 20.0
 """Seconds for which a page waits until all objects were read."""
 _CONTROL = re.compile(r"[\x00-\x08\x0b-\x1f\x7f-\x9f\u202a-\u202e\u2066-\u2069]")
@@ -129,15 +128,16 @@ class Visit:
         return self.site.objects.persons
 
     @property
-    def chosen_zone(self) -> str | None:
-        """The name of the time zone that the person chose in this browser."""
-        return self.request.cookies.get(ZONE_COOKIE)
+    def zone_cookie(self) -> str:
+        """The name of the cookie with the person's time zone. Those who share a browser each have their own."""
+        return f"lockflight-zone-{hashlib.sha256(self.person.name.encode()).hexdigest()[:12]}"
 
     @property
     def zone(self) -> ZoneInfo:
         """The time zone in which times are shown."""
         if self.page_zone is None:
-            self.page_zone = zone_of(self.chosen_zone) or self._zone_of_calendars() or self.site.zone
+            chosen = self.request.cookies.get(self.zone_cookie)
+            self.page_zone = zone_of(chosen) or self._zone_of_calendars() or self.site.zone
         return wording.PageZone(self.page_zone.key)
 
     def _zone_of_calendars(self) -> ZoneInfo | None:

@@ -345,3 +345,13 @@ def test_an_emergency_is_listed_with_the_outcome_with_which_it_was_closed() -> N
 async def test_the_page_of_a_change_has_its_request_although_the_object_is_gone(ines: Browser) -> None:
     _, _, recorded = (await text(ines, "/audit/changes/payments/third")).partition("The change on record")
     assert all(each in recorded for each in ("Reason", "Assessment", "Rollback", "Plan for production")), recorded
+
+
+async def test_a_misspelled_stack_is_not_taken_for_all(ines: Browser) -> None:
+    answer = await ines.get(f"{BASE}/audit?stack=paymnets")
+    assert (answer.status, "There is no stack paymnets. There are:" in await answer.text()) == (404, True)
+
+
+async def test_the_record_of_a_change_links_to_its_pdf(ines: Browser) -> None:
+    address = re.findall(r'href="([^"]+/audit/changes/[^"]+)"', await (await ines.get(f"{BASE}/audit")).text())[0]
+    assert f'href="{address.replace("/audit", "")}/record.pdf"' in await (await ines.get(address)).text()

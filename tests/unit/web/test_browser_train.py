@@ -42,11 +42,12 @@ class Office:
         self._fleet, self._chromium, self._background, self._folder = fleet, chromium, background, folder
         background.open(self.api.serving())
 
-    def open(self, who: str, path: str, *, is_live: bool = False) -> Page:
-        """New pages have read all that the operator has done."""
-        for context in self._chromium.contexts:
-            context.close()
-        self._background.end_tasks()
+    def open(self, who: str, path: str, *, is_live: bool = False, is_alone: bool = True) -> Page:
+        """New pages have read all that the operator has done. Unless ``is_alone``, the others stay open."""
+        if is_alone:
+            for context in self._chromium.contexts:
+                context.close()
+            self._background.end_tasks()
         (kubeconfig := self._folder / who).write_text(kubeconfig_for(self.api.url, f"{who}-token"))
         address = self._background.loop.create_future()
         pages = run(Access(kubeconfig=str(kubeconfig)), namespaces=[], root=ROOT, port=0, opened=address.set_result,

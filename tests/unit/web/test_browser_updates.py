@@ -181,3 +181,23 @@ def test_with_the_operator_pages_say_what_voids_an_approval(
     page = office.open("carl", "/rules/shop/environments/production")
     expect(page.locator("#voided")).to_contain_text(f"It voids the approval of cora (cab) on change shop/{change}")
     page.context.close()
+
+
+def test_enter_in_the_time_chooses_a_daily_mail_and_the_time_zone_keeps_the_stack(opened: Open) -> None:
+    page = opened("vera", "/me?stack=payments")
+    page.get_by_label("Time", exact=True).fill("07:15")
+    page.keyboard.press("Enter")
+    page.get_by_text("Every day at 07:15").wait_for()
+    page.get_by_label("show times in").select_option("Asia/Tokyo")
+    page.get_by_role("button", name="Save").click()
+    expect(page.locator("footer")).to_contain_text("Times are in Asia/Tokyo")
+    assert page.url.endswith("/me?stack=payments")
+
+
+def test_a_tab_whose_login_has_ended_names_nobody(api: KubeApi, put: Put, opened: Open, said: list[str]) -> None:
+    page = listening(opened("alice", CHANGE))
+    page.context.clear_cookies()
+    put(deepcopy(stored(api)))
+    page.get_by_role("heading", name="Please log in").wait_for()
+    expect(page.locator("header.top")).to_have_text("Lockflight")
+    said[:] = [line for line in said if "401" not in line]

@@ -167,6 +167,26 @@ async def test_a_login_that_cannot_be_renewed_ends_and_sends_nothing(api: KubeAp
     assert api.authorizations == []
 
 
+@pytest.mark.parametrize(("form", "page"), [("/me/mails", "/me"), (f"{CHANGE}/review", CHANGE)])
+async def test_a_form_after_the_login_has_ended_shows_its_text_and_leads_back(pages: Pages, form, page) -> None:
+    await pages.log_in()
+    pages.wait(3600)
+    status, text, _ = await pages.post(form, {"summary": "It went <well>"})
+    assert (status, "<blockquote>It went &lt;well&gt;</blockquote>" in text) == (401, True)
+    assert (await pages.get(await pages.log_in(form)))[::2] == (303, page)
+
+
+async def test_the_next_person_in_a_browser_does_not_inherit_the_time_zone(api: KubeApi, pages: Pages) -> None:
+    await pages.log_in()
+    await pages.post("/me", {"zone": "Asia/Tokyo"})
+    assert ">Asia/Tokyo</a>" in (await pages.get("/"))[1]
+    await pages.get("/logout")
+    pages.identity.person = PEOPLE["bob-token"]
+    await pages.log_in()
+    _, text, _ = await pages.get("/")
+    assert (">bob</a>" in text, ">Asia/Tokyo</a>" in text) == (True, False)
+
+
 async def test_people_can_log_in_again_after_the_api_server_refused_their_token(api: KubeApi, pages: Pages) -> None:
     """As after it has got other keys of the identity provider."""
     await pages.log_in()

@@ -15,7 +15,7 @@ from lockflight.ports.errors import RefusedError
 from lockflight.web.local import Access, run
 from tests.fakes.kube_api import READ, FakeUser, KubeApi
 from tests.unit.web.bank import NOW, ROOT, at, change, environment, obj, promotion, release
-from tests.unit.web.conftest import BASE, Browser, Open, kubeconfig_for
+from tests.unit.web.conftest import BASE, FORM, Browser, Open, kubeconfig_for
 from tests.unit.web.meeting import RECORD, add_meeting
 from tests.unit.web.test_pages import AUDIT, PAGES, text
 
@@ -102,7 +102,7 @@ async def test_an_outage_is_one_banner_and_one_closed_gate(api: KubeApi, opened:
 async def test_each_page_has_one_time_zone_and_names_it(api: KubeApi, opened: Open) -> None:
     add_meeting(api)
     browser = await opened("vera")
-    browser.session.cookie_jar.update_cookies({"lockflight-zone": "Asia/Tokyo"})
+    await browser.post(f"{BASE}/me", data={"zone": "Asia/Tokyo"}, headers=FORM)
     for path in (*PAGES, *AUDIT, f"/changes/payments/{RECORD}"):
         page = (await (await browser.get(BASE + path)).text()).replace("</a>", "")
         shown = re.sub(r"<details>.*?</details>|<[^>]+>", " ", page.partition("<main")[2], flags=re.DOTALL)
@@ -200,6 +200,8 @@ async def test_pages_link_the_manual_and_the_governance_document_by_name(opened:
     assert '<h2 id="what-is-sent-and-when">' in await source(browser, "/manual/notifications.md")
     assert 'href="../charts' not in await source(browser, "/manual/install.md"), "the source code is not served"
     assert (await browser.get(f"{BASE}/manual/pictures/agenda.png")).content_type == "image/png"
+    assert "Which gate applies when" in await source(browser, "/manual/gates")
+    assert f'href="{BASE}/manual/runbooks/LockflightDown.md"' in await source(browser, "/manual/runbooks")
     assert (await browser.get(f"{BASE}/manual/..%2FREADME.md")).status == 404
 
 

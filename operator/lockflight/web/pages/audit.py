@@ -89,6 +89,8 @@ async def show(visit: Visit) -> web.Response:
     known = set(await visit.stacks())
     if query.scope.stacks:
         known |= await visit.person.recorded_stacks(root, besides=known) - {root}
+    if unknown := sorted(set(query.scope.stacks) - known - {root}):
+        raise web.HTTPNotFound(text=f"There is no stack {', '.join(unknown)}. There are: {', '.join(sorted(known))}.")
     scope = replace(query.scope, stacks=tuple(sorted(known.intersection(query.scope.stacks))))
     query = replace(query, scope=scope)
     report, read_at = await trail.read_report(visit, scope, sorted(known))
@@ -150,8 +152,7 @@ def _command(query: trail.Query) -> str:
 async def _enter(visit: Visit) -> None:
     """Raises HTTPForbidden if the person may not read the audit trail, and PortError."""
     if not await visit.person.may_list(AUDIT_RECORD.plural, (visit.site.root,)):
-        msg = "This page is for auditors. To become one, ask the platform team for the ClusterRole lockflight-auditor."
-        raise web.HTTPForbidden(text=msg)
+        raise web.HTTPForbidden(text=f"This page is for auditors. {trail.FOR_AUDITORS}")
     visit.page_zone = _UTC
 
 

@@ -11,6 +11,7 @@ from lockflight.api.change_records import Bypass, ReviewOutcome
 from lockflight.api.changerequest import ChangePhase, ChangeRequest
 from lockflight.api.environment import Environment
 from lockflight.api.kinds import CHANGE_REQUEST
+from lockflight.api.next_steps import StepAction
 from lockflight.api.promotion import Promotion
 from lockflight.api.release import Release
 from lockflight.insight.approvals import brief
@@ -32,6 +33,7 @@ from lockflight.operations.approvals.subjects import (
 )
 from lockflight.policy.approvals.answers import open_deferrals, rejecting_entry
 from lockflight.policy.approvals.asked_roles import DecisionRequest, roles_to_accept_rejections
+from lockflight.policy.approvals.conditions import condition_of, remark_of
 from lockflight.policy.approvals.pauses import is_carried_out
 from lockflight.policy.approvals.ratifications import RATIFIED, decision_words
 from lockflight.policy.approvals.rights import APPROVE
@@ -122,6 +124,9 @@ async def show(visit: Visit, refused: str = "", status: int = 200, unsent: Unsen
         withdrawal_warnings=await decisions.withdrawal_warnings(visit, to_decide, withdrawal),
         has_ratified=own_index is not None and decision_words(change)[own_index] == RATIFIED,
         ratifies=owes_ratification(change),
+        condition_of=condition_of,
+        remark_of=remark_of,
+        review_from=next((s.at for s in steps if s.action is StepAction.REVIEW and s.at and s.at > visit.now), None),
         review_warning=review_warning(change, visit.person.name),
         review=await _review_panel(visit, objects, replace(to_decide, field=REVIEW)) if is_in_review else None,
         setback=SETBACKS.get(actual_outcome(change)),

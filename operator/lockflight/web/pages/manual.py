@@ -18,8 +18,15 @@ _PICTURES = {".png": "image/png", ".svg": "image/svg+xml"}
 
 
 async def show(visit: Visit) -> web.Response:
-    """``/manual/{name}``: a page, picture, or example. It has its path in the manual, so that links work."""
+    """``/manual/{name}``: a page, picture, example, or folder. It has its path in the manual, so links work."""
     name = visit.request.match_info["name"]
+    folder = name.rstrip("/")
+    if f"{folder}/README.md" in _files():
+        raise web.HTTPSeeOther(visit.link("manual", *folder.split("/"), "README.md"))
+    if pages := sorted(each for each in _files() if posixpath.dirname(each) == folder and each.endswith(".md")):
+        item = Markup('<li><a href="{}">{}</a></li>')
+        items = Markup().join(item.format(visit.link("manual", *each.split("/")), Path(each).stem) for each in pages)
+        return visit.page("manual.html", title="Manual", content=Markup("<h1>{}</h1><ul>{}</ul>").format(folder, items))
     if name not in _files():
         raise web.HTTPNotFound(text=f"The manual has no page {name}: its contents are linked at the foot of this page.")
     if (path := _files()[name]).suffix != ".md":

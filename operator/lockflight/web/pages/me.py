@@ -12,7 +12,7 @@ from lockflight.web import waiting
 from lockflight.web.pages import mails
 from lockflight.web.person import Person, Right
 from lockflight.web.protection import go_to
-from lockflight.web.visit import ZONE_COOKIE, Visit, zone_of
+from lockflight.web.visit import Visit, zone_of
 
 _YEAR = 365 * 24 * 3600
 
@@ -51,12 +51,12 @@ async def _duties(person: Person, identity: Identity, stack: str, roles: Collect
 
 
 async def choose(visit: Visit) -> web.Response:
-    """Remember the time zone in this browser."""
+    """Remember the person's time zone in this browser."""
     form = await visit.request.post()
     name = form.get("zone")
     if not isinstance(name, str) or zone_of(name) is None:
         raise web.HTTPBadRequest(text="This is not an IANA time zone: choose one such as Europe/Berlin.")
-    answer = go_to(visit.link("me"))
-    answer.set_cookie(ZONE_COOKIE, name, path=f"{visit.site.base}/", max_age=_YEAR, httponly=True, samesite="Lax",
-                      secure=visit.request.secure)  # fmt: skip
+    answer = go_to(visit.link("me", stack=visit.request.query.get("stack")))
+    answer.set_cookie(visit.zone_cookie, name, path=f"{visit.site.base}/", max_age=_YEAR, httponly=True,
+                      samesite="Lax", secure=visit.request.secure)  # fmt: skip
     return answer

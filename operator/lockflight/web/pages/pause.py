@@ -83,8 +83,8 @@ async def _abort_form(visit: Visit, values: Values) -> Form:
     address = visit.link("promotions", stack, name)
     title, back = f"Abort promotion {name}", Line(f"promotion {name}", address)
 
-    def write(app: PageSession, _: Values) -> str:
-        abort_promotion(app, name)
+    def write(app: PageSession, values: Values) -> str:
+        abort_promotion(app, name, values.get("reason"))
         return address
 
     def prepare(app: PageSession) -> Action:
@@ -97,6 +97,7 @@ async def _abort_form(visit: Visit, values: Values) -> Form:
             title=title,
             back=back,
             button="Abort the promotion",
+            fields=[Field("reason", "Why is it aborted?", "textarea", help="The audit trail keeps it.")],
             happens=happens,
             basis=[promotion.metadata.uid, [line.text for line in happens]],
             is_dangerous=True,

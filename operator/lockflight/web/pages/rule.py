@@ -5,7 +5,9 @@ from typing import Final
 
 from aiohttp import web
 
+from lockflight.api import reasons
 from lockflight.api.changerequest import ChangeRequest
+from lockflight.api.common import find
 from lockflight.api.environment import Environment
 from lockflight.api.freezewindow import FreezeWindow
 from lockflight.api.in_force import as_written
@@ -74,6 +76,7 @@ async def show(visit: Visit, refused: str = "", status: int = 200, unsent: Unsen
         moves=moves,
         rejection=rejection,
         is_closed=rejection is None and why_closed(to_decide, APPROVED) is not None,
+        is_in_force=_is_in_force(rule),
         needs=rule.status.roles_asked if rule.status.how_to_approve and not rejection else (),
         panel=panel,
         own=to_decide.own_decision(visit.person.name),
@@ -85,6 +88,16 @@ async def show(visit: Visit, refused: str = "", status: int = 200, unsent: Unsen
         unsent=unsent or Unsent(),
         command=f"lockflight -n {stack} rule approve {short_name}",
     )
+
+
+def _is_in_force(rule: Rule) -> bool:
+    """Whether the version that is shown is approved, and the operator has found nothing that keeps it from use."""
+    conditions = rule.status.conditions
+    approved, ready = find(conditions, reasons.APPROVED), find(conditions, reasons.READY)
+    is_processed = rule.status.observed_generation == rule.metadata.generation
+    has_ended = isinstance(rule, FreezeWindow) and not (rule.status.active or rule.status.next)
+    is_usable = not has_ended and (ready is None or ready.status == "True")
+    return is_processed and is_usable and approved is not None and approved.status == "True"
 
 
 async def _voided(visit: Visit, rule: Rule) -> tuple[list[Voided], bool]:

@@ -70,6 +70,7 @@
       return;
     }
     tell(null);
+    if (ctx.response.status === 401) document.querySelectorAll("header :is(nav, .me)").forEach((each) => each.remove());
     homeless.forEach((each) => keepAside(each.text));
     if (isWanted) {
       main().focus();
