@@ -1,4 +1,4 @@
-"""The artifacts that Argo CD and Flux applied, for the records of changes, releases, and environments."""
+"""Builds the reports' table of the artifacts that Argo CD or Flux applied for promotions."""
 
 from collections.abc import Iterable
 
