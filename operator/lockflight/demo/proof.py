@@ -50,7 +50,7 @@ def tell(n: Narrator, work: Path) -> None:
     """Run this part of the demo. Raises DemoError if something unexpected happens."""
     s = Steps(n, STACK, work)
     first = _evidence(s)
-    _forecast_input(s, first)
+    _forecast(s, first)
     _configuration(s, first)
     _data(s)
     _second(s)
@@ -81,7 +81,7 @@ def _evidence(s: Steps) -> str:
     return release
 
 
-def _forecast_input(s: Steps, release: str) -> None:
+def _forecast(s: Steps, release: str) -> None:
     s.n.chapter(
         "How long will it take?", "Lockflight evaluates the gates at future times, assuming that everybody acts now."
     )

@@ -153,8 +153,8 @@ def _print_warnings(release: Release) -> bool:
     """Print what will stop the release in later environments. Returns False if this is not known yet."""
     for each in release.status.obstacles:
         names = ", ".join(each.environments)
-        forecast_input = f"it will wait before {names}" if each.waits else f"{names} will reject it"
-        note(f"! {forecast_input}: {each.message}")
+        consequence = f"it will wait before {names}" if each.waits else f"{names} will reject it"
+        note(f"! {consequence}: {each.message}")
     promotable = find(release.status.conditions, reasons.PROMOTABLE)
     if promotable is not None and promotable.reason == reasons.LOWER_VERSION:
         note(f"! {promotable.message}")
