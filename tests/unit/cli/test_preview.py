@@ -122,7 +122,7 @@ def test_the_chart_refuses_a_value_or_needs_one_from_a_secret(url: str) -> None:
     [
         ("", "name either a change"),
         ("chg-1 -f delivery", "name either a change"),
-        ("chg-1 --markdown", "only for -f"),
+        ("chg-1 --markdown", "are only for -f"),
         ("-f delivery --markdown -o json", "without -o"),
         ("-f nowhere.yaml", "nowhere.yaml cannot be read"),
         ("-f .", "has no YAML or JSON file"),

@@ -8,6 +8,7 @@ import pytest
 from tests.workflow.plans import test_cluster_values as regions
 from tests.workflow.played_once import played_once
 from tests.workflow.previews import manifest, preview
+from tests.workflow.targets.test_deployers import ARGO_CD, ToolWorld, image
 from tests.workflow.test_standard import CONTROLLED, PATTERN, approve
 from tests.workflow.world import EVIDENCE, INTEGRATION, FakeWorld
 
@@ -111,6 +112,47 @@ async def test_a_slip_is_refused_before_it_costs_a_version(fake: FakeWorld, slip
     assert len(data["refused"]) == 1
 
 
+async def test_an_image_that_would_skip_the_tests_is_refused(fake: FakeWorld) -> None:
+    await running(fake)
+    fake.images.down = True
+    values = {"image": "registry.example/app:2"}
+    for document in (release(fake, environments={"production": {"values": values}}), await edit(fake, values=values)):
+        (refusal,) = (await found(fake, document, code=1))["refused"]
+        assert refusal["environments"] == ["production"]
+        assert "registry.example/app:2 of component app" in refusal["message"]
+    assert not (await found(fake, release(fake, values=values)))["refused"]
+
+
+async def test_a_config_release_may_only_change_values(fake: FakeWorld) -> None:
+    await running(fake)
+    fake.charts.publish("oci://registry.example/app", "1.0.1")
+    config = {"type": "Config", "basedOn": {"name": "payments-1.0.0"}, "source": {"branch": "main", "tag": "v1.0.0"}}
+    new = release(fake, "1.0.0+cfg.1", **config, chart={**fake.chart(), "version": "1.0.1", "digest": None})
+    new["metadata"]["name"] = "payments-1.0.0-cfg.1"
+    assert "a Config release may only change values" in messages(await found(fake, new, code=1), "refused")
+
+
+async def test_a_build_that_goes_no_further_is_only_previewed_there(fake: FakeWorld) -> None:
+    await running(fake)
+    new = release(fake, source={"branch": "wip"})
+    result = await preview(fake, new, options="--env integration")
+    assert (result.exit_code, "in payments/integration" in result.stdout, "production" in result.stdout) == (
+        0,
+        True,
+        False,
+    )
+    assert "has no environment prod: use one of" in (await preview(fake, new, options="--env prod")).stderr
+
+
+async def test_misspelled_names_in_the_other_objects_are_found(fake: FakeWorld) -> None:
+    await running(fake)
+    spec = {"releaseRef": {"name": "payments-1.0.1"}, "environmentRef": {"name": "prodution"}}
+    edited = await edit(fake, applications={"paymnts": {"values": {"replicaCount": 9}}})
+    result = await preview(fake, manifest(fake, "Promotion", "next", spec), edited)
+    assert (result.exit_code, "production has values for paymnts" in result.stdout) == (1, True)
+    assert "Promotion payments/next: " in result.stdout
+
+
 async def test_a_missing_chart_does_not_hide_the_other_refusals(fake: FakeWorld) -> None:
     await running(fake)
     new = release(fake, chart={**fake.chart(), "version": "1.0.9"}, source={"branch": "wip"})
@@ -167,6 +209,14 @@ async def test_each_cluster_is_previewed_with_its_own_values(fake: FakeWorld) ->
     await fake.change("next", "payments-1.0.0", "HelmRollback")
     await fake.settle()
     assert (await fake.status("ChangeRequest", "next"))["plans"][0]["changes"] == [change]
+
+
+async def test_what_argo_cd_has_deployed_is_compared_in_the_same_way() -> None:
+    argo = ToolWorld()
+    await argo.environment("integration", {**INTEGRATION, "deployer": ARGO_CD})
+    await argo.deploy("1.0.0")
+    (plan,) = (await found(argo, release(argo, values={"greeting": "1.0.0", "image": image("1.0.1")})))["plans"]
+    assert plan["summary"] == "version 1.0.0 → 1.0.1 (Patch); values /image; objects Deployment payments-app changed"
 
 
 async def test_a_value_that_the_chart_ignores_gets_a_warning(fake: FakeWorld) -> None:

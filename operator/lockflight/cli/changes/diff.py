@@ -42,6 +42,7 @@ _MARKS: Final = {"Passed": "+", "Pending": "?", "NotPassed": "x", "Adopted": "-"
     multiple=True,
     help="Preview the Releases and Environments in these files instead; repeat; - is standard input.",
 )
+@click.option("--env", "environments", metavar="ENVIRONMENT", multiple=True, help="With -f: only this one; repeat.")
 @click.option("--markdown", is_flag=True, help="With -f: print a comment for a pull request, without values.")
 @click.option("--show-values", is_flag=True, help="With --markdown: include the old and new values of the fields.")
 @click.option("--example-values", metavar="FILE", help="With -f: values that stand in for the Secrets of valuesFrom.")
@@ -64,8 +65,8 @@ def diff(app: App, /, change: str | None, **options: Any) -> None:
     if bool(change) == bool(options["files"]):
         msg = "name either a change, or the files to preview with -f FILE_OR_FOLDER"
         raise click.UsageError(msg)
-    if options["markdown"] and (change or app.as_data):
-        msg = "--markdown is only for -f, and without -o"
+    if (options["markdown"] and app.as_data) or (change and (options["markdown"] or options["environments"])):
+        msg = "--markdown and --env are only for -f, and --markdown is used without -o"
         raise click.UsageError(msg)
     if not change:
         show_preview(app, PreviewOptions(**options))

@@ -16,6 +16,7 @@ from lockflight.adapters.own_helm import OwnHelm
 from lockflight.api.common import Manifest
 from lockflight.api.environment import Environment
 from lockflight.api.in_force import as_written
+from lockflight.api.models import Living
 from lockflight.api.release import Release
 from lockflight.builders.release_spec import read_values
 from lockflight.cli import output
@@ -23,10 +24,11 @@ from lockflight.cli.app import App
 from lockflight.cli.rules.process_sources import InvalidFileError, parse_source, read_texts
 from lockflight.insight.plans.preview import Preview, Verdict, as_markdown, sections
 from lockflight.insight.steps.stack_objects import StackObjects
-from lockflight.operations.common.errors import FAILED, UNREACHABLE, CliError
+from lockflight.operations.common.errors import FAILED, UNREACHABLE, UnreachableError
 from lockflight.operations.plans.preview import Proposal, StackPreview, read_stack
 from lockflight.operations.plans.preview_ports import Inputs
 from lockflight.policy.plans.values.file import write_values_file
+from lockflight.policy.rules.unknown_names import unknown_environments
 from lockflight.readers.crd_schema import refused_edits
 
 
@@ -35,6 +37,7 @@ class PreviewOptions:
     """The options of ``diff -f``."""
 
     files: Sequence[str]
+    environments: Sequence[str]
     markdown: bool
     show_values: bool
     example_values: str | None
@@ -46,6 +49,8 @@ class PreviewOptions:
 class _Files:
     objects: dict[tuple[str, str, str], Release | Environment] = field(default_factory=dict)
     config_maps: dict[tuple[str, str], Manifest] = field(default_factory=dict)
+    others: list[Living] = field(default_factory=list)
+    """Releases, promotions, and changes, which name environments."""
 
 
 def show_preview(app: App, options: PreviewOptions) -> None:
@@ -57,7 +62,7 @@ def show_preview(app: App, options: PreviewOptions) -> None:
     with TemporaryDirectory() as folder, redirect_stdout(sys.stderr):
         helm, from_cluster = own_helm(app, options, Path(folder)), partial(app.api.config, "ConfigMap")
         inputs = Inputs(helm, files.config_maps, from_cluster, write_values_file(examples))
-        asyncio.run(_preview_stacks(app, files, inputs, preview))
+        asyncio.run(_preview_stacks(app, files, inputs, options.environments, preview))
     if app.as_data:
         output.show_data(app, preview.dump())
     elif options.markdown:
@@ -79,7 +84,7 @@ def own_helm(app: App, options: PreviewOptions, folder: Path) -> OwnHelm:
         return OwnHelm(options.helm, folder, capabilities, plain_http=options.plain_http)
     except FileNotFoundError:
         msg = f"{options.helm} was not found, and is needed to render the charts"
-        raise CliError(msg, advice="install Helm, or name it with --helm") from None
+        raise UnreachableError(msg, advice="install Helm, or name it with --helm") from None
 
 
 def _read_files(app: App, options: PreviewOptions, preview: Preview) -> _Files:
@@ -100,6 +105,7 @@ def _read_files(app: App, options: PreviewOptions, preview: Preview) -> _Files:
         for repeated in source.repeated_keys:
             preview.add(Verdict.WARNING, name, repeated)
         files.config_maps |= source.config_maps
+        files.others += source.others
         invalid = {each.rule for each in source.findings}
         for obj in (each for each in source.objects() if isinstance(each, Release | Environment)):
             key = (obj.kind, obj.metadata.namespace, obj.metadata.name)
@@ -112,15 +118,25 @@ def _read_files(app: App, options: PreviewOptions, preview: Preview) -> _Files:
     return files
 
 
-async def _preview_stacks(app: App, files: _Files, inputs: Inputs, preview: Preview) -> None:
+async def _preview_stacks(app: App, files: _Files, inputs: Inputs, only: Sequence[str], preview: Preview) -> None:
     objects = files.objects.values()
     for stack in sorted({each.metadata.namespace for each in objects} - {app.root}) or [app.namespace]:
         own = [each for each in objects if each.metadata.namespace in (stack, app.root)]
         session = replace(app, chosen_namespace=stack)
         before = read_stack(session, _proposal(own), preview)
-        proposal = _proposal(list(_to_apply(own, before, preview)))
-        if proposal.releases and not (before.effective_environments or proposal.environments):
+        proposal = replace(_proposal(list(_to_apply(own, before, preview))), only=only)
+        names = {
+            *before.effective_environments,
+            *(e.metadata.name for e in proposal.environments if e.metadata.namespace == stack),
+        }
+        if unknown := set(only) - names:
+            msg = f"--env: {stack} has no environment {min(unknown)}: use one of {', '.join(sorted(names))}"
+            raise click.UsageError(msg)
+        if proposal.releases and not names:
             preview.add(Verdict.REFUSED, stack, "this namespace has no environments: check metadata.namespace")
+        for each in files.others:
+            if each.metadata.namespace == stack and (warning := unknown_environments(each, names)):
+                preview.add(Verdict.WARNING, f"{each.kind} {stack}/{each.metadata.name}", warning)
         await StackPreview(before, proposal, inputs, preview).run()
 
 

@@ -5,11 +5,13 @@ finds is stored or opens a gate.
 """
 
 import asyncio
-from collections.abc import Iterable, Iterator, Sequence
+import re
+from collections.abc import Awaitable, Iterable, Iterator, Sequence
 from dataclasses import dataclass, replace
 from typing import Final
 
 from lockflight.api import reasons
+from lockflight.api.address import cluster_of
 from lockflight.api.changerequest import ChangeRequest
 from lockflight.api.common import CREATOR_ANNOTATION, Tier, find
 from lockflight.api.configuration import ConfigurationState
@@ -17,7 +19,8 @@ from lockflight.api.delegation import Delegation
 from lockflight.api.environment import Environment
 from lockflight.api.in_force import as_written
 from lockflight.api.models import AnyObject
-from lockflight.api.release import Release
+from lockflight.api.promotion import Outcome
+from lockflight.api.release import DeploymentRecord, Release
 from lockflight.api.releasecalendar import ReleaseCalendar
 from lockflight.api.standardchange import StandardChange
 from lockflight.insight.plans.preview import Finding, PlanPreview, Preview, Verdict
@@ -29,18 +32,22 @@ from lockflight.operations.plans.preview_ports import Gaps, Inputs, preview_deps
 from lockflight.operations.releases.builds import Scope, read_builds
 from lockflight.policy.approvals.rights import ASSUMED_RIGHTS
 from lockflight.policy.changes.removal_text import describe_refusal, removal_notes
+from lockflight.policy.common.digests import canonical_digest
+from lockflight.policy.common.verdicts import NamedVerdict
+from lockflight.policy.gates import evaluate
 from lockflight.policy.gates.in_advance.obstacles import find_obstacles
 from lockflight.policy.gates.in_advance.refusals import OF_TARGET, release_refusals
+from lockflight.policy.plans.difference import PlanDifference
 from lockflight.policy.plans.model import Plan, PlanProblem
 from lockflight.policy.plans.removals import with_staying
 from lockflight.policy.plans.values.merging import merge_layers
-from lockflight.policy.promotions.gate_input import EffectiveEnvironment
+from lockflight.policy.promotions.gate_input import EffectiveEnvironment, with_observed
 from lockflight.policy.promotions.status_text import join_names
 from lockflight.policy.releases.fixes.losses import describe_losses
 from lockflight.policy.releases.routes.expected import SOMEBODY
-from lockflight.policy.rules.unknown_names import unknown_environments
 from lockflight.policy.supply_chain.artifacts.rules import artifact_rules
 from lockflight.workflow.changes.assess import Assessment, assess, changes_or_problem, judge_patterns
+from lockflight.workflow.gates.stored_input import in_cluster
 from lockflight.workflow.history.fixes import fix_obstacles
 from lockflight.workflow.plans.lost_values import find_lost_values
 from lockflight.workflow.plans.rendering import redact
@@ -48,6 +55,9 @@ from lockflight.workflow.releases.reconcile import resolve_charts
 
 _NO_ACCESS: Final = (reasons.REGISTRY_REFUSED, reasons.REGISTRY_UNREACHABLE, reasons.CACHE_FULL)
 """Why the user has got no chart, which says nothing about the operator."""
+_NEEDS_OTHER_FILES: Final = (reasons.IMAGE_NOT_TESTED_UPSTREAM, reasons.BASE_MISSING)
+"""Why a promotion waits, although no test or approval would end that."""
+_MADE_UP_DIGEST: Final = re.compile("@sha256:0{32}[0-9a-f]{32}")
 
 
 @dataclass(frozen=True, slots=True)
@@ -57,6 +67,28 @@ class Proposal:
     releases: Sequence[Release]
     environments: Sequence[Environment]
     """Also the baselines."""
+    only: Sequence[str] = ()
+    """The environments that are asked about. Empty for all."""
+
+
+@dataclass(frozen=True, slots=True)
+class _Case:
+    """A release in one environment."""
+
+    release: Release
+    environment: Environment
+    effective: EffectiveEnvironment
+    is_new: bool
+    assessed: Assessment | PlanProblem | None
+    """None if its charts are missing, or if it runs there and gets the same values as before."""
+
+    @property
+    def clusters(self) -> Sequence[Assessment]:
+        assessed = self.assessed
+        return tuple(assessed.by_cluster.values() or (assessed,)) if isinstance(assessed, Assessment) else ()
+
+    def finding(self, verdict: Verdict, message: str, without_values: str | None = None) -> Finding:
+        return Finding(verdict, _subject(self.release), message, (self.effective.name,), without_values)
 
 
 def read_stack(app: Session, proposal: Proposal, preview: Preview) -> StackObjects:
@@ -70,10 +102,10 @@ def read_stack(app: Session, proposal: Proposal, preview: Preview) -> StackObjec
             try:
                 objects += list_all(app, model, namespace)
             except ForbiddenError:
+                # Without the baselines, most rules are missing.
+                verdict = Verdict.UNKNOWN if model is Environment else Verdict.NOT_CHECKED
                 if model is not Delegation:
-                    preview.add(
-                        Verdict.NOT_CHECKED, stack, f"each {model.__name__} in {namespace}, which you may not read"
-                    )
+                    preview.add(verdict, stack, f"each {model.__name__} in {namespace}, which you may not read")
     applications = {each.spec.application for each in proposal.releases}
     is_about_one = len(applications) == 1 and not proposal.environments
     objects += read_builds(app, stack, Scope(applications.pop()) if is_about_one else None, objects)
@@ -88,6 +120,7 @@ class StackPreview:
     def __init__(self, before: StackObjects, proposal: Proposal, inputs: Inputs, preview: Preview) -> None:
         """The releases of the proposal do not exist yet."""
         self._before, self._inputs, self._preview, self._gaps = before, inputs, preview, Gaps()
+        self._only = proposal.only
         self._new = [_as_created(each, before) for each in proposal.releases]
         self._edits = [each for each in (_as_edited(one, before) for one in proposal.environments) if each]
         self._after = before.including(*self._edits, *self._new)
@@ -102,29 +135,28 @@ class StackPreview:
     async def run(self) -> None:
         """Add all findings and plans to the preview. Raises CliError if the API server does not answer."""
         self._check_edits()
-        # A fix needs the digests of its base, which may be new, too.
-        releases = await asyncio.gather(*map(self._resolved, self._new))
-        ordinary, fixes = (
-            [each for each in releases if bool(each.spec.based_on) is is_fix] for is_fix in (False, True)
-        )
-        for jobs in (
-            [*self._with_new_values(), *((each, name) for each in ordinary for name in self._places)],
-            [(each, name) for each in fixes for name in self._places],
-        ):
-            for found in await asyncio.gather(*(self._in_environment(*job) for job in jobs)):
-                self._preview.extend(found)
-        if self._gaps.images:
-            problem = "their registries do not answer, or refuse your login"
-            text = f"whether these images exist, and their digests, because {problem}"
-            self._preview.add(
-                Verdict.NOT_CHECKED, self._before.stack, f"{text}: {join_names(sorted(self._gaps.images))}"
+        new = [each for each in await asyncio.gather(*map(self._resolved, self._new)) if not each.spec.adopts]
+        cases = await asyncio.gather(*self._running_releases())
+        # A fix takes the digests of images from its base, which may be new, too.
+        for is_fix in (False, True):
+            releases = (each for each in new if bool(each.spec.based_on) is is_fix)
+            cases += await asyncio.gather(
+                *(self._case(each, name, is_new=True) for each in releases for name in self._places)
             )
+        asked = (each for each in cases if not self._only or each.effective.name in self._only)
+        for found in await asyncio.gather(*(self._judged(each, cases) for each in asked)):
+            self._preview.extend(found)
+        if names := join_names(sorted(self._gaps.images)):
+            text = f"the digests of these images, whose registries do not answer or refuse your login: {names}"
+            self._preview.add(Verdict.NOT_CHECKED, self._before.stack, text)
 
     def _check_edits(self) -> None:
         for edit in self._edits:
             subject, stored = _subject(edit), self._before.store.get(Environment, *_key(edit))
             self._preview.subjects.append(subject)
-            if stored is not None and stored.status.in_force is not None:
+            if stored is None:
+                self._preview.add(Verdict.WARNING, subject, "it does not exist yet, so this adds an environment")
+            elif stored.status.in_force is not None:
                 self._preview.add(Verdict.WARNING, subject, "the edit takes effect once it is approved as a rule")
         for name, effective in self._after.effective_environments.items():
             earlier = self._before.effective_environments.get(name)
@@ -135,21 +167,34 @@ class StackPreview:
                     Verdict.REFUSED if is_new else Verdict.WARNING, subject, f"its gates stay closed: {problem}"
                 )
 
-    def _with_new_values(self) -> Iterator[tuple[Release, str]]:
-        """Yield each running release with its environment, where the files only change its values or its target."""
+    def _running_releases(self) -> Iterator[Awaitable[_Case]]:
+        """What runs where the files edit the environment or its ConfigMaps, and bring no new release."""
         renewed, stack = {each.spec.application for each in self._new}, self._before.stack
         for name, effective in self._places.items():
             for running in dict.fromkeys(row.release for row in self._environments[name].status.targets):
                 release = self._after.store.get(Release, stack, running)
                 if release is None or release.spec.application in renewed:
                     continue
-                sources = effective.spec.all_sources(release.spec.application)
-                in_files = {(stack, each.name) for each in sources if each.kind == "ConfigMap"} & set(
-                    self._inputs.config_maps
+                earlier, sources = (
+                    self._before.effective_environments[name],
+                    effective.spec.all_sources(release.spec.application),
                 )
-                earlier = self._before.effective_environments[name]
-                if in_files or _inputs_of(release, effective) != _inputs_of(release, earlier):
-                    yield release, name
+                in_files = any(
+                    each.kind == "ConfigMap" and (stack, each.name) in self._inputs.config_maps for each in sources
+                )
+                differs = in_files or _inputs_of(release, effective) != _inputs_of(release, earlier)
+                # Values under a misspelled name reach no release, and stop the one that they were meant for.
+                if differs or effective.spec != earlier.spec:
+                    yield self._case(release, name, is_new=False, differs=differs)
+
+    async def _case(self, release: Release, name: str, *, is_new: bool, differs: bool = True) -> _Case:
+        environment, effective, needs_plan = (
+            self._environments[name],
+            self._places[name],
+            differs and release.status.digest,
+        )
+        assessed = await assess(self._deps, release, environment, effective) if needs_plan else None
+        return _Case(release, environment, effective, is_new, assessed)
 
     async def _resolved(self, release: Release) -> Release:
         """The new release with the digests of its charts, if they can be pulled."""
@@ -158,8 +203,8 @@ class StackPreview:
         status, _ = await resolve_charts(self._deps, release)
         if status.digest is None and (ready := find(status.conditions, reasons.READY)):
             add(Verdict.UNKNOWN if ready.reason in _NO_ACCESS else Verdict.REFUSED, subject, ready.message)
-        if unknown := unknown_environments(release, self._environments):
-            add(Verdict.WARNING, subject, unknown)
+        if release.spec.adopts:
+            add(Verdict.NOT_CHECKED, subject, "whether it describes what runs, which only Helm's storage tells")
         running = {
             name: found
             for name, environment in self._environments.items()
@@ -172,51 +217,41 @@ class StackPreview:
         self._after.store.put(resolved)
         return resolved
 
-    async def _in_environment(self, release: Release, name: str) -> list[Finding | PlanPreview]:
-        environment, effective, subject = self._environments[name], self._places[name], _subject(release)
-        if release.spec.adopts and release.awaits_adoption:
-            text = "whether it describes what runs, which only Helm's storage tells"
-            return [Finding(Verdict.NOT_CHECKED, subject, text, (name,))] if name == release.spec.adopts else []
-        assessed = await assess(self._deps, release, environment, effective) if release.status.digest else None
-        clusters = (assessed.by_cluster.values() or (assessed,)) if isinstance(assessed, Assessment) else ()
-        is_new = any(each.metadata.name == release.metadata.name for each in self._new)
-        found = [*self._refusals(release, name, clusters)] if is_new else []
-        found += await self._lost_values(release, name)
-        unread = self._unread_sources(release, effective) if assessed else ""
-        results: list[Finding | PlanPreview] = []
-        if isinstance(assessed, PlanProblem):
-            results.append(self._without_plan(release, name, assessed, unread))
-        elif assessed is not None:
-            found += (each for cluster in clusters for each in self._of_cluster(cluster, environment))
-            found += [(Verdict.NOT_CHECKED, f"the values in {unread}")] if unread else []
-            plan = await self._plan(assessed, clusters, effective, is_new=is_new)
-            if is_new or plan.changes != ():
-                results.append(plan)
-            else:
-                found.clear()
-            differences = (each.delta for each in clusters if not isinstance(each.delta, str))
-            if plan.changes == () and (
-                names := join_names(sorted({p for each in differences for _, p in each.values}))
-            ):
-                found.append(
-                    (Verdict.WARNING, f"the values {names} change no object: compare their names with the chart")
-                )
-        return [*(Finding(verdict, subject, message, (name,)) for verdict, message in found), *results]
+    async def _judged(self, case: _Case, cases: Sequence[_Case]) -> list[Finding | PlanPreview]:
+        """All that is to be said about a release in one environment."""
+        found = [*self._refusals(case, cases), *await self._lost_values(case)]
+        sources = case.effective.spec.all_sources(case.release.spec.application)
+        unread = ", ".join(map(" ".join, sorted({(each.kind, each.name) for each in sources} & self._gaps.sources)))
+        if not isinstance(case.assessed, Assessment):
+            problems = [self._without_plan(case, case.assessed, unread)] if case.assessed else []
+            return [*(case.finding(*each) for each in found), *problems]
+        plan = await self._plan(case.assessed, case.clusters, case.effective, is_new=case.is_new)
+        found += (each for cluster in case.clusters for each in self._of_cluster(cluster, case.environment))
+        found += [(Verdict.NOT_CHECKED, f"the values in {unread}")] if unread else []
+        differences = (each.delta for each in case.clusters if isinstance(each.delta, PlanDifference))
+        if plan.changes == () and (values := sorted({pointer for each in differences for _, pointer in each.values})):
+            found.append((Verdict.WARNING, f"the values {join_names(values)} change no object: check their names"))
+        if plan.changes == () and not case.is_new:
+            return [case.finding(*each) for each in found if each[0] is not Verdict.NOT_CHECKED]
+        return [*(case.finding(*each) for each in found), plan]
 
-    def _refusals(self, release: Release, name: str, clusters: Iterable[Assessment]) -> Iterator[tuple[Verdict, str]]:
-        """What the gates say against a new release. Tests and approvals that are merely missing do not count."""
-        effective, now = self._places[name], self._after.now()
-        denials = list(release_refusals(self._after.forecast_input(release, name).gate_input, now))
+    def _refusals(self, case: _Case, cases: Sequence[_Case]) -> Iterator[tuple[Verdict, str]]:
+        """What the gates say against the release. Tests and approvals that are merely missing do not count."""
+        release, effective, name, now = case.release, case.effective, case.effective.name, self._after.now()
+        denials = list(self._refusals_of_plans(case, cases))
+        if case.is_new:
+            denials += release_refusals(self._after.forecast_input(release, name).gate_input, now)
         for each in denials:
             # Under an emergency, a fix displaces a higher version that is being tested.
-            may_displace = (
-                each.gate in OF_TARGET and release.spec.based_on and effective.spec.tier is not Tier.PRODUCTION
-            )
-            yield Verdict.WARNING if may_displace else Verdict.REFUSED, each.verdict.message
-        one, rules = {name: self._environments[name]}, {name: effective}
+            is_fix_in_test = release.spec.based_on and effective.spec.tier is not Tier.PRODUCTION
+            verdict = Verdict.WARNING if is_fix_in_test and each.gate in OF_TARGET else Verdict.REFUSED
+            yield verdict, _MADE_UP_DIGEST.sub("", each.verdict.message)
+        if not case.is_new:
+            return
+        one, rules = {name: case.environment}, {name: effective}
         obstacles = list(fix_obstacles(self._deps, release, one, rules))
-        for plans in [{name: self._with_known_images(each.plan)} for each in clusters] or [{}]:
-            obstacles += find_obstacles(release, one, rules, plans, ASSUMED_RIGHTS, now)
+        for plan in [{name: self._with_digests(each.plan)} for each in case.clusters] or [{}]:
+            obstacles += find_obstacles(release, one, rules, plan, ASSUMED_RIGHTS, now)
         said = {each.gate for each in denials}
         yield from ((Verdict.REFUSED, each.message) for each in obstacles if each.gate not in said)
         if artifact_rules(effective):
@@ -224,44 +259,62 @@ class StackPreview:
         if effective.spec.entry and effective.spec.entry.reviews:
             yield Verdict.NOT_CHECKED, "what the Git server says about its commit, branch, and tag"
 
-    def _with_known_images(self, plan: Plan) -> Plan:
-        """Leave out the images for which only this user has got no digest, so that no gate objects to them."""
-        unknown = self._gaps.images
-        components = (replace(c, images=tuple(i for i in c.images if i not in unknown)) for c in plan.components)
+    def _refusals_of_plans(self, case: _Case, cases: Sequence[_Case]) -> Iterator[NamedVerdict]:
+        """Ask the gates that judge a plan, as if the release had passed the other environments with their plans."""
+        release, name, now = case.release, case.effective.name, self._after.now()
+        records = {each.name: each for each in release.status.environments}
+        for other in (each for each in cases if each.release is release and each is not case and each.clusters):
+            theirs = [self._with_digests(each.plan) for each in other.clusters]
+            records[other.effective.name] = DeploymentRecord(
+                name=other.effective.name,
+                environment_uid=other.environment.metadata.uid,
+                digest=release.status.digest or "",
+                **dict.fromkeys(("deployed_at", "verified_at", "signed_off_at", "running_since"), now),
+            ).with_fields(
+                images=tuple(image for each in theirs for image in each.images),
+                other_images=tuple(image for each in theirs for image in each.other_images),
+            )
+        passed = release.with_fields(status=release.status.with_fields(environments=tuple(records.values())))
+        for each in case.clusters:
+            s = in_cluster(self._after.forecast_input(passed, name).gate_input, cluster_of(each.plan.namespace))
+            s = with_observed(s, plan=self._with_digests(each.plan), running_footprints=each.running)
+            for row in evaluate((reasons.ARTIFACTS, reasons.DATA_POLICY), s, now):
+                if row.verdict.outcome is Outcome.DENIED or row.verdict.reason in _NEEDS_OTHER_FILES:
+                    yield row
+
+    def _with_digests(self, plan: Plan) -> Plan:
+        """With made-up digests for the images that only the user cannot resolve, so that no gate objects to that."""
+        unknown = self._gaps.images & plan.unresolved_images.keys()
+        pinned = {image: f"{image}@sha256:{'0' * 32}{canonical_digest(image)[-32:]}" for image in unknown}
+        components = (replace(c, images=tuple(pinned.get(each, each) for each in c.images)) for c in plan.components)
         unresolved = {image: why for image, why in plan.unresolved_images.items() if image not in unknown}
         return replace(plan, components=tuple(components), unresolved_images=unresolved)
 
-    async def _lost_values(self, release: Release, name: str) -> list[tuple[Verdict, str]]:
+    async def _lost_values(self, case: _Case) -> list[tuple[Verdict, str]]:
         async def never(*_: object) -> bool:
             return False
 
-        environment, effective = self._environments[name], self._places[name]
-        found = await find_lost_values(self._deps, release, environment, effective, may_read_secrets=never)
+        found = await find_lost_values(
+            self._deps, case.release, case.environment, case.effective, may_read_secrets=never
+        )
         has_read_all = not any(kind == "ConfigMap" for kind, _ in self._gaps.sources)
         return [
             (Verdict.REFUSED if has_read_all and each.stops(is_emergency=False) else Verdict.WARNING, each.message)
             for each in (() if isinstance(found, PlanProblem) else found)
         ]
 
-    def _unread_sources(self, release: Release, effective: EffectiveEnvironment) -> str:
-        names = {(each.kind, each.name) for each in effective.spec.all_sources(release.spec.application)}
-        names &= self._gaps.sources
-        return ", ".join(map(" ".join, sorted(names)))
-
-    def _without_plan(self, release: Release, name: str, problem: PlanProblem, unread: str) -> Finding:
-        verdict, message, quiet = Verdict.REFUSED, problem.message, None
-        if problem.reason in (*_NO_ACCESS, reasons.CANNOT_EVALUATE):
-            verdict = Verdict.UNKNOWN
-        elif problem.reason == reasons.RENDER_FAILED:
-            if unread:
-                advice = "; --example-values stands in for Secrets" if "Secret " in unread else ""
-                verdict, message = (
-                    Verdict.UNKNOWN,
-                    f"it does not render without the values in {unread}{advice}: {message}",
-                )
-            # Helm quotes the values that it refuses.
-            quiet = redact(message, self._gaps.refused_values)
-        return Finding(verdict, _subject(release), message, (name,), quiet)
+    def _without_plan(self, case: _Case, problem: PlanProblem, unread: str) -> Finding:
+        verdict = Verdict.UNKNOWN if problem.reason in (*_NO_ACCESS, reasons.CANNOT_EVALUATE) else Verdict.REFUSED
+        if problem.reason != reasons.RENDER_FAILED:
+            return case.finding(verdict, problem.message)
+        cause = ""
+        if unread:
+            advice = "; --example-values stands in for Secrets" if "Secret " in unread else ""
+            verdict, cause = Verdict.UNKNOWN, f"it does not render without the values in {unread}{advice}: "
+        # Helm quotes the values that it refuses.
+        return case.finding(
+            verdict, cause + problem.message, cause + redact(problem.message, self._gaps.refused_values)
+        )
 
     def _of_cluster(self, assessed: Assessment, environment: Environment) -> Iterator[tuple[Verdict, str]]:
         target, application = assessed.plan.namespace, assessed.application
