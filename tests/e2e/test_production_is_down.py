@@ -35,7 +35,7 @@ def live(stack: Stack) -> Stack:
     """1.0.0 runs in production. nora is on call, and nadia is also in the emergency CAB."""
     stack.cluster.add_person(Person("nora", ("night",)))
     stack.cluster.add_person(Person("nadia", ("night", "ecab")))
-    stack.install(ENVIRONMENTS, people=PEOPLE)
+    stack.install(ENVIRONMENTS, people=PEOPLE, values={"independence": "Function"})
     release = stack.release("1.0.0")
     stack.wait_for_phase(stack.promote(release, "integration"), "Succeeded")
     stack.approve_plan(stack.change("chg-1", release, rollbackPlan={"strategy": "Uninstall"}))

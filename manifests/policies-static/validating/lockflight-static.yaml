@@ -28,7 +28,7 @@ spec:
   validations:
   - expression: 'false'
     messageExpression: |-
-      'sha256:27c55d33e1b2467246b943a2f1f77d71760a503801dc53ee3c83276c8b8fac40 '
+      'sha256:df770a7c5a54083aecd735806cb279d9cdaf1cf3151a075adaa0ec4c06b13f3d '
       + object.metadata.?annotations.orValue({})[?'lockflight.dev/static-policies'].orValue('none')
     message: refused by lockflight-static
     reason: Forbidden

@@ -215,6 +215,18 @@ spec:
   - name: verb
     expression: |-
       'approve'
+  - name: onlyOnCall
+    expression: |-
+      authorizer.group('lockflight.dev').resource('promotions').namespace(variables.stack).check('respond').allowed()
+      && !authorizer.group('lockflight.dev').resource('promotions').namespace(variables.stack).check('deliver').allowed()
+  - name: promotes
+    expression: |-
+      authorizer.group('lockflight.dev').resource('promotions').namespace(variables.stack).check('create').allowed()
+      && !variables.onlyOnCall
+  - name: releases
+    expression: |-
+      authorizer.group('lockflight.dev').resource('releases').namespace(variables.stack).check('create').allowed()
+      || variables.promotes
   - name: standing
     expression: variables.old.filter(e, e.?generation.orValue(0) == variables.generation)
   - name: speaker
@@ -374,12 +386,7 @@ spec:
       + ', who made or requested this, so you cannot approve: ask somebody else. If these are two persons, the platform team can say so in the chart value identities.aliases'
     message: refused by lockflight-people-changesystems-approvals
     reason: Forbidden
-  - expression: |-
-      !variables.approves
-      || !(
-        authorizer.group('lockflight.dev').resource('releases').namespace(variables.stack).check('create').allowed()
-        || authorizer.group('lockflight.dev').resource('promotions').namespace(variables.stack).check('create').allowed()
-      )
+  - expression: '!variables.approves || !variables.releases'
     messageExpression: |-
       'you can create releases or promotions in ' + variables.stack
       + ', so you cannot approve the rules for them: ask somebody else'

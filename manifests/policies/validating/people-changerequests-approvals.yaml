@@ -236,6 +236,18 @@ spec:
   - name: byFunction
     expression: |-
       namespaceObject.metadata.?labels[?'lockflight.dev/independence'].orValue('') == 'Function'
+  - name: onlyOnCall
+    expression: |-
+      authorizer.group('lockflight.dev').resource('promotions').namespace(variables.stack).check('respond').allowed()
+      && !authorizer.group('lockflight.dev').resource('promotions').namespace(variables.stack).check('deliver').allowed()
+  - name: promotes
+    expression: |-
+      authorizer.group('lockflight.dev').resource('promotions').namespace(variables.stack).check('create').allowed()
+      && !variables.onlyOnCall
+  - name: releases
+    expression: |-
+      authorizer.group('lockflight.dev').resource('releases').namespace(variables.stack).check('create').allowed()
+      || variables.promotes
   - name: standing
     expression: variables.old.filter(e, e.?generation.orValue(0) == variables.generation)
   - name: speaker
@@ -499,13 +511,7 @@ spec:
       + ', who made or requested this, so nobody can approve on their behalf: ask somebody else. If these are two persons, the platform team can say so in the chart value identities.aliases'
     message: refused by lockflight-people-changerequests-approvals
     reason: Forbidden
-  - expression: |-
-      !variables.approves
-      || !variables.byFunction
-      || !(
-        authorizer.group('lockflight.dev').resource('releases').namespace(variables.stack).check('create').allowed()
-        || authorizer.group('lockflight.dev').resource('promotions').namespace(variables.stack).check('create').allowed()
-      )
+  - expression: '!variables.approves || !variables.byFunction || !variables.releases'
     messageExpression: |-
       'you can create releases or promotions in ' + variables.stack
       + ', so you cannot approve there (namespace label lockflight.dev/independence=Function): ask somebody else'

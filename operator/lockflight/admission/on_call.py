@@ -138,8 +138,8 @@ _JOB_CHECKS = (
     _job_check(
         "promotions",
         f"!variables.creating || {GOES_BACK_OR_IS_URGENT.replace('object', 'variables.becomes')}",
-        "'on call, you can only roll back, or promote an emergency, which lockflight emergency raises (with kubectl, "
-        f"set spec.onCall): for other promotions, {_OTHERS}'",
+        "'on call, you can only roll back, or promote an emergency (with kubectl, set spec.onCall): "
+        f"for other promotions, {_OTHERS}'",
     ),
     _job_check(
         "promotions",
@@ -156,8 +156,7 @@ _JOB_CHECKS = (
         # Whoever also approves writes other lists of the status, which have their own policies.
         "variables.emergency && variables.keepsMetadata || variables.ofStatus && "
         "variables.becomes.?status.?submissions == variables.was.?status.?submissions",
-        "'on call, you can only raise and edit emergencies, as with lockflight emergency rollback: for other changes, "
-        f"{_OTHERS}'",
+        f"'on call, you can only raise and edit emergencies: raise one, or for another change, {_OTHERS}'",
     ),
     _job_check(
         "freezewindows",

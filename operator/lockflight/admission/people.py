@@ -22,7 +22,7 @@ from lockflight.api.common import CANARY, CREATOR_ANNOTATION, EDITORS_ANNOTATION
 from lockflight.api.evidence import MOST_WORDS
 from lockflight.api.governance import LONGEST as LONGEST_OF_RULES
 from lockflight.api.scans import MAX_SCAN_REPORTS
-from lockflight.policy.approvals.rights import RELEASE_MANAGER
+from lockflight.policy.approvals.rights import DELIVER, RELEASE_MANAGER, RESPOND
 from lockflight.policy.common.placeholders import PLACEHOLDERS, UNREPLACED
 
 LONGEST = 32
@@ -507,6 +507,10 @@ def _variables(row: PeopleList) -> dict[str, str]:
             else f"'{row.verb}'"
         ),
         "byFunction": (f"namespaceObject.metadata.?labels[?{literal(INDEPENDENCE_LABEL)}].orValue('') == 'Function'"),
+        # An expression can afford two questions about rights.
+        "onlyOnCall": f"{_may(*RESPOND)} && !{_may(*DELIVER)}",
+        "promotes": f"{_may('create', 'promotions')} && !variables.onlyOnCall",
+        "releases": f"{_may('create', 'releases')} || variables.promotes",
         "standing": f"variables.old.filter(e, {row.required_standing})",
         "speaker": "(variables.principal == '' ? variables.user : variables.principal).lowerAscii()",
         "own": (
@@ -551,8 +555,8 @@ def _check_permission(resource: str, verb: str) -> str:
     )
 
 
-def _is_submission(resource: str) -> str:
-    return f"authorizer.group('{GROUP}').resource('{resource}').namespace(variables.stack).check('create').allowed()"
+def _may(verb: str, resource: str) -> str:
+    return f"authorizer.group('{GROUP}').resource('{resource}').namespace(variables.stack).check('{verb}').allowed()"
 
 
 def _by_operator(row: PeopleList) -> str:
@@ -750,15 +754,14 @@ def _is_independent(row: PeopleList) -> Iterator[Check]:
         yield from _deputy(row)
     if row.never_by_developers:
         yield Check(
-            f"!variables.approves || !({_is_submission('releases')} || {_is_submission('promotions')})",
+            "!variables.approves || !variables.releases",
             "'you can create releases or promotions in ' + variables.stack + ', so you cannot approve the rules for "
             "them: ask somebody else'",
             "Forbidden",
         )
     if row.independent:
         yield Check(
-            f"!variables.approves || !variables.byFunction || !({_is_submission('releases')} || "
-            f"{_is_submission('promotions')})",
+            "!variables.approves || !variables.byFunction || !variables.releases",
             "'you can create releases or promotions in ' + variables.stack + ', so you cannot approve there "
             f"(namespace label {INDEPENDENCE_LABEL}=Function): ask somebody else'",
             "Forbidden",

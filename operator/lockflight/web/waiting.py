@@ -154,7 +154,8 @@ async def _rules_to_approve(visit: Visit, objects: ReadableObjects, namespaces: 
     for rule in rules_of(objects, list(namespaces), visit.site.root):
         meta, requests = rule.metadata, list(asked_to_approve_rule(rule))
         releasing = [Right("create", kind.plural, meta.namespace) for kind in (RELEASE, PROMOTION)]
-        if requests and not (ToDecide(rule, APPROVALS).excludes_developers and await visit.person.may_each(releasing)):
+        releases = requests and ToDecide(rule, APPROVALS).excludes_developers and await visit.person.may_each(releasing)
+        if requests and (not releases or await visit.person.is_only_on_call(meta.namespace)):
             title = rule_title(rule, visit.site.root)
             rule_tasks += [Task(each, meta.namespace, meta.name, title, None, rule=rule) for each in requests]
     return rule_tasks

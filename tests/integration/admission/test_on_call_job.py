@@ -16,7 +16,7 @@ from .conftest import OLDER, SHIPPED, apply, await_policies, running_webhook
 from .world import MERGE_PATCH, ROOT, Caller, RefusedError, World, attempts, documents, entry
 
 NORA, DEVELOPER, APPROVER = "nora", "nils", "nadia"
-GROUPS = {NORA: ("night",), DEVELOPER: ("night", "developers"), APPROVER: ("night", "ecab")}
+GROUPS = {NORA: ("night",), DEVELOPER: ("night", "developers", "ecab"), APPROVER: ("night", "ecab")}
 BINDING = "lockflight-process-on-call"
 EMERGENCY = {"type": "Emergency", "incident": {"id": "INC-77", "severity": "Sev1", "openedAt": "2026-11-24T12:00:00Z"}}
 EXEMPT = {"changeTypes": ["Emergency"]}
@@ -99,6 +99,7 @@ ALLOWED: dict[str, Act] = {
     "as a developer, raise a change": make("changerequests", DEVELOPER),
     "as a developer, end a hold": patch("releases", {"spec": {"hold": None}}, by=DEVELOPER, hold=WHY),
     "as an approver, approve": append("changerequests", "approvals", entry("ecab"), APPROVER),
+    "as an approver, approve a rule": append("environments", "approvals", entry("ecab"), APPROVER, who="gov"),
     "as an approver, declare any freeze": make("freezewindows", APPROVER),
     "as an approver, lift a freeze": patch("freezewindows", {"spec": {"lift": WHY}}, by=APPROVER),
 }
@@ -129,6 +130,10 @@ REFUSED: dict[str, tuple[Act, str]] = {
     ),
     "submit a normal change": (append("changerequests", "submissions", {"role": "requester"}), CHANGE),
     "approve": (append("changerequests", "approvals", entry("ecab"), **EMERGENCY), "you cannot approve as 'ecab'"),
+    "as a developer, approve a rule": (
+        append("environments", "approvals", entry("ecab"), DEVELOPER, who="gov"),
+        "you can create releases or promotions",
+    ),
     "end a hold": (patch("releases", {"spec": {"hold": None}}, hold=WHY), HOLD),
     "label a release": (patch("releases", {"metadata": {"labels": {"a": "b"}}}, hold=WHY), HOLD),
     "create a release": (make("releases"), 'cannot create resource "releases"'),

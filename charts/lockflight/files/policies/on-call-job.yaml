@@ -88,7 +88,7 @@ spec:
       )
       || variables.free
     messageExpression: |-
-      'on call, you can only roll back, or promote an emergency, which lockflight emergency raises (with kubectl, set spec.onCall): for other promotions, ask a developer (people.releasers) or a release manager'
+      'on call, you can only roll back, or promote an emergency (with kubectl, set spec.onCall): for other promotions, ask a developer (people.releasers) or a release manager'
     message: refused by lockflight-on-call-job
     reason: Forbidden
   - expression: |-
@@ -127,7 +127,7 @@ spec:
       || variables.ofStatus && variables.becomes.?status.?submissions == variables.was.?status.?submissions
       || variables.free
     messageExpression: |-
-      'on call, you can only raise and edit emergencies, as with lockflight emergency rollback: for other changes, ask a developer (people.releasers) or a release manager'
+      'on call, you can only raise and edit emergencies: raise one, or for another change, ask a developer (people.releasers) or a release manager'
     message: refused by lockflight-on-call-job
     reason: Forbidden
   - expression: |-

@@ -57,7 +57,14 @@ from lockflight.policy.approvals.counting import appoints, is_in_force
 from lockflight.policy.approvals.persons import BUILT_IN, persons_of
 from lockflight.policy.approvals.persons import Kind as NameKind
 from lockflight.policy.approvals.required import same_person, why_barred
-from lockflight.policy.approvals.rights import APPROVAL_ROLES, APPROVE, DEPUTIZE, RELAY, RELEASE_MANAGER
+from lockflight.policy.approvals.rights import (
+    APPROVAL_ROLES,
+    APPROVE,
+    DEPUTIZE,
+    RELAY,
+    RELEASE_MANAGER,
+    is_only_on_call,
+)
 from lockflight.policy.changes.outcome import actual_outcome
 from lockflight.policy.changes.review import owes_security_impact
 from lockflight.policy.common.kubectl import confirm_command
@@ -406,7 +413,8 @@ class Decider:
         if needs_approver and not self._held(APPROVE, [role]):
             raise ForbiddenError(NOT_FOR_RELEASE_MANAGERS)
         is_restricted = vote.choice == APPROVED and to_decide.excludes_developers
-        if is_restricted and any(self._may("create", kind.plural) for kind in (RELEASE, PROMOTION)):
+        releases = is_restricted and any(self._may("create", kind.plural) for kind in (RELEASE, PROMOTION))
+        if releases and not is_only_on_call(self._may):
             msg = f"you may create releases or promotions in {self._app.namespace}, so you cannot approve this"
             raise ForbiddenError(msg, advice="ask somebody else")
 

@@ -28,7 +28,8 @@ ATTEST: Final = "attest"
 RESPOND: Final = ("respond", "promotions")
 """The verb and the resource by which the job on call is known."""
 ON_CALL_DUTIES: Final = "be on call (abort, roll back, hold, freeze, and raise emergencies)"
-BEYOND_ON_CALL: Final = (("create", "releases"), ("deliver", "promotions"))
+DELIVER: Final = ("deliver", "promotions")
+BEYOND_ON_CALL: Final = (("create", "releases"), DELIVER)
 """Whoever also has one of these, as developers and release managers do, is not bound by the limits of that job."""
 
 
