@@ -2806,6 +2806,13 @@ spec:
                       maxLength: 71
                       pattern: ^sha256:[0-9a-f]{64}$
                       type: string
+                    bought:
+                      description: 'If it is bought software, and so needs no branch, tag, or tests: its charts.'
+                      items:
+                        maxLength: 641
+                        type: string
+                      maxItems: 16
+                      type: array
                     changes:
                       description: Objects and fields that would change, compared with the revision in Helm's storage.
                       items:

@@ -1034,6 +1034,95 @@ spec:
                     maxItems: 32
                     minItems: 1
                     type: array
+                  bought:
+                    description: 'Only in a baseline: the applications that vendors build, and what they need instead.'
+                    items:
+                      description: An application that a vendor builds. It needs no branch, tag, reviews, evidence, or
+                        external verification.
+                      properties:
+                        application:
+                          description: Name of the application, in any stack.
+                          maxLength: 40
+                          minLength: 1
+                          pattern: ^[a-z0-9]([-a-z0-9]*[a-z0-9])?$
+                          type: string
+                        charts:
+                          description: 'Where its charts come from, without a version: oci://HOST/PATH/CHART, or the URL
+                            of a chart repository, with or without /CHART. A release with any other chart follows the
+                            ordinary rules.'
+                          items:
+                            maxLength: 512
+                            pattern: ^(oci://[^/@\s*]+(/[^/:@\s*]+)+|https?://[^@\s*]+)$
+                            type: string
+                          maxItems: 16
+                          minItems: 1
+                          type: array
+                          x-kubernetes-list-type: set
+                        evidence:
+                          description: Evidence types that it needs in place of entry.evidence.
+                          items:
+                            maxLength: 40
+                            minLength: 1
+                            pattern: ^[a-z0-9]([-a-z0-9]*[a-z0-9])?$
+                            type: string
+                          maxItems: 16
+                          type: array
+                          x-kubernetes-list-type: set
+                        images:
+                          description: The repositories of its images, each in full and without a tag, such as docker.io/library/postgres.
+                            A release with any other image follows the ordinary rules.
+                          items:
+                            maxLength: 256
+                            pattern: ^([A-Za-z0-9.-]+(:[0-9]+)?/)?[a-z0-9._-]+(/[a-z0-9._-]+)*$
+                            type: string
+                          maxItems: 64
+                          minItems: 1
+                          type: array
+                          x-kubernetes-list-type: set
+                        scan:
+                          description: Every image of the plan needs a fresh vulnerability scan.
+                          properties:
+                            failOn:
+                              description: Findings of this severity or a worse one close gate Evidence, unless they are
+                                waived.
+                              enum:
+                              - Critical
+                              - High
+                              - Medium
+                              - Low
+                              type: string
+                            maxAge:
+                              description: How old a scan may be when a deployment starts, such as 7d.
+                              maxLength: 24
+                              pattern: ^([0-9]{1,4}[wd]|[0-9]{1,6}[hms])+$
+                              type: string
+                              x-kubernetes-validations:
+                              - message: 'must be longer than 0s: use a duration such as 10m'
+                                rule: self.matches('[1-9]')
+                          required:
+                          - failOn
+                          - maxAge
+                          type: object
+                        verification:
+                          description: The external checks in exit.verification that still apply.
+                          items:
+                            maxLength: 40
+                            minLength: 1
+                            pattern: ^[a-z0-9]([-a-z0-9]*[a-z0-9])?$
+                            type: string
+                          maxItems: 16
+                          type: array
+                          x-kubernetes-list-type: set
+                      required:
+                      - application
+                      - charts
+                      - images
+                      type: object
+                    maxItems: 128
+                    type: array
+                    x-kubernetes-list-map-keys:
+                    - application
+                    x-kubernetes-list-type: map
                   branches:
                     description: 'Branches that must contain the release. * stands for any text. Empty: any branch.'
                     items:

@@ -17,6 +17,7 @@ from lockflight.api.ballots import (
     UncountedDecisions,
     VoidApprovals,
 )
+from lockflight.api.bought import BoughtCharts
 from lockflight.api.change_records import (
     Activity,
     Bypass,
@@ -583,6 +584,7 @@ class ChangePlan(Schema):
     )
     rollback: RollbackWay | None = Field(None, description="If the change is for a rollback: how that is done.")
     adoption: bool | None = Field(None, description="true: what already runs becomes the starting point, untested.")
+    bought: BoughtCharts | None = None
     soak_without_upstream: Duration | None = Field(
         None, description="The soak that the rules ask for, if nothing soaks because no environment comes before."
     )

@@ -15,6 +15,7 @@ from lockflight.api.add_ons import FurtherNamespace, Resource, RoleName
 from lockflight.api.address import address_of, cluster_of
 from lockflight.api.analysis import MetricChecks, MetricsVerification, Watch
 from lockflight.api.artifacts import MAX_RULES, ArtifactRule
+from lockflight.api.bought import Bought
 from lockflight.api.canaries import CanaryRules
 from lockflight.api.common import (
     API_VERSION,
@@ -251,6 +252,9 @@ class Entry(Schema):
         None,
         description="In addition to branches, such as hotfix/*. In tiers UAT and Production, only for a hotfix, an "
         "emergency, a standard change, or the replacement of a candidate.",
+    )
+    bought: Annotated[tuple[Bought, ...], Field(max_length=128, json_schema_extra=keyed("application"))] | None = Field(
+        None, description="Only in a baseline: the applications that vendors build, and what they need instead."
     )
 
 

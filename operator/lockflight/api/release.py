@@ -572,6 +572,7 @@ class DeploymentRecord(Schema):
     verified_at: Time | None = Field(None, description="When all verifications had passed, or when it was adopted.")
     no_tests: NoTests | None = None
     unchecked: Unchecked | None = None
+    bought: bool | None = Field(None, description="true: it was deployed under the rules for bought software.")
     needs_check: bool | None = Field(
         None, description="true: it has not passed this environment of tier SystemTest, because no check ran."
     )

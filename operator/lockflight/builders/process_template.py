@@ -13,9 +13,11 @@ from typing import Any, Final
 from urllib.parse import urlsplit
 
 from lockflight.admission.writers import BreakGlass
+from lockflight.api.bought import Bought
 from lockflight.api.common import Tier
 from lockflight.api.evidence import PULL_REQUEST
 from lockflight.api.releasecalendar import MovedTrain, ReleaseCalendar
+from lockflight.api.scans import IMAGE_SCAN
 from lockflight.builders.stack_values import starter
 from lockflight.operations.common.discovery import DEFAULT_ROOT
 from lockflight.policy.calendar.freezes import frozen_trains
@@ -73,6 +75,7 @@ _ACCESS: Final = {
     Tier.PRODUCTION: "View",
 }
 """What developers may do. Testers may do the same in the three test environments, and nothing elsewhere."""
+_SCAN_OF_BOUGHT: Final = "  scan: {failOn: Critical, maxAge: 30d} ## lockflight -n STACK attest RELEASE --scan REPORT"
 _PLAIN: Final = re.compile(r"\w[-\w./]*", re.ASCII)
 
 
@@ -109,6 +112,7 @@ class Company:
     """Where releases may come from, through reviewed pull requests. Without any, reviews are off."""
     starting_commits: Mapping[str, str] = field(default_factory=dict)
     """By application: the last commit that needs no review."""
+    bought: Sequence[Bought] = ()
 
 
 @dataclass(frozen=True, slots=True)
@@ -176,7 +180,8 @@ def _review_warnings(company: Company) -> Iterator[str]:
         f"releases wait until their reviews can be read: set connector.enabled, and name {hosts} in gitServers, in the "
         "values of the chart lockflight (docs/git-servers.md)"
     )
-    if missing := [name for name in _applications(company) if name not in company.starting_commits]:
+    need_none = {*company.starting_commits, *(each.application for each in company.bought)}
+    if missing := [name for name in _applications(company) if name not in need_none]:
         yield (
             f"the first release of {', '.join(missing)} will wait, because it is not known where its reviews begin: "
             f"add --starting-commit {missing[0]}=COMMIT"
@@ -256,7 +261,7 @@ def _baselines(company: Company) -> list[str]:
 {head("integration")}
 spec:
   tier: Integration
-  entry: {{branches: [develop, main], {fixes}}}
+  {_entry(company, ["branches: [develop, main]", fixes], needs_scan=False)}
   {test_data} ## never data from production
   # CI tests it there, then: lockflight -n STACK attest PROMOTION --step regression --role regression --run COMMAND
   exit: ## newer builds wait for the result, for up to two hours
@@ -266,7 +271,7 @@ spec:
 {head("system-test")}
 spec:
   tier: SystemTest
-  {_entry(company, ["branches: [develop, main]", fixes, "taggedOnly: true"], waivable=["integration-tests"])}
+  {_entry(company, ["branches: [develop, main]", fixes, "taggedOnly: true", *_reviews(company, "integration-tests")])}
   calendarRef: {{name: releases}}
   {test_data}
   # Anybody else who may change the whole cluster stops all releases. lockflight doctor names them.
@@ -286,7 +291,7 @@ spec:
   {_access(company, Tier.UAT)}
   # fixBranches are for a hotfix, emergency, standard change, or late fix.
   # CI load-tests in system-test, then: lockflight -n STACK attest RELEASE --type performance --junit REPORT
-  entry: {{branches: [main], {fixes}, evidence: [performance]}}
+  {_entry(company, ["branches: [main]", fixes, "evidence: [performance]"])}
 """
     production = f"""\
 {head("production")}
@@ -299,7 +304,7 @@ spec:
   # Edit writes only while an incident manager has opened the guard, but it can always read Secrets.
   {_access(company, Tier.PRODUCTION)}
   # An emergency may owe the evidence, but not fail it.
-  {_entry(company, ["branches: [main]", fixes, "taggedOnly: true", "evidence: [performance]"])}
+  {_entry(company, ["branches: [main]", fixes, "taggedOnly: true", "evidence: [performance]", *_reviews(company)])}
   changeControl: ## nothing enters without a change of one of three types
     normal: ## the CAB approves each one
       approvals: {board}
@@ -320,13 +325,24 @@ spec:
     return [_commented(each) for each in (integration, system_test, uat, production)]
 
 
-def _entry(company: Company, fields: Sequence[str], waivable: Sequence[str] = ()) -> str:
-    """The field ``entry``, with reviews if the company wants them. ``waivable`` is the default of the tier."""
+def _entry(company: Company, lines: Sequence[str], *, needs_scan: bool = True) -> str:
+    """The field ``entry`` with these lines and the bought software. If it has only simple fields, it takes one line."""
+    if company.bought:
+        lines = [*lines, "bought: ## with only these charts and images, it needs no branch, tag, or tests"]
+        for each in company.bought:
+            lines += [f"- application: {_flow(each.application)}", f"  charts: {_flow(each.charts)}"]
+            lines += [f"  images: {_flow(each.images)}", *[_SCAN_OF_BOUGHT] * needs_scan]
+    if not any(line.startswith("-") for line in lines):
+        return f"entry: {{{', '.join(lines)}}}"
+    return "entry:" + "".join(f"\n    {line}" for line in lines)
+
+
+def _reviews(company: Company, *waivable: str) -> list[str]:
+    """The lines of ``entry`` for reviews, if the company wants them. ``waivable`` is the default of the tier."""
     if not company.reviewed_repositories:
-        return f"entry: {{{', '.join(fields)}}}"
+        return []
     starts = [{"application": name, "commit": commit} for name, commit in company.starting_commits.items()]
-    lines = [
-        *fields,
+    return [
         "repositories:",
         *(f"- {_flow(address)}" for address in company.reviewed_repositories),
         f"waivable: {_flow([*waivable, PULL_REQUEST])} ## the CAB may waive a missing review",
@@ -335,7 +351,6 @@ def _entry(company: Company, fields: Sequence[str], waivable: Sequence[str] = ()
         f"  startingCommits:{'' if starts else ' []'} ## for each application, the last commit that needs none",
         *(f"  - {_flow(start)}" for start in starts),
     ]
-    return "entry:" + "".join(f"\n    {line}" for line in lines)
 
 
 def _access(company: Company, tier: Tier) -> str:
@@ -428,7 +443,10 @@ def _team(company: Company, team: str) -> str:
         environment["spec"]["access"] = _access_of_team(environment["tier"], people)
         lines.append(_environment(environment))
     operator = "" if company.root == DEFAULT_ROOT else f"operator: {{namespace: {_flow(company.root)}}}\n"
-    waivers = f"  waivers: {_flow({'cab': _subjects(company, 'cab')})}\n" if company.reviewed_repositories else ""
+    buys = any(each.application in applications for each in company.bought)
+    scans = f", {IMAGE_SCAN}: *releasers" if buys else ""
+    may_waive = company.reviewed_repositories or buys
+    waivers = f"  waivers: {_flow({'cab': _subjects(company, 'cab')})}\n" if may_waive else ""
     return _commented(f"""\
 # One team: values for the chart lockflight-stack. For another team, copy this file and replace the names.
 stack: {_flow(team)}
@@ -438,7 +456,7 @@ environments: ## what they leave out comes from rules.yaml
   # They create releases and changes. Add your CI: {{kind: ServiceAccount, name: ci, namespace: {team}}}
   releasers: &releasers {_flow(people["developers"])}
   # Who reports the tests that rules.yaml requires. To believe only CI, name it here.
-  attesters: {{regression: *releasers, performance: *releasers, security: *releasers}}
+  attesters: {{regression: *releasers, performance: *releasers, security: *releasers{scans}}}
   signers:
     qa: {_flow(people["qa"])}
     business: {_flow(people["business"])}

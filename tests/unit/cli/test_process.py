@@ -96,6 +96,17 @@ def test_a_group_that_is_on_call_may_do_routine_work_in_production(folder: Path)
     ]
 
 
+@pytest.mark.parametrize("options", [(), ("--reviews", ADDRESS)])
+def test_each_baseline_names_bought_software(folder: Path, options: tuple[str, ...]) -> None:
+    bought = ("--bought", "payments=oci://vendor.example/db,postgres", "--bought", "payments=busybox")
+    result = init(*BASICS, *bought, *options)
+    assert (result.exit_code, conflicts(result), "--starting-commit" in result.output) == (0, [], False), result.output
+    listed = {"application": "payments", "charts": ["oci://vendor.example/db"], "images": ["postgres", "busybox"]}
+    scanned = listed | {"scan": {"failOn": "Critical", "maxAge": "30d"}}
+    entries = [rule["spec"]["entry"] for rule in rules_of(folder) if rule["kind"] == "Environment"]
+    assert [each["bought"] for each in entries] == [[listed], [scanned], [scanned], [scanned]]
+
+
 @pytest.mark.parametrize(
     ("options", "opens", "writes"),
     [((), "incident", "lockflight-break-glass"), (("--group=incident=duty", "--group=break-glass=sre"), "duty", "sre")],
@@ -211,6 +222,12 @@ def test_many_applications_share_several_standard_changes(folder: Path) -> None:
         (("--reviews", ADDRESS, "--starting-commit", f"cards={COMMIT}"), "no team has the application cards"),
         (("--starting-commit", f"payments={COMMIT}", "--starting-commit", f"payments={'2' * 40}"), "two commits"),
         (("--starting-commit", f"payments={COMMIT}"), "also give --reviews"),
+        (("--bought", "db=oci://vendor.example/db,postgres"), "an application from --team"),
+        (("--bought", "payments=oci://vendor.example/db"), "name its charts and its image repositories"),
+        (("--bought", "payments=oci://vendor.example/db,postgres:17"), "without versions"),
+        (("--bought", "payments=oci://vendor.example/db:1.0.0,postgres"), "without versions"),
+        (("--bought", "payments=oci://vendor.example/db,vendor.example/*"), "wildcards"),
+        (("--bought", "payments=https://jo:secret@vendor.example/db,postgres"), "logins"),
         (("--group", "cab=a\nb"), "invisible"),
         (("--group", "cab={team}-cab"), "same for all teams"),
         (("--group", "cab=system:authenticated"), "belong to Kubernetes"),

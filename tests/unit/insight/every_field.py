@@ -40,6 +40,13 @@ Environment:
   entry:
     branches: [main]
     fixBranches: [hotfix/*]
+    bought:
+    - application: db
+      charts: [oci://vendor.example/db]
+      images: [vendor.example/db]
+      scan: {failOn: High, maxAge: 7d}
+      evidence: [licenses]
+      verification: [pen-test]
     taggedOnly: true
     evidence: [performance]
     waivable: [performance]

@@ -121,6 +121,8 @@ def _document(**freeze):
     production = _rule("Environment", SPECS["Environment"] | {"clusters": None}, "production", "shop")
     rules = [
         production,
+        # Only a baseline can say what is bought.
+        _rule("Environment", SPECS["Environment"] | {"clusters": None}, "production", ROOT),
         _rule("ReleaseCalendar", examples("ReleaseCalendar")[0]),
         _rule("FreezeWindow", examples("FreezeWindow")[0] | freeze),
         _rule("StandardChange", SPECS["StandardChange"]),

@@ -890,6 +890,14 @@ spec:
                   type: object
                 maxItems: 64
                 type: array
+              bought:
+                description: 'If it is bought software, and so needs no branch, tag,
+                  or tests: its charts.'
+                items:
+                  maxLength: 641
+                  type: string
+                maxItems: 16
+                type: array
               canaries:
                 description: The Rollouts of Argo Rollouts and the Canaries of Flagger
                   in the release.

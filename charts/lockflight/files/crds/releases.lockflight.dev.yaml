@@ -1396,6 +1396,10 @@ spec:
                         type: object
                       maxItems: 64
                       type: array
+                    bought:
+                      description: 'true: it was deployed under the rules for bought
+                        software.'
+                      type: boolean
                     commits:
                       description: The commits that gate Provenance has accepted for
                         its charts and images there.

@@ -53,6 +53,7 @@ def show(app: App, *, environment: str, release: str | None, root: str) -> None:
     if effective is None:
         msg = f'environments.lockflight.dev "{environment}" not found in {app.namespace}: see {app.command("board")}'
         raise NotFoundError(msg)
+    effective = effective.for_release(release_object) if release_object is not None else effective
     stands = _stands(objects, release_object, environment, app.now()) if release_object is not None else None
     calendar = calendar_of(objects, app.namespace, effective)
     inputs, outputs = (

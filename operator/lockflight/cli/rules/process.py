@@ -132,6 +132,13 @@ class _Report:
     metavar="APPLICATION=COMMIT",
     help="With --reviews: the last commit of an application that needs no review; repeat.",
 )
+@click.option(
+    "--bought",
+    multiple=True,
+    metavar="APPLICATION=CHART,IMAGE,…",
+    help="An application that a vendor builds, with the addresses of its charts and the repositories of its images; "
+    "repeat. It needs a scan instead of a branch, a tag, and your tests.",
+)
 @click.option("--force", is_flag=True, help="Replace files that exist with other content.")
 @_offline_option
 @unresolved_root_option

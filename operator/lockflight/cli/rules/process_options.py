@@ -8,6 +8,7 @@ from typing import Any, Final
 import click
 from pydantic import TypeAdapter, ValidationError
 
+from lockflight.api.bought import Bought
 from lockflight.api.reviews import COMMIT_ID, RepositoryUrl
 from lockflight.builders.process_template import (
     ADMINISTRATORS,
@@ -64,6 +65,7 @@ def company_from(now: datetime, root: str, given: dict[str, Any]) -> Company:
         root=root,
         reviewed_repositories=_repositories(given.get("reviews", ())),
         starting_commits=_starting_commits(given.get("starting_commits", ()), teams),
+        bought=_bought(given.get("bought", ()), teams),
     )
     if company.starting_commits and not company.reviewed_repositories:
         raise click.UsageError("--starting-commit says where reviews begin: also give --reviews REPOSITORY")
@@ -137,6 +139,30 @@ def _starting_commits(texts: Sequence[str], teams: Mapping[str, Sequence[str]]) 
             msg = f"--starting-commit names two commits for {application}: keep one"
             raise click.UsageError(msg)
     return commits
+
+
+def _bought(texts: Sequence[str], teams: Mapping[str, Sequence[str]]) -> list[Bought]:
+    sources: dict[str, list[str]] = {}
+    for text in texts:
+        application, _, listed = text.partition("=")
+        if not any(application in applications for applications in teams.values()):
+            # The rest may contain a password.
+            msg = "--bought has to begin with an application from --team, as in --team shop=web,db --bought db=…"
+            raise click.UsageError(msg)
+        sources.setdefault(application, []).extend(each.strip() for each in listed.split(","))
+    rules = []
+    for application, names in sources.items():
+        charts = tuple(dict.fromkeys(each for each in names if "://" in each))
+        images = tuple(dict.fromkeys(each for each in names if each not in charts))
+        try:
+            rules.append(Bought(application=application, charts=charts, images=images))
+        except ValidationError as error:
+            msg = (
+                f"--bought {application}: name its charts and its image repositories, without versions, wildcards, or "
+                f"logins, as in {application}=oci://registry.vendor.example/charts/db,registry.vendor.example/db"
+            )
+            raise click.UsageError(msg) from error
+    return rules
 
 
 def _place(text: str | None) -> tuple[str | None, str | None]:

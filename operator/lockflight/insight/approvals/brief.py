@@ -65,6 +65,7 @@ def _plan_lines(change: ChangeRequest, plan: ChangePlan, covers: Coverage | None
     lines = list(
         removal_effects(change.spec.release, change.spec.removal) if change.spec.removes else _versions(covers)
     )
+    lines += ["Bought software, without our tests"] if plan.bought else []
     lines += (f"{topic.capitalize()}: {names}" for topic, names in describe_removals(plan.removals, LOSSES, _MAX_NAMES))
     if plan.immutable:
         noun = "objects" if len(plan.immutable) > 1 else "object"

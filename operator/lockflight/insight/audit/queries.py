@@ -37,6 +37,7 @@ from lockflight.policy.changes.account.course import edits_of, seen_in
 from lockflight.policy.changes.account.decisions import decision_acts
 from lockflight.policy.history.outcome import Outcome
 from lockflight.policy.promotions.replaced_results import describe_replacement
+from lockflight.policy.promotions.status_text import describe_bought
 from lockflight.policy.supply_chain.scans.summary import describe_record, describe_reliance
 
 POPULATION_HEADERS: Final = (
@@ -566,6 +567,7 @@ def basis(applied: AuditRecord, ratifications: Ratifications | None) -> Iterator
     yield from _basis_in_decisions(start, ratifications or Ratifications([applied]))
     yield from (f"evidence {each.type}: {each.result} {each.url or ''}".rstrip() for each in start.evidence)
     yield from (f"evidence {each.type}: {each.result}, says {each.by}" for each in start.attested if not each.findings)
+    yield from [f"bought software {describe_bought(start.bought)}"] if start.bought else ()
     yield from describe_reliance(start.scans) if start.scans else ()
     yield from map(describe_replacement, start.replaced_failures)
     yield from (f"gate {each.gate}: {each.outcome} {each.message}".rstrip() for each in start.verdicts)

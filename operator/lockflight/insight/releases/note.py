@@ -226,7 +226,16 @@ def _deployment_records(release: Release, m: Material) -> Block:
     # The time in the subtitle has no seconds, and documents with the same subtitle agree.
     as_of = m.now.replace(second=0, microsecond=0)
     rows = [
-        (m.where(p.name), p.deployed_at, verified, passed, since_then, longest, p.running_since, p.digest)
+        (
+            m.where(p.name) + ", as bought software" * bool(p.bought),
+            p.deployed_at,
+            verified,
+            passed,
+            since_then,
+            longest,
+            p.running_since,
+            p.digest,
+        )
         for p in sorted(release.status.environments, key=lambda p: order.get(p.name, (99, p.name)))
         for verified in ["no: adopted" if release.spec.adopts else when_verified(p)]
         for signed_off in ["no: no check ran" if p.needs_check else p.signed_off_at]

@@ -359,6 +359,8 @@ def questions(s: PartialInput) -> Iterator[Question]:
         )
     if release is not None and effective is not None and s.request.action is not Action.ROLLBACK:
         yield from evidence.questions(release, effective.spec)
+        # Its plan may yet show an image that is not bought.
+        yield from evidence.questions(release, effective.as_ordinary().spec) if effective.is_bought else ()
 
 
 def _rule_questions(rule: RuleObject, s: PartialInput) -> Iterator[Question]:

@@ -96,6 +96,7 @@ def applied_entry(gate_input: PartialInput, rules: Iterable[Living], removes: Se
     is_under_change = change is not None and status.change == change_name_in_stack(change, stack)
     start = Applied(
         tier=gate_input.environment.spec.tier if gate_input.environment else None,
+        bought=status.bought,
         scans=scans,
         covers=status.covers,
         plan=RecordedPlan.like(status.plan) if status.plan else None,

@@ -538,6 +538,7 @@ class Applied(PromotionEvent, Began):
     commit: Commit | None = None
     authors: tuple[str, ...] = ()
     run_started_by: str | None = None
+    bought: tuple[str, ...] | None = None
     scans: ScanReliance | None = None
     covers: _Unread = None
     plan: RecordedPlan | None = None

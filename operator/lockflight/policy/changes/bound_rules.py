@@ -16,6 +16,7 @@ from lockflight.policy.approvals.context import rules_in_context
 from lockflight.policy.changes.bulk import BulkTarget, bulk_targets
 from lockflight.policy.plans.values.merging import merge_layers
 from lockflight.policy.promotions.gate_input import EffectiveEnvironment
+from lockflight.policy.releases.routes.bought import bought_rule
 from lockflight.policy.rules.tightening import drift_rules_in_plan
 
 
@@ -26,11 +27,12 @@ def rules_of(effective: EffectiveEnvironment, cluster: str = "") -> Mapping[str,
     """
     return {
         "promotesFrom": list(effective.promotes_from),
-        **effective.spec.model_dump(
+        **effective.as_ordinary().spec.model_dump(
             mode="json",
             by_alias=True,
             exclude_none=True,
             include={"require", "soak", "entry", "change_control", "exit", "data", "helm"},
+            exclude={"entry": {"bought"}},
         ),
         **drift_rules_in_plan(effective.spec),
         **deployer_in_plan(effective.spec.deployer, cluster),
@@ -40,6 +42,8 @@ def rules_of(effective: EffectiveEnvironment, cluster: str = "") -> Mapping[str,
 def rules_for(release: Release, effective: EffectiveEnvironment, cluster: str) -> Mapping[str, Any]:
     """Return the rules that go into the plan of this release."""
     rules = rules_of(effective, cluster)
+    if (bought := bought_rule(effective.spec.entry, release.spec.application)) is not None:
+        rules = {**rules, "bought": bought.dump()}
     return (
         with_starting_commit_of(release.spec.application, rules) if release.status.own_starting_commit_only else rules
     )

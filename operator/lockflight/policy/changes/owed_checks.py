@@ -37,10 +37,12 @@ def with_checks(
     is_deployment = promotion.spec.action is Action.DEPLOY and status.verified_at is not None
     if deployment_record is None or deployment_record.promotion_uid != promotion.metadata.uid or not is_deployment:
         return deployment_record
-    is_required = environment is not None and environment.spec.tier is Tier.SYSTEM_TEST
+    is_required = environment is not None and environment.spec.tier is Tier.SYSTEM_TEST and not status.bought
     had_passed = before is not None and before.signed_off_at is not None and not before.needs_check
     needs_check = is_required and bool(status.without_tests) and not (status.is_checked or had_passed)
-    return deployment_record.with_fields(unchecked=not status.is_checked or None, needs_check=needs_check or None)
+    return deployment_record.with_fields(
+        unchecked=not status.is_checked or None, needs_check=needs_check or None, bought=bool(status.bought) or None
+    )
 
 
 def emergency_owing_checks(s: PartialInput) -> ChangeRequest | None:

@@ -147,6 +147,8 @@ def _build(spec: EnvironmentSpec) -> Iterator[RuleFact]:
     reported = [_evidence_row(entry, kind) for kind in kinds if not comes_from_git_server(spec, kind)]
     yield RuleFact(reported, "Required evidence", kinds, _passed(kinds))
     yield RuleFact(label="Signed evidence", value=entry.signed)
+    if entry.bought:
+        yield RuleFact(label="Bought software", value=[each.application for each in entry.bought])
 
 
 def _source(entry: Entry) -> Iterator[RuleFact]:

@@ -74,7 +74,9 @@ EVIDENCE_UNVERIFIED = Reason("EvidenceUnverified", "Evidence not verified", Awai
 
 def evaluate(inputs: GateInput, now: datetime) -> Verdict:
     """See docs/gates/evidence.md."""
-    return with_scans(with_reviews(_evaluate_types(inputs, now), inputs, now), inputs, now)
+    verdict = with_scans(with_reviews(_evaluate_types(inputs, now), inputs, now), inputs, now)
+    # Nobody is asked to report tests of what a vendor has built.
+    return verdict.consequence_of(reasons.SOURCE) if inputs.is_meant_as_bought and not verdict.open else verdict
 
 
 def _evaluate_types(inputs: GateInput, now: datetime) -> Verdict:

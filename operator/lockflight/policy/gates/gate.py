@@ -14,7 +14,7 @@ from typing import Final, NamedTuple
 from lockflight.api.change_records import Bypass
 from lockflight.api.common import Tier
 from lockflight.api.environment import EnvironmentSpec
-from lockflight.api.promotion import GateStatus, Outcome
+from lockflight.api.promotion import GateStatus
 from lockflight.api.routes import RouteKind
 from lockflight.policy.common.verdicts import Verdict
 from lockflight.policy.promotions.gate_input import GateInput, PartialInput
@@ -92,13 +92,6 @@ class Foreseen(NamedTuple):
 
     message: str
     waits: bool = False
-
-
-def denials(evaluate: Callable[[GateInput, datetime], Verdict]) -> Callable[[GateInput, datetime], Iterable[Foreseen]]:
-    """Turn a gate's function into one for ``Gate.foresees``, for a gate whose denials are all known in advance."""
-    return lambda inputs, now: (
-        [Foreseen(v.with_command)] if (v := evaluate(inputs, now)).outcome is Outcome.DENIED else []
-    )
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)

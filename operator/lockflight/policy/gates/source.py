@@ -5,26 +5,32 @@ branch that is only for fixes also needs a change request that gives the release
 or an emergency.
 """
 
+from collections.abc import Iterator
+from dataclasses import replace
 from datetime import datetime
 from typing import Final
 
 from lockflight.api import reasons
 from lockflight.api.change_records import Bypass
-from lockflight.api.common import Tier
+from lockflight.api.common import Tier, listed
 from lockflight.api.environment import Entry
+from lockflight.api.promotion import Outcome
 from lockflight.api.reasons import Awaits, Reason
 from lockflight.api.release import Source
 from lockflight.api.reviews import branch_ref
-from lockflight.policy.common.commands import create_release_command
+from lockflight.policy.common.commands import create_release_command, edit_environment_command
 from lockflight.policy.common.gate_steps import (
     new_version,
+    platform_repairs,
     team_repairs,
 )
 from lockflight.policy.common.verdicts import Verdict, denied, not_applicable, passed, waiting
-from lockflight.policy.gates.gate import ONLY_DEPLOY, Cause, Gate, Skip, denials
+from lockflight.policy.gates.gate import ONLY_DEPLOY, Cause, Foreseen, Gate, Skip
 from lockflight.policy.promotions.gate_input import GateInput
+from lockflight.policy.promotions.status_text import describe_bought
 from lockflight.policy.releases.base_release import has_reached_production
 from lockflight.policy.releases.routes.advice import for_lack_of_route
+from lockflight.policy.releases.routes.bought import chart_sources
 from lockflight.policy.releases.routes.route import route_of
 from lockflight.policy.supply_chain.git import is_fix_branch, repository_name
 from lockflight.policy.supply_chain.reviews.claims import refs_to_confirm, refuse_claims
@@ -33,12 +39,36 @@ from lockflight.policy.supply_chain.reviews.messages import describe_unread, ste
 from lockflight.policy.supply_chain.reviews.origin import claimed_commit, origin_of, source_of
 
 BRANCH_ONLY_FOR_FIXES = Reason("BranchOnlyForFixes", "Not confirmed as a fix")
+NOT_BOUGHT = Reason("NotBought", "Not listed as bought", Awaits.PEOPLE)
 NOT_ON_BRANCH = Reason("NotOnBranch", "Commit not on its branch", Awaits.PEOPLE)
 TAG_NOT_CONFIRMED = Reason("TagNotConfirmed", "Tag not confirmed", Awaits.PEOPLE)
+_WIDTH: Final = 600
 
 
 def evaluate(inputs: GateInput, now: datetime) -> Verdict:
     """See docs/gates/source.md."""
+    if inputs.effective.is_bought:
+        return passed(f"bought software {describe_bought(chart_sources(inputs.release))}")
+    verdict, unlisted = _own_build(inputs, now), inputs.effective.unlisted
+    if verdict.open or not unlisted:
+        return verdict
+    problem = f"it does not count as bought software, because entry.bought lacks {listed(unlisted, _WIDTH)}"
+    if (baseline := inputs.effective.baseline) is None or not inputs.is_meant_as_bought:
+        return replace(verdict, message=f"{problem}; {verdict.message}")
+    # It cannot meet the ordinary rules, but it need not cost a version either.
+    name = baseline.metadata.name
+    what = f"add what is the vendor's to entry.bought of baseline {name}, unless the team can leave it out"
+    editing = platform_repairs(inputs.request, what, edit_environment_command(baseline.metadata.namespace, name))
+    return waiting(NOT_BOUGHT, f"{problem}; {verdict.message}", editing)
+
+
+def _foresee(inputs: GateInput, now: datetime) -> Iterator[Foreseen]:
+    verdict = evaluate(inputs, now)
+    if verdict.outcome is Outcome.DENIED or verdict.reason == NOT_BOUGHT:
+        yield Foreseen(verdict.with_command, waits=verdict.outcome is not Outcome.DENIED)
+
+
+def _own_build(inputs: GateInput, now: datetime) -> Verdict:
     entry, source = inputs.effective.spec.entry, inputs.release.spec.source or Source()
     if entry is None or not (entry.branches or entry.tagged_only or entry.repositories):
         return not_applicable("this environment accepts any branch and tag")
@@ -112,5 +142,5 @@ GATE: Final = Gate(
     guards_adoptions=False,
     refuses_beforehand=Cause.RELEASE,
     skip=Skip(owed_as=Bypass.EVIDENCE, reasons=frozenset({reasons.SOURCE_NOT_READ}), is_settled_once_open=True),
-    foresees=denials(evaluate),
+    foresees=_foresee,
 )

@@ -158,7 +158,9 @@ def withdrawn_results(
             yield name, f"the sign-off of {release.metadata.name} in {name} was rejected"
         if row is not None and row.unhealthy:
             yield name, f"{release.metadata.name} failed its watch period in {name} ({row.unhealthy})"
-        reason = revoked_evidence(release, environment.spec, persons) if row and environment else None
+        reason = (
+            revoked_evidence(release, environment.for_release(release).spec, persons) if row and environment else None
+        )
         if reason is not None:
             yield name, f"{release.metadata.name} no longer meets the entry rules of {name}: {reason}"
         remaining += environment.promotes_from if environment is not None else ()
@@ -361,7 +363,9 @@ def check_nothing_withdrawn(inputs: GateInput, upstream: str) -> Verdict:
         if _has_to_pass_again(rows[name]):
             return to_pass_again(inputs, name, message)
         return waiting(
-            reasons.UPSTREAM_RESULT_WITHDRAWN, message, *_replacing_evidence(inputs, inputs.objects.upstream[name].spec)
+            reasons.UPSTREAM_RESULT_WITHDRAWN,
+            message,
+            *_replacing_evidence(inputs, inputs.objects.upstream[name].for_release(inputs.release).spec),
         )
     return passed()
 

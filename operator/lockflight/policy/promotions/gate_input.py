@@ -17,10 +17,10 @@ from lockflight.api.changerequest import ChangeRequest
 from lockflight.api.changesystem import ChangeSystem
 from lockflight.api.common import Tier
 from lockflight.api.delegation import Delegation
-from lockflight.api.environment import Environment, EnvironmentSpec
+from lockflight.api.environment import Entry, Environment, EnvironmentSpec, Exit
 from lockflight.api.freezewindow import FreezeWindow
 from lockflight.api.migrations import FailedMigration
-from lockflight.api.promotion import Action, Phase, Promotion
+from lockflight.api.promotion import Action, Phase, PlanStatus, Promotion
 from lockflight.api.release import Release
 from lockflight.api.releasecalendar import ReleaseCalendar
 from lockflight.api.routes import RouteKind, RouteRules
@@ -29,10 +29,17 @@ from lockflight.policy.approvals.rights import Rights
 from lockflight.policy.calendar.unplaced import UnplacedStop
 from lockflight.policy.common.request import Request
 from lockflight.policy.history.running_revisions import replaced_revisions
-from lockflight.policy.plans.model import Revision, short_digest, version_label
+from lockflight.policy.plans.model import Plan, Revision, short_digest, version_label
 from lockflight.policy.promotions.incidents import OpenIncident
 from lockflight.policy.promotions.observed import Observed
 from lockflight.policy.releases.groups import Companions
+from lockflight.policy.releases.routes.bought import (
+    bought_entry,
+    bought_exit,
+    bought_rule,
+    chart_sources,
+    unlisted_artifacts,
+)
 from lockflight.policy.releases.services import service_of
 from lockflight.policy.rules.baselines import calendar_namespaces
 
@@ -193,6 +200,39 @@ class EffectiveEnvironment:
     """Those of the ``path_problems`` that only environments cause which were created after this one was approved."""
     environment: Environment | None = field(default=None, compare=False, repr=False)
     """The Environment itself."""
+    ordinary: tuple[Entry, Exit | None] | None = None
+    """If ``spec`` has the rules for bought software: the entry and exit rules that those have replaced."""
+    unlisted: tuple[str, ...] = ()
+    """If the baseline names the application as bought: the charts and images because of which a release is not."""
+
+    @property
+    def is_bought(self) -> bool:
+        """Whether these are the rules for a release of bought software."""
+        return self.ordinary is not None
+
+    def as_ordinary(self) -> Self:
+        """The rules for any release."""
+        if self.ordinary is None:
+            return replace(self, unlisted=()) if self.unlisted else self
+        return replace(self, spec=self.spec.with_fields(entry=self.ordinary[0], exit=self.ordinary[1]), ordinary=None)
+
+    def for_release(self, release: Release, images: Iterable[str] = ()) -> Self:
+        """The rules for a release with these images, as far as they are known: those for bought software, if it is.
+
+        Without ``images``, those count with which the release was last deployed here.
+        """
+        rule = bought_rule(self.spec.entry, release.spec.application)
+        if rule is None or release.spec.adopts:
+            return self.as_ordinary()
+        records = (each for each in release.status.environments if each.name == self.name)
+        known = tuple(images) or [image for each in records for image in (*each.images, *(each.other_images or ()))]
+        if unlisted := unlisted_artifacts(rule, release, known):
+            return replace(self.as_ordinary(), unlisted=unlisted)
+        entry, exit_rules = self.spec.entry, self.spec.exit
+        if self.is_bought or entry is None:
+            return self
+        spec = self.spec.with_fields(entry=bought_entry(entry, rule), exit=bought_exit(exit_rules, rule))
+        return replace(self, spec=spec, ordinary=(entry, exit_rules), unlisted=())
 
     def names_of(self, subject: Release | str) -> tuple[str, ...]:
         """All names of a service here, its own first: see ``service_of``."""
@@ -379,6 +419,37 @@ class GateInput[
     """Before the first deployment to an environment with several clusters: the input for each further one."""
     answers: dict[object, Any] = field(default_factory=dict, init=False, compare=False, repr=False)
     """What ``once_per_input`` keeps. No copy gets it."""
+
+    def __post_init__(self) -> None:
+        """Give ``effective`` the rules for this release, again in each copy, because a plan may show other images."""
+        effective, release = self.effective, self.release
+        if effective is None or release is None or not (effective.spec.entry and effective.spec.entry.bought):
+            return
+        status = self.request.status if self.request.environment == effective.name else None
+        images: list[str] = []
+        for plan in (self.observed.plan, status.plan if status else None):
+            parts = plan.components if isinstance(plan, Plan | PlanStatus) and not images else ()
+            images += (image for part in parts for image in (*part.images, *(part.other_images or ())))
+        # What has begun under the ordinary rules, for an image in any of its clusters, also ends under them.
+        is_ordinary = self.removal or (status is not None and status.execution is not None and not status.bought)
+        own = effective.as_ordinary() if is_ordinary else effective.for_release(release, images)
+        object.__setattr__(self, "effective", own)
+
+    @property
+    def is_meant_as_bought(self) -> bool:
+        """Whether a release without a branch or a tag of ours is only kept from being bought by what is unlisted."""
+        source = self.release.spec.source if self.release is not None else None
+        return (
+            self.effective is not None
+            and bool(self.effective.unlisted)
+            and not (source and (source.branch or source.tag))
+        )
+
+    @property
+    def bought(self) -> tuple[str, ...] | None:
+        """The charts of the release, if it is bought software in all clusters."""
+        is_bought = all(each.effective is not None and each.effective.is_bought for each in self.in_each_cluster)
+        return chart_sources(self.release) if is_bought and self.release is not None else None
 
     @property
     def stack(self) -> str:

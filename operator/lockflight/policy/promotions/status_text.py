@@ -36,6 +36,11 @@ def when_verified(proof: DeploymentRecord | TargetStatus) -> datetime | str | No
     return no_tests_in(proof.no_tests) or ("no test passed" if proof.unchecked else proof.verified_at)
 
 
+def describe_bought(charts: Sequence[str]) -> str:
+    """What is said of a release that has the rules for bought software."""
+    return f"from {', '.join(charts)}; the baseline exempts it from our branches, tags, and tests"
+
+
 def describe_missing_check(deployment_record: DeploymentRecord) -> str:
     """Why a release has not passed an environment of tier SystemTest, although nothing has failed there."""
     why = no_tests_in(deployment_record.no_tests)

@@ -268,6 +268,10 @@ def _merge_applications(
 
 
 def _merge_entry(own: Entry | None, base: Entry | None, problems: _Problems) -> Entry | None:
+    listed = (base and base.bought) or ()
+    if own is not None and (others := [each.application for each in own.bought or () if each not in listed]):
+        problems.refuse("entry.bought", ", ".join(others), "absent: only a baseline says what is bought")
+        own = own.with_fields(bought=None)
     if own is None or base is None:
         return own or base
     _refuse_laxer_entry(own, base, problems)
@@ -285,6 +289,7 @@ def _merge_entry(own: Entry | None, base: Entry | None, problems: _Problems) -> 
         require_window=base.require_window or own.require_window,
         repositories=merge_repositories(own, base, problems.refuse),
         reviews=merge_reviews(own.reviews, base.reviews, problems.refuse),
+        bought=base.bought,
     )
 
 

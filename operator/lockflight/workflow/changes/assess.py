@@ -143,6 +143,11 @@ class Assessment:
     running: tuple[Footprint, ...] = ()
     """What ``delta`` compares the plan with."""
 
+    def own_rules(self, effective: EffectiveEnvironment) -> EffectiveEnvironment:
+        """The rules of the environment for its release, with the images of all clusters."""
+        plans = (each.plan for each in self.by_cluster.values() or (self,))
+        return effective.for_release(self.release, (i for plan in plans for i in (*plan.images, *plan.other_images)))
+
     @property
     def summary(self) -> str:
         """What changes, for people."""

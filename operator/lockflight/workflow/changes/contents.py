@@ -88,7 +88,9 @@ async def summarize_custody(
     for name in dict.fromkeys((*change.spec.environments, *sorted(used))):
         assessment = assessed.get(name)
         if name not in used and isinstance(assessment, Assessment):
-            summaries.append(await _summarize(deps, change, assessment, effective_environments[name]))
+            summaries.append(
+                await _summarize(deps, change, assessment, assessment.own_rules(effective_environments[name]))
+            )
         elif name in used or not was_edited:
             summaries.append(stored.get(name))
     return tuple(filter(None, summaries)) or None
@@ -138,11 +140,12 @@ async def summarize_scans(
     summaries = []
     for name in change.spec.environments:
         assessment, effective = assessed.get(name), effective_environments.get(name)
-        rule = scan_rule(effective.spec) if effective is not None else None
-        if effective is None or rule is None or change.spec.removes:
+        if effective is None or change.spec.removes:
             continue
         if not isinstance(assessment, Assessment) or (name in used and name in stored):
             summaries += [stored[name]] if name in stored else []
+            continue
+        if (rule := scan_rule(assessment.own_rules(effective).spec)) is None:
             continue
         release, clusters = assessment.release, tuple(assessment.by_cluster.values()) or (assessment,)
         siblings = deps.store.siblings(release.metadata.namespace, release.spec.application)

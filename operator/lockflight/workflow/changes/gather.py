@@ -48,6 +48,7 @@ from lockflight.policy.plans.model import PlanProblem
 from lockflight.policy.promotions.gate_input import EffectiveEnvironment, with_observed
 from lockflight.policy.releases.base_release import is_overtaken, with_base_failures
 from lockflight.policy.releases.failed_evidence import replaced_failures
+from lockflight.policy.releases.routes.bought import chart_sources
 from lockflight.policy.rules.repairs import requested_repair, with_problems_for
 from lockflight.policy.rules.tightening import lower_environments_not_passed, unreachable_because
 from lockflight.ports.operator import unwatched_since
@@ -520,6 +521,8 @@ def plans_of(
             effective = effective_environments[name]
             plan = _plan_for_environment(change, answer, controlled=effective.spec.change_control is not None)
             deploys = not (change.spec.removes or plan.adoption)
+            if deploys and answer.own_rules(effective).is_bought and name not in used_environments(change):
+                plan = plan.with_fields(bought=chart_sources(answer.release))
             plans.append(plan.with_fields(soak_without_upstream=soak_without_upstream(effective) if deploys else None))
     return tuple(sorted(plans, key=lambda plan: order.index(plan.environment))), tuple(problems)
 
@@ -552,6 +555,7 @@ def _plan_for_environment(change: ChangeRequest, assessment: EnvironmentAssessme
             "risk": before.risk,
             "risk_reasons": before.risk_reasons,
             "adoption": before.adoption,
+            "bought": before.bought,
         }
         if before.digest in (row.digest, row.former_digest):
             row = row.with_fields(summary=before.summary, immutable=before.immutable, removals=before.removals)

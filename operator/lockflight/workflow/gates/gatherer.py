@@ -471,7 +471,7 @@ async def _with_facts_for_applying(
     tool_settings = await judge_before_start(deps, gate_input, plan, fresh=read_again)
     gate_input = with_observed(gate_input, tool_settings=tool_settings)
     gate_input = await with_artifact_facts(deps, gate_input, may_ask=not read_again)
-    return await _with_recorded_scans(deps, gate_input, plan.plan, effective)
+    return await _with_recorded_scans(deps, gate_input, plan.plan, gate_input.effective or effective)
 
 
 async def _with_lost_values(

@@ -483,6 +483,7 @@ async def _write_intent(
         release_digest=gate_input.release.status.digest if gate_input.release else None,
         covers=covered_by_sign_offs(deps, gate_input),
         authorization=permit,
+        bought=gate_input.bought,
         # An adoption applies nothing, so it deploys no artifacts.
         artifacts=None if gate_input.adopts else deployed_artifacts(gate_input, now) or None,
         irreversible=is_irreversible or None,

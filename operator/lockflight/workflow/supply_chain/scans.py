@@ -38,7 +38,7 @@ async def keep_scans(deps: Deps, release: Release, environments: Iterable[Effect
     if not release.status.scan_reports:
         return
     # Milder findings change with every update of a scanner's database, and close no gate.
-    thresholds = [rule.fail_on for each in environments if (rule := scan_rule(each.spec))]
+    thresholds = [rule.fail_on for each in environments if (rule := scan_rule(each.for_release(release).spec))]
     lowest = min([Severity.HIGH, *thresholds], key=lambda each: each.rank)
     scans, left, errors = release.status.scans or (), [], []
     for report in release.status.scan_reports:

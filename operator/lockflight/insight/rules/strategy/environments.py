@@ -8,6 +8,7 @@ from typing import Final
 
 from lockflight.api.analysis import MetricCheck, MetricsVerification, Threshold
 from lockflight.api.artifacts import ArtifactRule
+from lockflight.api.bought import Bought
 from lockflight.api.common import Tier, counted, parse_duration
 from lockflight.api.deployer import ClusterDeployer, Deployer
 from lockflight.api.environment import (
@@ -139,6 +140,7 @@ def _entry(entry: Entry, tier: Tier) -> Sentences:
     yield from _source(entry, tier)
     yield from _reviews(entry.reviews) if entry.reviews else ()
     yield from _evidence(entry)
+    yield from (("Bought software", _bought(rule)) for rule in entry.bought or ())
     yield from _images(entry.images) if entry.images else ()
     yield from (("Signatures", _artifact(rule)) for rule in entry.artifacts or ())
     yield from _trust(entry.trust) if entry.trust else ()
@@ -146,6 +148,17 @@ def _entry(entry: Entry, tier: Tier) -> Sentences:
         yield "Change window", "A promotion starts only in a change window, or in the schedule of its change."
     elif entry.require_window is not None:
         yield "Change window", "A change window is needed only for the types of change that have one."
+
+
+def _bought(rule: Bought) -> str:
+    needs = [f"the evidence {series(rule.evidence)}"] if rule.evidence else []
+    needs += [f"the external check {series(rule.verification)}"] if rule.verification else []
+    if scan := rule.scan:
+        needs.append(f"a scan of the last {duration(scan.max_age)} without findings of {scan.fail_on} or worse")
+    return (
+        f"With only charts from {series(rule.charts)} and images from {series(rule.images)}, {rule.application} is "
+        f"bought. In place of a branch, a tag, reviews, and reported tests, it needs {series(needs) or 'nothing'}."
+    )
 
 
 def _source(entry: Entry, tier: Tier) -> Sentences:

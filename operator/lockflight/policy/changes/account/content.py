@@ -15,7 +15,7 @@ from lockflight.policy.approvals.coverage import describe_authors, describe_work
 from lockflight.policy.changes.account.statements import Part, Statement, detail, key, unusual
 from lockflight.policy.changes.removal_text import LOSSES, describe_removals
 from lockflight.policy.changes.revisions import covers_on_record
-from lockflight.policy.promotions.status_text import describe_versions, is_in_stack, join_names
+from lockflight.policy.promotions.status_text import describe_bought, describe_versions, is_in_stack, join_names
 from lockflight.policy.releases.fixes.undone_text import undone_rows
 from lockflight.policy.supply_chain.custody import custody_rows, custody_topics
 from lockflight.policy.supply_chain.git import without_login
@@ -43,6 +43,9 @@ def content_statements(change: ChangeRequest, release: Release | None, stack: st
         if plan.adoption:
             text = f"what already runs in {plan.environment} becomes the starting point; it was not tested"
             yield unusual(Part.CONTENT, "Adopted", text)
+        if plan.bought:
+            place = f" in {plan.environment}" if status.plans[1:] else ""
+            yield key(Part.CONTENT, f"Bought software{place}", describe_bought(plan.bought))
         yield detail(Part.PLAN, f"Changes in {plan.environment}", plan.summary or "not planned yet")
     yield from (unusual(Part.CONTENT, label, text, text) for label, text in undone_rows(change, stack))
     custody = (row for row, each in zip(custody_rows(change), status.custody or (), strict=True)

@@ -5,7 +5,8 @@ new values, or a late fix, which replaces a release on a train after the cut-off
 train, and may "displace" a higher version in a test environment. A "destination" is a production environment.
 
 Gates, the queue, forecasts, and advice all ask ``route_of``. It is worked out anew for each input ``s`` and time, so a
-route ends with its authority. See docs/routes.md and ADR 0258.
+route ends with its authority. See docs/routes.md and ADR 0258. What bought software is exempt from, on any route, is
+in ``bought``.
 """
 
 from collections.abc import Iterable, Iterator, Sequence
