@@ -33,3 +33,20 @@ async def test_it_serves_only_the_emergency_of_its_own_release(tmp_path: Path) -
     await company.settle()
     phases = [(await company.status("Promotion", name))["phase"] for name in ("other", "removal", "own")]
     assert phases == ["Rejected", "Rejected", "Succeeded"]
+
+
+async def test_their_freeze_of_all_environments_lets_an_approved_emergency_through_its_tests(tmp_path: Path) -> None:
+    company = await live(tmp_path)
+    await company.run("jo", "freeze now --reason INC-77 --exempt Emergency")
+    fix, other = await company.build("payments", "1.0.1"), await company.build("payments", "1.1.0")
+    await company.run("jo", EMERGENCY)
+    assert await company.gate(f"{fix}-integration-2", "Freeze") == "FreezeActive"
+    said = await company.run("jo", "why inc-77", exit_code=None)
+    assert "next: lockflight -n payments approve inc-77" in said
+    assert "lift" not in said
+
+    await company.run("erin", "approve inc-77 --role ecab --yes")
+    await company.advance(minutes=1)
+    assert await company.running("production") == {"app": "1.0.1"}
+    assert (await company.running("uat"), await company.running("integration")) == ({"app": "1.0.0"}, {"app": "1.0.1"})
+    assert not (await company.status("Release", other)).get("environments")

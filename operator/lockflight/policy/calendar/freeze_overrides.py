@@ -12,11 +12,11 @@ from datetime import datetime
 from lockflight.api.auditrecord import AuditAction, AuditSubject
 from lockflight.api.authorization import Authorization
 from lockflight.api.changerequest import ChangeRequest
-from lockflight.api.common import ChangeType, RoleCount
+from lockflight.api.common import ChangeType, RoleCount, Tier
 from lockflight.api.freezewindow import FreezeWindow, OnRunning, versions_in_force
 from lockflight.api.in_force import as_approved, has_edit
 from lockflight.api.obstacles import BlockingFreeze
-from lockflight.api.promotion import Phase, Promotion
+from lockflight.api.promotion import Action, Phase, Promotion
 from lockflight.api.release import Release
 from lockflight.policy.approvals.decisions import change_approvals_for_target
 from lockflight.policy.approvals.required import Count, merge_role_counts, required_rule_approvals
@@ -26,9 +26,12 @@ from lockflight.policy.calendar.freezes import FreezeStatus, freeze_key, freeze_
 from lockflight.policy.calendar.recurrence import Span
 from lockflight.policy.calendar.unplaced import UnplacedStop, stand_ins_for
 from lockflight.policy.calendar.windows import FOREVER, Target, critical_freezes
+from lockflight.policy.changes.emergency import may_skip_environment
 from lockflight.policy.promotions.gate_input import EffectiveEnvironment, PartialInput
 from lockflight.policy.releases.routes.hotfix import counts_as_hotfix
+from lockflight.policy.releases.routes.route import emergencies_ahead
 from lockflight.policy.rules.repairs import is_planned
+from lockflight.policy.rules.tightening import emergency_terms
 
 
 @dataclass(frozen=True, slots=True)
@@ -94,9 +97,12 @@ def unplaced_freezes(s: PartialInput) -> list[UnplacedStop]:
 def freeze_exempts(s: PartialInput, freeze: FreezeWindow, now: datetime) -> bool:
     """Return whether the freeze exempts this promotion, as a hotfix or by the type of its change.
 
-    The type counts only if the environment has change control for it, because then it needs approvals.
+    The type counts only if the environment has change control for it, because then it needs approvals. An approved
+    emergency is also exempt in the test environments that it cannot skip, or the freeze would still stop it.
     """
     if freeze.spec.exempt is not None and freeze.spec.exempt.hotfixes and counts_as_hotfix(s, now):
+        return True
+    if exempts_test_of_emergency(s, freeze):
         return True
     control = s.effective.spec.change_control if s.effective else None
     return (
@@ -106,6 +112,17 @@ def freeze_exempts(s: PartialInput, freeze: FreezeWindow, now: datetime) -> bool
         and control is not None
         and getattr(control, s.change.spec.type.value.lower(), None) is not None
     )
+
+
+def exempts_test_of_emergency(s: PartialInput, freeze: FreezeWindow) -> bool:
+    """Return whether the freeze exempts emergencies, and an approved one has to pass this test environment."""
+    if freeze.spec.exempt is None or ChangeType.EMERGENCY not in freeze.spec.exempt.change_types:
+        return False
+    if s.effective is None or s.effective.spec.tier is Tier.PRODUCTION or s.request.action is not Action.DEPLOY:
+        return False
+    approved = (production for _, production, is_approved in emergencies_ahead(s) if is_approved)
+    all_terms = filter(None, (emergency_terms(each.spec.change_control) for each in approved))
+    return any(not may_skip_environment(terms, s.effective) for terms in all_terms)
 
 
 def override_approvals(change: ChangeRequest, freeze: FreezeWindow) -> tuple[RoleCount, ...]:

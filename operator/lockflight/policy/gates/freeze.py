@@ -23,6 +23,7 @@ from lockflight.policy.calendar.boarding import calendar_key
 from lockflight.policy.calendar.freeze_overrides import (
     blocking_freeze,
     change_is_exempt,
+    exempts_test_of_emergency,
     freeze_override,
     freeze_permits,
     freezes_for_promotion,
@@ -44,7 +45,7 @@ from lockflight.policy.gates.assumed_change import with_approvals
 from lockflight.policy.gates.cadence import calendar_step
 from lockflight.policy.gates.gate import UNLESS_BACK_OUT, Gate, Opening
 from lockflight.policy.gates.unplaced import correction, describe_beside_step, describe_unplaced, lift_step
-from lockflight.policy.promotions.gate_input import GateInput, PartialInput, with_objects
+from lockflight.policy.promotions.gate_input import Assumption, GateInput, PartialInput, with_objects
 from lockflight.policy.promotions.queue import expected_duration
 from lockflight.policy.releases.routes.status import train_gone_by
 from lockflight.policy.rules.edits import has_open_edit, rejection_of
@@ -80,7 +81,8 @@ def evaluate(inputs: GateInput, now: datetime) -> Verdict:
     upcoming = _UpcomingFreezes(freezes.upcoming, lambda freeze: not freeze_permits(inputs, freeze, now))
     if active or invalid:
         verdict = _frozen(inputs, active, invalid, upcoming, expected.duration, now)
-        return _with_mistakes(inputs, verdict, [*(each.freeze for each in active), *(each.freeze for each in invalid)])
+        closing = [*(each.freeze for each in active), *(each.freeze for each in invalid)]
+        return _unless_approved(inputs, _with_mistakes(inputs, verdict, closing), closing)
     first = next(iter(upcoming), None)
     too_soon = first if first is not None and first.span.start < now + expected.duration else None
     if too_soon is not None:
@@ -96,6 +98,15 @@ def evaluate(inputs: GateInput, now: datetime) -> Verdict:
     exempt_from = [str(occurrence) for occurrence in freezes.active]
     message = f"exempt from {'; '.join(exempt_from)}" if exempt_from else "no freeze"
     return passed(message, retry_at=first.span.start - expected.duration if first is not None else None)
+
+
+def _unless_approved(s: GateInput, verdict: Verdict, closing: Sequence[FreezeWindow]) -> Verdict:
+    """Point to the emergency whose approval lets this test pass the freezes, so that nobody is asked to lift them."""
+    emergency = next((each for each in s.objects.route_changes if each.is_emergency), None)
+    if emergency is None or not all(exempts_test_of_emergency(s.assuming(Assumption.ROUTE), each) for each in closing):
+        return verdict
+    message = f"{verdict.message}; it passes once emergency {emergency.metadata.name} is approved"
+    return replace(verdict, message=message).behind(emergency)
 
 
 def _with_mistakes(s: GateInput, verdict: Verdict, closing: Sequence[FreezeWindow]) -> Verdict:
