@@ -14,7 +14,7 @@ from typing import Final, NamedTuple
 from lockflight.api.change_records import Bypass
 from lockflight.api.common import Tier
 from lockflight.api.environment import EnvironmentSpec
-from lockflight.api.promotion import GateStatus
+from lockflight.api.promotion import GateStatus, Outcome
 from lockflight.api.routes import RouteKind
 from lockflight.policy.common.verdicts import Verdict
 from lockflight.policy.promotions.gate_input import GateInput, PartialInput
@@ -92,6 +92,19 @@ class Foreseen(NamedTuple):
 
     message: str
     waits: bool = False
+
+
+def denials(
+    evaluate: Callable[[GateInput, datetime], Verdict], *also: str
+) -> Callable[[GateInput, datetime], Iterable[Foreseen]]:
+    """For ``Gate.foresees``: each denial of the gate is known ahead, and so are its waits for the reasons ``also``."""
+
+    def foresee(inputs: GateInput, now: datetime) -> Iterable[Foreseen]:
+        verdict = evaluate(inputs, now)
+        waits = verdict.reason in also
+        return [Foreseen(verdict.with_command, waits)] if waits or verdict.outcome is Outcome.DENIED else []
+
+    return foresee
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)

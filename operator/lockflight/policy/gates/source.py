@@ -5,7 +5,6 @@ branch that is only for fixes also needs a change request that gives the release
 or an emergency.
 """
 
-from collections.abc import Iterator
 from dataclasses import replace
 from datetime import datetime
 from typing import Final
@@ -14,7 +13,6 @@ from lockflight.api import reasons
 from lockflight.api.change_records import Bypass
 from lockflight.api.common import Tier, listed
 from lockflight.api.environment import Entry
-from lockflight.api.promotion import Outcome
 from lockflight.api.reasons import Awaits, Reason
 from lockflight.api.release import Source
 from lockflight.api.reviews import branch_ref
@@ -25,7 +23,7 @@ from lockflight.policy.common.gate_steps import (
     team_repairs,
 )
 from lockflight.policy.common.verdicts import Verdict, denied, not_applicable, passed, waiting
-from lockflight.policy.gates.gate import ONLY_DEPLOY, Cause, Foreseen, Gate, Skip
+from lockflight.policy.gates.gate import ONLY_DEPLOY, Cause, Gate, Skip, denials
 from lockflight.policy.promotions.gate_input import GateInput
 from lockflight.policy.promotions.status_text import describe_bought
 from lockflight.policy.releases.base_release import has_reached_production
@@ -60,12 +58,6 @@ def evaluate(inputs: GateInput, now: datetime) -> Verdict:
     what = f"add what is the vendor's to entry.bought of baseline {name}, unless the team can leave it out"
     editing = platform_repairs(inputs.request, what, edit_environment_command(baseline.metadata.namespace, name))
     return waiting(NOT_BOUGHT, f"{problem}; {verdict.message}", editing)
-
-
-def _foresee(inputs: GateInput, now: datetime) -> Iterator[Foreseen]:
-    verdict = evaluate(inputs, now)
-    if verdict.outcome is Outcome.DENIED or verdict.reason == NOT_BOUGHT:
-        yield Foreseen(verdict.with_command, waits=verdict.outcome is not Outcome.DENIED)
 
 
 def _own_build(inputs: GateInput, now: datetime) -> Verdict:
@@ -142,5 +134,5 @@ GATE: Final = Gate(
     guards_adoptions=False,
     refuses_beforehand=Cause.RELEASE,
     skip=Skip(owed_as=Bypass.EVIDENCE, reasons=frozenset({reasons.SOURCE_NOT_READ}), is_settled_once_open=True),
-    foresees=_foresee,
+    foresees=denials(evaluate, NOT_BOUGHT),
 )
