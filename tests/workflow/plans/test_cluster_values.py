@@ -9,12 +9,16 @@ from lockflight.api import reasons
 from lockflight.api.auditrecord import AuditAction
 from lockflight.ports.helm import HelmJob, Rendered
 from tests.fakes.helm import rendering
+from tests.fakes.tools import unpacked
 from tests.workflow.plans.test_returning_values import jo
 from tests.workflow.plans.test_secret_values import everything
 from tests.workflow.played_once import played_once
 from tests.workflow.promotions.test_waves import APP, approved, regions, versions, waves
+from tests.workflow.targets.test_central_argocd import CENTRAL, CentralWorld
+from tests.workflow.targets.test_clusters import connect
 from tests.workflow.targets.test_drift import look
-from tests.workflow.world import PRODUCTION, FakeWorld
+from tests.workflow.targets.test_metrics_with_deployers import DeployedWorld
+from tests.workflow.world import INTEGRATION, PRODUCTION, FakeWorld
 
 EU_PASSWORD = "Only-for-Europe-1"
 EU_SECRET = {"kind": "Secret", "name": "eu-db", "key": "password", "targetPath": "password"}
@@ -181,6 +185,35 @@ async def test_an_edit_during_the_pause_does_not_reach_the_next_cluster(fake: Fa
     assert "cluster us has changed" in json.dumps((await fake.status("Promotion", promotion))["gates"])
 
 
+async def test_an_edit_for_a_cluster_that_is_done_stays_pending_and_needs_its_own_approval(fake: FakeWorld) -> None:
+    await running(fake)
+    promotion = await approved(fake, "1.1.0", strategy="HelmRollback")
+    await fake.edit("Environment", "production", clusters=clusters(eu=4))
+    await fake.advance(hours=3)
+    assert (versions(fake), live(fake, "replicaCount")) == ({"eu": "1.1.0", "us": "1.1.0"}, {"eu": 3, "us": 5})
+    (plan,) = (await fake.status("ChangeRequest", "chg-1.1.0"))["plans"]
+    assert plan["digest"] == (await fake.status("Promotion", promotion))["plan"]["digest"]
+    await fake.promote("payments-1.1.0", "production", name="again", changeRequestRef={"name": "chg-1.1.0"})
+    assert await pending(fake) == ["in eu: values /replicaCount; objects Deployment payments-app changed"]
+    assert live(fake, "replicaCount") == {"eu": 3, "us": 5}
+
+
+async def test_an_image_that_only_the_last_cluster_gets_counts_for_the_risk_and_the_gates(fake: FakeWorld) -> None:
+    await running(fake)
+    edited = clusters()
+    edited["us"]["values"]["image"] = "elsewhere.example/other:latest"
+    await fake.edit("Environment", "production", clusters=edited)
+    promotion = await approved(fake, "1.1.0", strategy="HelmRollback")
+    (plan,) = (await fake.status("ChangeRequest", "chg-1.1.0"))["plans"]
+    assert (plan["riskReasons"][0], plan["riskReasons"][-1]) == (
+        "+1 tier Production",
+        "+1 new images: elsewhere.example/other (in us)",
+    )
+    (gate,) = (each for each in (await fake.status("Promotion", promotion))["gates"] if each["name"] == "Artifacts")
+    assert (gate["outcome"] != "Passed", gate["message"].startswith("us: ")) == (True, True)
+    assert versions(fake) == {"eu": "1.0.0", "us": "1.0.0"}
+
+
 async def test_a_problem_in_the_last_cluster_keeps_the_first_from_starting(fake: FakeWorld) -> None:
     await prepared(fake)
     missing = {"us": {"valuesFrom": [{"kind": "ConfigMap", "name": "us"}]}}
@@ -308,3 +341,60 @@ async def test_the_commands_show_what_is_common_once(fake: FakeWorld) -> None:
     compared = await jo(fake, "compare integration production")
     assert "payments in eu" in compared
     assert "spec.clusters.us.applications.payments.values" in compared
+
+
+@pytest.mark.parametrize(("us", "gate"), [({}, reasons.PASSED), ({"region": "moved"}, reasons.PATTERN_EXCEEDED)])
+async def test_a_standard_change_has_to_fit_in_every_cluster(fake: FakeWorld, us: dict[str, str], gate: str) -> None:
+    await running(fake)
+    edited, control = clusters(eu=4), SPEC["changeControl"] | {"standard": {"catalog": [{"role": "cab"}]}}
+    edited["us"]["values"] |= us
+    await fake.edit("Environment", "production", clusters=edited, changeControl=control)
+    pattern = {"applications": ["payments"], "environments": ["production"], "mayChange": ["/replicaCount"]}
+    spec = {"title": "Sizes", "securityImpact": "none", "validUntil": "2030-01-01"}
+    await fake.create("StandardChange", "sizes", spec | {"pattern": pattern | {"kinds": ["Deployment", "ConfigMap"]}})
+    await fake.settle()
+    raw = await fake.raw("StandardChange", "sizes")
+    approval = {"role": "cab", "decision": "Approved", "by": "alice", "planDigest": raw["status"]["planDigest"]}
+    await fake._append(raw, "approvals", approval)
+    await fake.change("std", "payments-1.0.0", "HelmRollback", type="Standard", standardChangeRef={"name": "sizes"})
+    await fake.promote("payments-1.0.0", "production", name="std", changeRequestRef={"name": "std"})
+    await fake.advance(minutes=1)
+    assert await fake.gate("std", "StandardPattern") == gate
+    assert live(fake, "replicaCount")["eu"] == (3 if us else 4)
+
+
+async def test_argo_cd_gets_an_artifact_for_each_cluster_and_the_secret_reaches_only_its_own() -> None:
+    world = CentralWorld()
+    world.helm._render = with_settings
+    store(world)
+    await world.set_up(CENTRAL)
+    await world.edit("Environment", "integration", clusters=clusters(1, 1))
+    await world.expect(await world.deploy("1.0.0"), "Succeeded")
+    await assert_own_objects(world)
+
+
+async def test_so_does_flux() -> None:
+    world = DeployedWorld("Flux", has_canary=False)
+    world.helm._render = with_settings
+    store(world)
+    for name in ("eu", "us"):
+        await connect(world, name)
+        address = f"{name}/payments-integration"
+        world.cluster.put_namespace(address, stack="payments", environment="integration", tier="Integration")
+        world.tools.add_kustomization(address, "payments/integration/payments-app")
+    regional = {"target": {"clusters": ["eu", "us"]}, "clusters": clusters(1, 1), "deployer": world.deployer}
+    await world.create("Environment", "integration", INTEGRATION | regional)
+    promotion = await world.promote(await world.release("1.0.0"), "integration")
+    await world.advance(seconds=10)
+    assert await world.phase(promotion) == "Succeeded", await world.succeeded_message(promotion)
+    await assert_own_objects(world)
+
+
+async def assert_own_objects(world: CentralWorld | DeployedWorld) -> None:
+    for name in ("eu", "us"):
+        objects = {each["kind"]: each for each in world.tools.live(f"{name}/payments-integration").values()}
+        assert objects["ConfigMap"]["data"]["region"] == name
+        assert (EU_PASSWORD in str(objects)) == (name == "eu")
+    assert EU_PASSWORD not in str([unpacked(each) for each in world.tools.registry.values()])
+    await world.advance(minutes=1)
+    assert not (await world.status("Environment", "integration")).get("configuration")

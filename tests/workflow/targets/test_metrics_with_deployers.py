@@ -6,6 +6,7 @@ from itertools import repeat
 
 import pytest
 
+from lockflight.api.address import namespace_in
 from lockflight.api.deployer import CONSENT_ANNOTATION, PIN_ANNOTATION, DeployerType
 from lockflight.policy.targets.deployers import flux
 from lockflight.policy.targets.drift.facts import ref_of
@@ -33,8 +34,9 @@ class FakeToolsWithFlux(FakeTools):
 
     def add_kustomization(self, namespace, consent):
         metadata = {"name": "shop", "namespace": "flux-system", "annotations": {CONSENT_ANNOTATION: consent}}
+        spec = {"targetNamespace": namespace_in(namespace), "suspend": True}
         self.flux[namespace] = {
-            flux.KUSTOMIZATION: {"metadata": metadata, "spec": {"targetNamespace": namespace, "suspend": True}},
+            flux.KUSTOMIZATION: {"metadata": metadata, "spec": spec},
             flux.SOURCE: {"metadata": metadata, "spec": {}},
         }
 

@@ -101,7 +101,7 @@ def _ask_again(request: Request, application: str) -> NextStep:
 
 def _undo_or_abort(request: Request, _: str) -> NextStep:
     name = request.name
-    what = f"unless the edit of {request.environment} is undone, abort {name}, and promote {request.release} again"
+    what = f"abort {name}, and promote {request.release} again, unless the edit of {request.environment} is undone"
     return repair(request, DELIVERY_TEAM, what, f"lockflight -n {request.stack} abort {name}")
 
 

@@ -303,7 +303,7 @@ def _combine(
     return replace(
         first,
         plan=replace(first.plan, digest=common_digest(digests)),
-        risk=max((a.risk for a in rows.values()), key=lambda risk: risk.level.rank),
+        risk=_highest_risk({cluster: each.risk for cluster, each in rows.items()}),
         base=_common_base(found, recorded),
         summary_parts=tuple(_summary_by_cluster(rows, recorded)),
         first=not recorded and all(a.first for a in rows.values()),
@@ -311,6 +311,13 @@ def _combine(
         immutable=tuple(dict.fromkeys(change for a in rows.values() for change in a.immutable)),
         removals=worst_first(removal for a in rows.values() for removal in a.removals),
     )
+
+
+def _highest_risk(risks: Mapping[str, Risk]) -> Risk:
+    """Return the highest risk of any cluster, with the reasons of all of them."""
+    found = once_for_clusters({cluster: risk.reasons for cluster, risk in risks.items()})
+    texts = tuple(f"{text} (in {', '.join(clusters)})" if clusters else text for clusters, text in found)
+    return replace(max(risks.values(), key=lambda risk: risk.level.rank), reasons=texts)
 
 
 def _common_base(found: Mapping[str, Assessment | PlanProblem], recorded: Mapping[str, RecordedDeployment]) -> str:
