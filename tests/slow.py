@@ -144,6 +144,7 @@ SLOW = (
     "tests/workflow/histories/test_routes.py",
     "tests/workflow/histories/test_routes_without_trains.py",
     "tests/workflow/histories/test_rule_edits.py",
+    "tests/workflow/histories/test_sizes.py",
     "tests/workflow/histories/test_second_attempts.py",
     "tests/workflow/histories/test_second_thoughts.py",
     "tests/workflow/histories/test_sharing_test_environments.py",

@@ -56,15 +56,24 @@ _TUESDAY: Final = 1
 _MAX_APPLICATIONS: Final = 32
 """How many applications one StandardChange can name."""
 _PATTERNS: Final = (
-    ("patch-upgrade", "Patch upgrade", "/image", "Only the image of a patch version changes."),
+    (
+        "patch-upgrade",
+        "Patch upgrade",
+        "mayChange: [/image] ## of the Helm values\n    kinds: [Deployment]",
+        "Only the image of a patch version changes.",
+    ),
     (
         "small-config",
         "Small configuration change",
-        "/replicaCount, /replicas, /resources",
+        (
+            "mayChange: [/replicaCount, /replicas, /resources, /autoscaling/minReplicas, /autoscaling/maxReplicas]\n"
+            "    kinds: [Deployment, HorizontalPodAutoscaler]\n"
+            "    maxRisk: Medium ## so that it still applies after a failure"
+        ),
         "Only the capacity changes.",
     ),
 )
-"""Name, title, the values that may change, and the impact on security of each standard change."""
+"""Name, title, what may change, and the impact on security of each standard change."""
 _MAX_SUBJECTS: Final = 32
 """How many subjects one entry of ``access`` can name."""
 _ACCESS: Final = {
@@ -264,8 +273,8 @@ spec:
   {_entry(company, ["branches: [develop, main]", fixes], needs_scan=False)}
   {test_data} ## never data from production
   # CI tests it there, then: lockflight -n STACK attest PROMOTION --step regression --role regression --run COMMAND
-  exit: ## newer builds wait for the result, for up to two hours
-    verification: [{regression}]
+  # Newer builds wait for the result, for up to two hours.
+  exit: {{verification: [{regression}]}}
 """
     system_test = f"""\
 {head("system-test")}
@@ -391,7 +400,7 @@ def _standard_changes(company: Company, now: datetime) -> list[str]:
     applications = _applications(company)
     texts = []
     starts = enumerate(range(0, len(applications), _MAX_APPLICATIONS), 1)
-    for (number, start), (name, title, values, impact) in product(starts, _PATTERNS):
+    for (number, start), (name, title, limits, impact) in product(starts, _PATTERNS):
         metadata = {"name": name if number == 1 else f"{name}-{number}", "namespace": company.root}
         text = f"""\
 apiVersion: lockflight.dev/v1alpha1
@@ -402,8 +411,7 @@ spec:
   pattern: ## at most a patch version; more needs a normal change
     applications: {_flow(applications[start : start + _MAX_APPLICATIONS])}
     environments: [production]
-    mayChange: [{values}] ## of the Helm values
-    kinds: [Deployment]
+    {limits}
   securityImpact: {impact}
   validUntil: "{now.date() + timedelta(days=365)}" ## then the CAB decides again
 """

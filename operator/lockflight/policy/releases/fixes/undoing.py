@@ -17,7 +17,7 @@ from lockflight.api.fixes import ApplicationFixes, Fix, FixedValue, Successor, T
 from lockflight.api.release import Release, ReleaseType
 from lockflight.api.routes import RouteKind
 from lockflight.policy.releases.builds import bases_of
-from lockflight.policy.releases.fixes.values import hash_in
+from lockflight.policy.releases.fixes.values import changed_values, hash_in
 from lockflight.policy.releases.versions import version_order
 from lockflight.policy.supply_chain.reviews.judgment import history_of
 from lockflight.policy.supply_chain.reviews.origin import commit_of
@@ -156,14 +156,29 @@ def _loss(
     is_unaware = not is_shown and build.precedes(fix.created_at, fix.committed_at)
     if is_unaware and not fix.only_values:
         return Loss(fix=fix, lacks_fix=True)
-    reverted = []
-    for value in () if is_merged else values_in_force(fix, running, environment, rules):
+    reverted, is_settled = [], is_merged or _only_takes_back(build.release, fix, running, environment)
+    for value in () if is_settled else values_in_force(fix, running, environment, rules):
         own = hash_in(build.release, value, environment, rules)
         # A third value is a decision, unless it is older than the fix.
         is_as_before = own is not None and own in (value.before, value.original)
         if own != value.after and (is_as_before or is_unaware):
             reverted.append(value)
     return Loss(fix=fix, values=tuple(reverted))
+
+
+def _only_takes_back(release: Release, fix: Fix, running: Release | None, environment: str) -> bool:
+    """Whether it is a Config release of what runs that changes only values which a standard change has set.
+
+    That is how a team returns to its usual size after a peak. It cannot be a slip, because the release does nothing
+    else, and it overrules nobody, because no person has approved those values.
+    """
+    spec = release.spec
+    if running is None or fix.route is not RouteKind.STANDARD or not fix.only_values:
+        return False
+    if spec.type is not ReleaseType.CONFIG or spec.based_on is None or spec.based_on.name != running.metadata.name:
+        return False
+    changed = {(each.component, each.path) for each in changed_values(release, running, environment)}
+    return changed <= {(each.component, each.path) for each in fix.values}
 
 
 def values_in_force(fix: Fix, running: Release | None, environment: str, rules: EnvironmentSpec) -> list[FixedValue]:
