@@ -2,8 +2,10 @@
 
 import pytest
 
+from tests.comparing import compare_targets
 from tests.workflow.bank import BOARD
 from tests.workflow.fleet import RAISE, Fleet, small_fleet
+from tests.workflow.world import ROOT
 
 NEW = "change new --env production --assessment small --security-impact none --release"
 REJECT = "sign-off web-1.1.0-uat --role business --reject --comment Rounding"
@@ -15,7 +17,7 @@ async def ready(tmp_path, options: str = "") -> Fleet:
     if options not in _READY:
         fleet = await small_fleet(tmp_path)
         await fleet.build("ledger", "1.1.0")
-        await fleet.build("api", "1.1.0", requires=[{"application": "ledger", "version": ">=1.1"}])
+        await fleet.build("api", "1.1.0", requires=[{"application": "ledger", "version": ">=1.1 <2"}])
         await fleet.build("web", "1.1.0")
         await fleet.run("jo", f"{RAISE} {options}")
         await fleet.run("quinn", "train sign-off --role qa")
@@ -129,3 +131,66 @@ async def test_a_rollback_that_was_rejected_says_in_its_first_lines_what_to_do_i
     headline, _, cause = await why(fleet, "web-back")
     assert headline.endswith("undo the fault, and release a new version of web")
     assert "cannot be rolled back" in cause
+
+
+async def test_nobody_tests_or_approves_a_release_that_production_will_refuse(tmp_path):
+    fleet = await small_fleet(tmp_path)
+    await fleet.build("web", "1.0.1", type="Hotfix", basedOn={"name": "web-1.0.0"})
+    await fleet.run("jo", "emergency deploy web-1.0.1 --env production --incident INC-1 --name inc-1", exit_code=None)
+    await fleet.run("erin", "approve inc-1 --role ecab")
+    await fleet.build("web", "1.1.0")
+    await fleet.run("jo", f"{NEW} web-1.1.0")
+    headline, command, _ = await why(fleet, "web-1.1.0")
+    assert "cannot go on" in headline
+    assert command.endswith("--includes web-1.0.1")
+
+
+async def test_new_values_first_need_the_approval_of_their_edit(tmp_path):
+    fleet = await small_fleet(tmp_path)
+    await fleet.edit("Environment", "production", applications={"web": {"values": {"replicaCount": 3}}})
+    await fleet.advance(minutes=1)
+    await fleet.run("jo", f"{NEW} web-1.0.0 --name chg-1")
+    headline, _, _, *others = await why(fleet, "chg-1")
+    assert "approve the edit of Environment production" in headline
+    assert [each.split(":")[0] for each in others] == ["  then", "  then"]
+
+
+async def test_a_standard_change_is_not_given_up_because_of_drift(tmp_path):
+    fleet = await small_fleet(tmp_path)
+    await fleet.build("web", "1.0.1", values={"app": {"greeting": "1.0.0", "image": {"tag": "1.0.1"}}})
+    await fleet.run("jo", "change new --release web-1.0.1 --env production --standard patch-upgrade")
+    await fleet.run("quinn", "sign-off web-1.0.1-system-test --role qa")
+    await fleet.run("bea", "sign-off web-1.0.1-uat --role business")
+    fleet.helm.upgrade_by_hand("shop-web-production", "web-app", replicaCount=7)
+    await fleet.advance(minutes=6)
+    await compare_targets(fleet.process.deps)
+    await fleet.until("2027-02-02", 12)
+    lines = await why(fleet, "web-1.0.1")
+    assert lines[1].endswith("drift revert --env production web")
+    assert "--normal" not in "".join(lines)
+    await fleet.run("jo", "drift revert --env production web")
+    assert "drift revert" not in "".join(await why(fleet, "web-1.0.1"))
+
+
+async def test_a_bulk_change_has_the_steps_of_its_releases(tmp_path):
+    fleet = await small_fleet(tmp_path)
+    await fleet.build("web", "1.1.0")
+    with fleet.team("cards"):
+        await fleet.build("issuer", "1.1.0")
+    bulk = "change new --bulk shop/web-1.1.0 --bulk cards/issuer-1.1.0 --env production --strategy HelmRollback"
+    await fleet.run(
+        "jo", f"-n {ROOT} {bulk} --title Patch --reason CVE --assessment small --security-impact none --name cve"
+    )
+    for member in BOARD[:2]:
+        await fleet.run(member, f"-n {ROOT} approve cve --role cab")
+    said = await fleet.run("jo", f"-n {ROOT} why cve")
+    assert said.startswith("change cve waits for QA to sign off web-1.1.0 in system-test")
+    assert "also: QA to sign off issuer-1.1.0" in said
+
+
+async def test_nobody_promotes_a_requirement_that_a_late_fix_has_replaced(fleet):
+    await fleet.build("ledger", "2.0.0")
+    await fleet.run("jo", f"{NEW} ledger-2.0.0 --replaces ledger-1.1.0")
+    await fleet.run(BOARD[0], "approve ledger-2.0.0-production --role cab")
+    assert "ledger-1.1.0 would fit, but ledger-2.0.0 has taken its place" in (await why(fleet, "api-1.1.0"))[2]
+    assert (await why(fleet, "ledger-1.1.0"))[0].endswith("go on with ledger-2.0.0 instead")

@@ -12,11 +12,19 @@ import click
 from lockflight.api.changerequest import ChangePhase, ChangeRequest
 from lockflight.api.common import find
 from lockflight.api.environment import Environment
+from lockflight.api.kinds import RELEASE
 from lockflight.api.migrations import FailedMigration
 from lockflight.api.models import Living
 from lockflight.api.next_steps import NextStep, StepAction
 from lockflight.api.promotion import Action, Outcome, Phase, Promotion
-from lockflight.api.reasons import APPROVED, AUTHORIZED, CHANGE_REJECTED, SCHEDULE_ENDED, UPSTREAM_NOT_PASSED
+from lockflight.api.reasons import (
+    APPROVED,
+    AUTHORIZED,
+    CHANGE_REJECTED,
+    NOT_AUTOMATIC,
+    SCHEDULE_ENDED,
+    UPSTREAM_NOT_PASSED,
+)
 from lockflight.api.release import Release
 from lockflight.cli import output
 from lockflight.cli.app import App
@@ -29,7 +37,7 @@ from lockflight.insight.promotions.headline import since_then
 from lockflight.insight.steps.wording import describe_standstill, dump_steps, steps_in_date
 from lockflight.insight.targets.applied_artifacts import describe_tools
 from lockflight.operations.common.errors import ForbiddenError, NotFoundError
-from lockflight.operations.common.objects import get, if_archived, list_all, listing_once
+from lockflight.operations.common.objects import get, if_archived, list_all, listing_once, parse
 from lockflight.operations.common.reading import (
     read_displaced,
     read_outcomes,
@@ -40,6 +48,7 @@ from lockflight.operations.common.reading import (
 )
 from lockflight.operations.releases.builds import list_present, promotions_of
 from lockflight.policy.approvals.answers import quoted_objection
+from lockflight.policy.changes.bulk import bulk_targets
 from lockflight.policy.changes.debts import SETTLED_BY_REVIEW, acceptance, describe_debt, in_working_order, open_debts
 from lockflight.policy.common.commands import schedule_command
 from lockflight.policy.common.internal_errors import internal_error_of
@@ -51,6 +60,7 @@ from lockflight.policy.targets.health.text import health_lines
 from lockflight.writers.notes import note
 lazy from lockflight.cli.names import release_meant
 lazy from lockflight.operations.promotions.next_steps import Standstills, read_next_steps
+lazy from lockflight.policy.steps.order import in_order
 
 _COLOURS = {Outcome.PASSED: "green", Outcome.NOT_APPLICABLE: None, Outcome.WAITING: "yellow", Outcome.DENIED: "red"}
 
@@ -176,6 +186,8 @@ def _explain_change(app: App, change: ChangeRequest, root: str) -> None:
     approved = find(change.status.conditions, APPROVED)
     message = approved.message if approved else "the operator has not processed it yet"
     debts, steps = open_debts(change), _steps_of(app, change, root) if not phase.ended else ()
+    if change.spec.releases and not phase.ended:
+        steps = _with_steps_of_releases(app, change, steps)
     failed = _failed_migrations(app, change.spec.release) if change.spec.release and change.status.used_by else {}
     if app.as_data:
         owed = [each.dump() for each in debts]
@@ -205,6 +217,28 @@ def _explain_change(app: App, change: ChangeRequest, root: str) -> None:
     if options := acceptance(each for each in debts if each.gate not in SETTLED_BY_REVIEW):
         note(f"a role that ratifies can accept what cannot be made up for, in a review with{options}")
     note(f"to see what it changes, and all decisions: {app.command(f'diff {name}')}")
+
+
+def _with_steps_of_releases(app: App, change: ChangeRequest, own: Sequence[NextStep]) -> Sequence[NextStep]:
+    """The steps of a bulk change, and those of its releases that the caller may read, until these have been deployed.
+
+    The status of the change lacks them, because its readers may not be those of the stacks.
+    """
+    done, steps = {use.environment for use in change.status.used_by if use.finished}, list(own)
+    for stack, name in dict.fromkeys(
+        (each.stack, each.release) for each in bulk_targets(change) if each.name not in done
+    ):
+        with suppress(NotFoundError, ForbiddenError):
+            stored = parse(app, Release, app.api.get(RELEASE, stack, name)).status.next_steps or ()
+            steps += (each for each in stored if not each.is_on(change.kind, change.metadata))
+    # The end of one release is not that of the others.
+    return in_order(
+        (
+            each.with_fields(action=StepAction.REPAIR) if _cannot_go_on([each]) and each not in own else each
+            for each in steps
+        ),
+        app.now(),
+    )
 
 
 def _how_to_ask_again(app: App, change: ChangeRequest) -> str | None:
@@ -261,7 +295,7 @@ def _explain_release(app: App, release: str, root: str, *, everything: bool) -> 
     show_steps(release if _leads_on(steps) else f"{release} ({_where_it_is(stored)})", steps, app.now())
     _show_migrations(migrations)
     if not steps and not migrations:
-        output.heading(f"{release} waits for nothing: {next(map(describe_standstill, ends), _where_it_is(stored))}")
+        _show_standstill(app, stored, ends)
     # A promotion that has a route prints that itself.
     if not any(each.status.route for each in shown) and not open_promotions and route is not None:
         output.line(f"{release} {route.message}")
@@ -292,6 +326,15 @@ def _explain_release(app: App, release: str, root: str, *, everything: bool) -> 
     elif not open_promotions:
         # If there are steps, no advice about the last promotion may compete with them.
         note(_what_to_try(app, release, () if steps else shown))
+
+
+def _show_standstill(app: App, release: Release, ends: Sequence[NextStep]) -> None:
+    """Nobody is asked for a build that nothing wants, but whoever asks why it has stopped wants the step."""
+    name = release.metadata.name
+    if ends and ends[0].reason != NOT_AUTOMATIC:
+        show_steps(name, ends[:1], app.now())
+    else:
+        output.heading(f"{name} waits for nothing: {next(map(describe_standstill, ends), _where_it_is(release))}")
 
 
 def _what_to_try(app: App, release: str, last: Sequence[Promotion]) -> str:

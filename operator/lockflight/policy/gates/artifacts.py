@@ -26,7 +26,7 @@ from lockflight.policy.common.gate_steps import (
 )
 from lockflight.policy.common.steps import name_of
 from lockflight.policy.common.verdicts import RECHECK_INTERVAL, Verdict, denied, not_applicable, passed, waiting
-from lockflight.policy.gates.gate import UNLESS_REMOVE, Foreseen, Gate
+from lockflight.policy.gates.gate import UNLESS_REMOVE, Bearing, Foreseen, Gate
 from lockflight.policy.gates.unknown import plan_missing
 from lockflight.policy.history.helm import target_history
 from lockflight.policy.history.passed_environments import passed_environments, upstream_is_satisfied, upstream_path
@@ -349,4 +349,10 @@ GATE: Final = Gate(
     guards_adoptions=False,
     compares_with_upstream=True,
     foresees=_foresee,
+    bearings={
+        CHART_NOT_PINNED: Bearing.ENDS_RELEASE,
+        reasons.IMAGE_NOT_PINNED: Bearing.ENDS_RELEASE,
+        reasons.CONTENT_DIFFERS_FROM_BASE: Bearing.ENDS_RELEASE,
+        reasons.IMAGE_NOT_TESTED_UPSTREAM: Bearing.NEEDS_REPAIR,
+    },
 )

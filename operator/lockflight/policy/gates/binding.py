@@ -43,7 +43,7 @@ from lockflight.policy.common.gate_steps import (
 from lockflight.policy.common.steps import step
 from lockflight.policy.common.verdicts import RECHECK_INTERVAL, Verdict, denied, format_utc, passed, waiting
 from lockflight.policy.gates.gate import Foreseen, Gate
-from lockflight.policy.gates.plan_problems import closed_by
+from lockflight.policy.gates.plan_problems import BEARINGS, closed_by
 from lockflight.policy.gates.unknown import PLANNING, not_read
 from lockflight.policy.history.revisions import is_deployed, newest_revision
 from lockflight.policy.plans.canary_problems import unsupported_canaries
@@ -394,6 +394,7 @@ GATE: Final = Gate(
     guards_drift_reverts=True,
     may_open_during_tests=False,
     foresees=_foresee,
+    bearings=BEARINGS,
 )
 
 

@@ -17,7 +17,7 @@ from lockflight.policy.changes.edit_steps import unless_too_late
 from lockflight.policy.common.gate_steps import edit_change, in_progress, raise_change, team_repairs
 from lockflight.policy.common.steps import patch_spec
 from lockflight.policy.common.verdicts import RECHECK_INTERVAL, Verdict, not_applicable, passed, waiting
-from lockflight.policy.gates.gate import UNLESS_REMOVE, Gate
+from lockflight.policy.gates.gate import UNLESS_REMOVE, Bearing, Gate
 from lockflight.policy.gates.unknown import unreadable
 from lockflight.policy.history.helm import redeploys_current_release
 from lockflight.policy.history.replaced import replacements_by_hand
@@ -155,5 +155,6 @@ GATE: Final = Gate(
     evaluate,
     kinds=UNLESS_REMOVE,
     guards_adoptions=False,
+    bearings=dict.fromkeys((reasons.DRIFT_DETECTED, reasons.DRIFT_CHANGED), Bearing.HIDES_WHAT_RUNS),
     asks_for=lambda spec: None if drift_mode(spec) is DriftMode.OFF else ("no drift", "whoever changed it by hand"),
 )

@@ -83,6 +83,10 @@ class Bearing(Enum):
     """The change of the promotion that it has ended is of no use, even if that is still being implemented."""
     ENDS_RELEASE = auto()
     """Only a promotion finds it out, and every later one of the release would be rejected for it, too."""
+    HIDES_WHAT_RUNS = auto()
+    """The plan is compared with what somebody has changed by hand, so it may differ more than it will."""
+    NEEDS_REPAIR = auto()
+    """Only a promotion finds it out, and every later one is rejected for it, too, until people remove the cause."""
     CANNOT_BE_MADE_UP = auto()
     """Only a reviewer can settle the debt of an emergency that has skipped the gate."""
 

@@ -16,6 +16,7 @@ from lockflight.policy.common.commands import edit_environment_command
 from lockflight.policy.common.gate_steps import READING_AGAIN, ask_again, in_progress, new_version, repair
 from lockflight.policy.common.request import Request
 from lockflight.policy.common.verdicts import RECHECK_INTERVAL, Verdict, denied, waiting
+from lockflight.policy.gates.gate import Bearing
 from lockflight.policy.gates.unknown import PLANNING
 from lockflight.policy.plans.model import PlanProblem
 from lockflight.policy.promotions.gate_input import GateInput
@@ -189,3 +190,18 @@ _IF_FINAL: Final[Mapping[str, _Step]] = {
 """Then the fault is in the release. Otherwise, it is in the operator's cache, or in a ConfigMap or Secret."""
 
 _ASKED_AGAIN_AFTERWARD: Final = (reasons.CHART_NOT_FOUND, reasons.NAMESPACE_NOT_ALLOWED, reasons.WILDCARD_ROLE)
+
+_IN_THE_RELEASE: Final = (
+    *_IF_FINAL,
+    reasons.CHART_TOO_LARGE,
+    reasons.CLUSTER_SCOPED,
+    reasons.GRANT_NOT_ALLOWED,
+    reasons.HELM_STORAGE_SECRET,
+    reasons.NOT_CANONICAL,
+    reasons.SCHEMA_REFERENCE,
+    reasons.UNSUPPORTED_BY_TOOL,
+)
+BEARINGS: Final[Mapping[str, Bearing]] = dict.fromkeys(_IN_THE_RELEASE, Bearing.ENDS_RELEASE) | dict.fromkeys(
+    _ASKED_AGAIN_AFTERWARD, Bearing.NEEDS_REPAIR
+)
+"""What it means for the next promotion that one was rejected for a problem of its plan."""

@@ -15,7 +15,7 @@ from lockflight.api.artifacts import Artifact, CheckedArtifact
 from lockflight.api.change_records import Bypass
 from lockflight.api.promotion import Outcome
 from lockflight.policy.common.verdicts import RECHECK_INTERVAL, Verdict, not_applicable, passed
-from lockflight.policy.gates.gate import ONLY_DEPLOY, Gate, Skip
+from lockflight.policy.gates.gate import ONLY_DEPLOY, Bearing, Gate, Skip
 from lockflight.policy.gates.unknown import plan_missing
 from lockflight.policy.plans.model import Plan
 from lockflight.policy.promotions.gate_input import GateInput
@@ -75,6 +75,7 @@ def _describe(artifacts: Sequence[CheckedArtifact]) -> str:
 GATE: Final = Gate(
     reasons.PROVENANCE,
     evaluate,
+    bearings=dict.fromkeys((reasons.PROVENANCE_MISMATCH, reasons.ARTIFACT_NOT_PINNED), Bearing.ENDS_RELEASE),
     kinds=ONLY_DEPLOY,
     guards_adoptions=False,
     skip=Skip(

@@ -39,7 +39,7 @@ from lockflight.policy.releases.related_applications import accepts, required_ve
 from lockflight.policy.releases.routes.expected import with_expected_route
 from lockflight.policy.releases.routes.replacement import current_train
 from lockflight.policy.releases.routes.route import route_of
-from lockflight.policy.releases.routes.status import progress_order, takes_train
+from lockflight.policy.releases.routes.status import progress_order, successor_of, takes_train
 from lockflight.policy.releases.routes.two_lines import displaced_release, right_to_displace
 from lockflight.policy.releases.versions import in_version_range, version_order
 lazy from lockflight.policy.gates.together import obstacle_in_group
@@ -128,6 +128,15 @@ def _closed(inputs: GateInput, problem: _Problem, now: datetime) -> Verdict:
         what = f"settle which version of {n.application} runs in {request.environment}"
         return waiting(reason, message, team_repairs(request, what, f"lockflight -n {request.stack} board"))
     compatible = [each for each in n.releases.values() if is_compatible(each) and not _is_lower(each, n.release)]
+    # A candidate that a late fix has replaced will not get to production.
+    others = n.releases.values() if inputs.effective.spec.tier is Tier.PRODUCTION else ()
+    replaced = {each.metadata.name: late for each in compatible if (late := successor_of(each, others)) is not None}
+    compatible = [each for each in compatible if each.metadata.name not in replaced]
+    if replaced and not compatible:
+        name, late = next(iter(replaced.items()))
+        unless = f"so a version of {own.spec.application} that fits that would do, too"
+        message += f"; {name} would fit, but {late.metadata.name} has taken its place, {unless}"
+        problem = problem._replace(message=message)
     if not (fitting := list(filter(fits, compatible))):
         return replace(_without_fitting_release(inputs, problem, compatible), opens_at=FOREVER)
     needed = max(fitting, key=progress_order)

@@ -91,7 +91,7 @@ def steps_ahead(s: GateInput, now: datetime) -> Iterator[NextStep]:
     verdicts = evaluate_one(reasons.HOLD, s, now), evaluate_one(reasons.DRIFT, s, now)
     for each in verdicts:
         if each.reason in (reasons.REPLACEMENT_REQUESTED, reasons.DRIFT_DETECTED) and not each.is_behind_blockers:
-            yield from (found.with_fields(why=found.why or each.message) for found in each.steps)
+            yield from (found.with_fields(why=found.why or each.message, reason=each.reason) for found in each.steps)
 
 
 def rejection_ahead(s: GateInput) -> Verdict | None:
