@@ -446,7 +446,8 @@ spec:
                       rule: has(self.orderDownTo) == (has(self.bypass) && self.bypass.exists(b, b == 'Order'))
                   independence:
                     description: 'Person: nobody can approve changes that they created, edited or requested. Function:
-                      in addition, nobody who can create Releases or Promotions in the stack can approve. Default Person.'
+                      in addition, nobody who can create Releases or Promotions in the stack can approve; the job on call
+                      alone does not count. Default Person.'
                     enum:
                     - Function
                     - Person

@@ -14,6 +14,7 @@ def _of(**names_by_gate: str) -> tuple[Reason, ...]:
 
 NEVER_ALONE = {
     "No history has hundreds of applications.": _of(Binding="TooManyTargets"),
+    "No history has bought software, or people who are only on call.": _of(Rules="NotAnEmergency", Source="NotBought"),
     "No action deletes the chart that runs.": _of(StandardPattern="RunningChartUnavailable"),
     "It only repeats that another gate is closed.": _of(
         Artifacts="UpstreamNotPassed",

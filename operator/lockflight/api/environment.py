@@ -320,8 +320,8 @@ class ChangeControl(Schema):
     independence: Independence | None = Field(
         None,
         description="Person: nobody can approve changes that they created, edited or requested. Function: in "
-        "addition, nobody who can create Releases or Promotions in the stack can approve. Default "
-        "Person.",
+        "addition, nobody who can create Releases or Promotions in the stack can approve; the job on call alone "
+        "does not count. Default Person.",
     )
 
 

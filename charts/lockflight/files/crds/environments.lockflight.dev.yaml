@@ -488,7 +488,8 @@ spec:
                   independence:
                     description: 'Person: nobody can approve changes that they created,
                       edited or requested. Function: in addition, nobody who can create
-                      Releases or Promotions in the stack can approve. Default Person.'
+                      Releases or Promotions in the stack can approve; the job on
+                      call alone does not count. Default Person.'
                     enum:
                     - Function
                     - Person
