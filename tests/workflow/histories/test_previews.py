@@ -9,6 +9,7 @@ import yaml
 
 from tests.workflow.company import Company, live
 from tests.workflow.previews import preview
+from tests.workflow.releases.test_bought_software import BOUGHT, CHARTS, IMAGE
 from tests.workflow.terminal import run_as
 from tests.workflow.world import ROOT
 
@@ -74,3 +75,18 @@ async def test_an_edit_of_a_baseline_counts_for_the_new_release(tmp_path: Path) 
     baseline = {**stored, "metadata": {"name": "production", "namespace": ROOT}, "spec": spec, "status": {}}
     (refusal,) = (await _found(company, new, baseline, code=1))["refused"]
     assert (refusal["environments"], "only release/* may enter" in refusal["message"]) == (["production"], True)
+
+
+async def test_bought_software_needs_no_branch_unless_it_brings_another_image(tmp_path: Path) -> None:
+    company = Company(tmp_path, "2027-01-11T09:00", BOUGHT)
+    await company.settle()
+    await company.approve_rules()
+    company.charts.publish(f"{CHARTS}/db", "1.0.0")
+    line = f"release create --application payments --version 1.0.0 --chart {CHARTS}/db --dry-run --set"
+    other = IMAGE.replace("vendor", "stranger")
+    printed = [await run_as(company, "jo", [*line.split(), f"image={each}"], company.stack) for each in (IMAGE, other)]
+    bought, unlisted = (yaml.safe_load(each.stdout) for each in printed)
+
+    assert (await _found(company, bought))["plans"][-1]["notes"][0].startswith(f"Bought software from {CHARTS}/db")
+    refused = (await _found(company, unlisted, code=1))["refused"]
+    assert all("entry.bought lacks registry.stranger.example/db" in each["message"] for each in refused)

@@ -42,8 +42,9 @@ from lockflight.policy.plans.model import Plan, PlanProblem
 from lockflight.policy.plans.removals import with_staying
 from lockflight.policy.plans.values.merging import merge_layers
 from lockflight.policy.promotions.gate_input import EffectiveEnvironment, with_observed
-from lockflight.policy.promotions.status_text import join_names
+from lockflight.policy.promotions.status_text import describe_bought, join_names
 from lockflight.policy.releases.fixes.losses import describe_losses
+from lockflight.policy.releases.routes.bought import chart_sources
 from lockflight.policy.releases.routes.expected import SOMEBODY
 from lockflight.policy.supply_chain.artifacts.rules import artifact_rules
 from lockflight.workflow.changes.assess import Assessment, assess, changes_or_problem, judge_patterns
@@ -254,6 +255,7 @@ class StackPreview:
             obstacles += find_obstacles(release, one, rules, plan, ASSUMED_RIGHTS, now)
         said = {each.gate for each in denials}
         yield from ((Verdict.REFUSED, each.message) for each in obstacles if each.gate not in said)
+        effective = case.assessed.own_rules(effective) if isinstance(case.assessed, Assessment) else effective
         if artifact_rules(effective):
             yield Verdict.NOT_CHECKED, "the signatures of its charts and images"
         if effective.spec.entry and effective.spec.entry.reviews:
@@ -348,6 +350,8 @@ class StackPreview:
             return shown
         # A refusal is among the findings.
         notes = list(removal_notes(assessed.removals))[bool(describe_refusal(assessed.removals)) :]
+        if assessed.own_rules(effective).is_bought:
+            notes.insert(0, f"Bought software {describe_bought(chart_sources(release))}")
         summary = "; ".join(dict.fromkeys(part for each in deltas for part in each.summary_parts))
         shown = replace(shown, summary=summary, changes=tuple(changes), notes=tuple(notes))
         if effective.spec.change_control is None:
