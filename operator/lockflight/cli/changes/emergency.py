@@ -53,7 +53,7 @@ from lockflight.operations.changes.emergencies import (
 from lockflight.operations.common.errors import NotFoundError, TimedOutError
 from lockflight.operations.common.objects import get, wait_for
 from lockflight.operations.promotions.dry_run import DryRun
-from lockflight.operations.promotions.promoting import change_of, check_same_values, ensure_promotion
+from lockflight.operations.promotions.promoting import check_same_values, ensure_promotion
 from lockflight.operations.promotions.repeated_rollbacks import EarlierOrder, rolled_back_already, waiting_rollback
 from lockflight.operations.promotions.rollbacks import (
     Retreat,
@@ -150,7 +150,7 @@ def rollback(app: App, *, environment: str, application: str | None, to: str | N
 
 def _change_behind(app: App, order: EarlierOrder) -> ChangeRequest | None:
     """Return the change of an earlier rollback; None if it has none, or a bulk change."""
-    name = change_of(order.promotion)
+    name = order.promotion.change_name
     with suppress(NotFoundError):
         return get(app, ChangeRequest, name) if name and "/" not in name else None
     return None

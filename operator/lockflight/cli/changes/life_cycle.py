@@ -40,7 +40,6 @@ from lockflight.operations.changes import raising as changes
 from lockflight.operations.common.errors import CliError
 from lockflight.operations.common.objects import edit, first_problem, get, wait_for
 from lockflight.operations.common.reading import zone_of_stack
-from lockflight.operations.promotions.promoting import change_of as change_of_promotion
 from lockflight.operations.releases.builds import list_present
 from lockflight.policy.approvals.answers import inherited_holds
 from lockflight.policy.changes.debts import SETTLED_BY_REVIEW, acceptance, open_debts
@@ -203,7 +202,7 @@ def _note_what_goes_on(app: App, name: str) -> None:
     for each in promotions:
         is_same = each.spec.release_ref.name == spec.release and each.spec.environment_ref.name in spec.environments
         is_stopped = each.status.has_ended or any(gate.reason in _PAUSED for gate in each.status.gates)
-        other = change_of_promotion(each)
+        other = each.change_name
         has_other_change = other not in (None, name, f"{app.namespace}/{name}")
         if is_same and each.spec.action is Action.DEPLOY and has_other_change and not is_stopped:
             stop = app.command(f"hold {spec.release} --reason WHY")

@@ -31,7 +31,7 @@ from lockflight.operations.common.objects import create, get, wait_for
 from lockflight.operations.promotions.deployed import configuration_change
 from lockflight.operations.promotions.dry_run import DryRun
 from lockflight.operations.promotions.next_steps import Standstills
-from lockflight.operations.promotions.promoting import abort_promotion, change_of, ensure_promotion, free_name
+from lockflight.operations.promotions.promoting import abort_promotion, ensure_promotion, free_name
 from lockflight.operations.releases.builds import promotions_of
 from lockflight.policy.changes.account.consequences import Order
 from lockflight.policy.promotions.progress import DEPLOYED_AND_WAITING
@@ -243,7 +243,7 @@ def rerun(app: App, *, promotion: str, reason: str | None) -> None:
     if tries >= MOST:
         msg = f"the verification of {release} failed in {environment} {tries} times: fix it, and release a new version"
         raise CliError(msg)
-    named = change_of(previous) if previous.spec.change_request_ref else None
+    named = previous.change_name if previous.spec.change_request_ref else None
     DryRun(app, release, environment).check(named)
     spec = {key: value for key, value in previous.spec.dump().items() if key not in ("abort", "abortReason")}
     spec |= {"reason": reason} if reason else {}

@@ -253,7 +253,7 @@ def _internal_errors(app: App, release: str, promotions: Sequence[Promotion]) ->
     """What the operator fails to reconcile: the release, its changes, the promotions, or their environments."""
     objects: list[Living | None] = [*promotions, *(_environment_of(app, each) for each in promotions)]
     objects.append(readable_release(app, release))
-    named = {promotion_view.change_of(each) for each in promotions}
+    named = {each.change_name for each in promotions}
     objects += (each for each in _changes(app) if each.spec.release == release or each.metadata.name in named)
     return list(dict.fromkeys(error for each in objects if each is not None and (error := internal_error_of(each))))
 

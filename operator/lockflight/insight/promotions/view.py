@@ -152,7 +152,7 @@ def summary(promotion: Promotion, environment: Environment | None) -> Iterator[s
     instead = runs_instead(promotion, environment)
     if instead is not None:
         yield instead
-    change = change_of(promotion)
+    change = promotion.change_name
     if change:
         yield f"under change {change}"
     if status.covers is not None and status.covers.versions[1:]:
@@ -198,12 +198,6 @@ def notes(promotion: Promotion) -> Iterator[str]:
     is_measured = phase is Phase.VERIFYING and any(each.analysis is not None for each in status.verification)
     if (is_running or authorized_step(status.steps) is not None) and not is_measured and status.waits_for:
         yield f"waits for: {status.waits_for}"
-
-
-def change_of(promotion: Promotion) -> str | None:
-    """The name of the change that it runs under, or that it names."""
-    change_ref = promotion.spec.change_request_ref
-    return promotion.status.change or (change_ref.name if change_ref else None)
 
 
 def progress(promotion: Promotion) -> list[tuple[str, str, str, str]]:

@@ -92,7 +92,7 @@ def ensure_promotion(  # noqa: PLR0913
 
 def _abort_if_stranded(app: Session, existing: Promotion, change: str | None) -> bool:
     """Abort a promotion whose change is gone, if another change can carry a new one. Returns whether it did."""
-    spec, gone = existing.spec, change_of(existing)
+    spec, gone = existing.spec, existing.change_name
     lacks_change = any(each.reason == reasons.CHANGE_MISSING for each in existing.status.gates)
     if not lacks_change or existing.status.execution is not None or change == gone:
         return False
@@ -162,15 +162,7 @@ def check_existing_promotion(
 
 def _not_following_others(peers: Sequence[Promotion], change: str | None) -> list[Promotion]:
     """Leave out the promotions that wait because of another change, so that they do not block an emergency."""
-    return [p for p in peers if not (change and p.spec.follows and not p.status.execution and change_of(p) != change)]
-
-
-def change_of(promotion: Promotion) -> str | None:
-    """The change that a promotion names or has used. A bulk change is ``namespace/name``."""
-    ref = promotion.spec.change_request_ref
-    if ref is None:
-        return promotion.status.change
-    return f"{ref.namespace}/{ref.name}" if ref.namespace else ref.name
+    return [p for p in peers if not (change and p.spec.follows and not p.status.execution and p.change_name != change)]
 
 
 def _existing_promotion(  # noqa: PLR0913
@@ -258,7 +250,7 @@ def check_same_values(app: Session, existing: Promotion, *, current_values: bool
 
 
 def _check_same_change(existing: Promotion, change: str | None) -> None:
-    current_change = change_of(existing)
+    current_change = existing.change_name
     # A removal that was written as YAML without a change finds the one that the command has just raised.
     finds_it = existing.spec.action is Action.REMOVE and current_change is None and not existing.status.has_ended
     if change and change != current_change and not finds_it:

@@ -22,7 +22,7 @@ from lockflight.operations.common.manifests import Manifest
 from lockflight.operations.common.objects import create, get, invalid, list_all
 from lockflight.operations.common.session import Session
 from lockflight.operations.promotions.dry_run import DryRun
-from lockflight.operations.promotions.promoting import TRIES, change_of, check_existing_promotion, requires_change
+from lockflight.operations.promotions.promoting import TRIES, check_existing_promotion, requires_change
 from lockflight.operations.releases.builds import Scope, list_for_application, read_builds, releases_of_application
 from lockflight.policy.changes.account.consequences import Order
 from lockflight.policy.changes.bulk import change_name_in_stack
@@ -388,7 +388,7 @@ def usable_change(app: Session, request: RollbackRequest) -> str | None:
     Raises CliError if there are several, or if no change would help, so that nobody is asked to approve one.
     """
     existing = check_existing_promotion(app, request.release, request.target, request.action, None, request.removal)
-    if existing is not None and (name := change_of(existing)) is not None:
+    if existing is not None and (name := existing.change_name) is not None:
         return name
     dry_run = DryRun(app, request.release.metadata.name, request.target.metadata.name, request.action, request.removal)
     dry_run.refuse(dry_run.foreseen().refusal)

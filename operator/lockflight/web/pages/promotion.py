@@ -182,5 +182,5 @@ def _change(promotion: Promotion, waited_for: ChangeRequest | None) -> tuple[str
     """Namespace and name of the change that it ran under, or waits for."""
     if waited_for is not None and promotion.status.execution is None:
         return waited_for.metadata.namespace, waited_for.metadata.name
-    namespace, _, name = (view.change_of(promotion) or "").rpartition("/")
+    namespace, _, name = (promotion.change_name or "").rpartition("/")
     return (namespace or promotion.metadata.namespace, name) if name else None

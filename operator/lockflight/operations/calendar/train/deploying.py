@@ -25,7 +25,7 @@ from lockflight.operations.changes.consequences import consequences_in
 from lockflight.operations.common.errors import CliError, InputError, NotFoundError, UnreachableError
 from lockflight.operations.common.objects import create, get
 from lockflight.operations.promotions import rollbacks
-from lockflight.operations.promotions.promoting import change_of, ensure_promotion, requires_change
+from lockflight.operations.promotions.promoting import ensure_promotion, requires_change
 from lockflight.operations.promotions.repeated_rollbacks import describe_order, rolled_back_already
 from lockflight.policy.promotions.rollback_order import GoingBack, all_ahead_of
 from lockflight.policy.releases.groups import can_wait_for_others, group_of
@@ -329,7 +329,7 @@ def rollback_under_way(member: Member, environment: str) -> Promotion | None:
     own_changes = {each.status.change for each in member.promotions if each.status.change}
     for promotion in store.list(Promotion, stack):
         spec, release = promotion.spec, store.get(Release, stack, promotion.spec.release_ref.name)
-        is_uninstall = spec.action is Action.REMOVE and change_of(promotion) in own_changes
+        is_uninstall = spec.action is Action.REMOVE and promotion.change_name in own_changes
         is_wanted = (
             (spec.action is Action.ROLLBACK or is_uninstall) and not promotion.status.has_ended and not spec.abort
         )
