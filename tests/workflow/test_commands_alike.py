@@ -228,3 +228,28 @@ async def test_the_mails_to_one_person_are_no_rule(company):
     for line in ("audit overview 2027-Q1", "audit rules --env production --on 2027-02-01"):
         said = await company.run("ines", line, exit_code=None)
         assert ("payments/team" in said, "payments/own" in said) == (True, False), said
+
+
+@pytest.mark.parametrize(
+    ("first", "then", "successor"),
+    [
+        (f"abort {TESTED}", f"promote {RELEASE} --env system-test", f"{TESTED}-2"),
+        (f"reject {CHANGE} --role cab --reason No --yes", f"change reopen {CHANGE}", f"{CHANGE}-2"),
+    ],
+)
+async def test_a_repeated_stop_fails_if_another_attempt_goes_on(company, first, then, successor):
+    await company.run("alice", first)
+    await company.run("jo", then)
+    assert f"{successor} is open" in await company.run("alice", first, exit_code=1)
+
+
+async def test_a_repeated_sign_off_fails_if_another_deployment_waits_for_it(company):
+    await company.run("alice", line := f"sign-off {TESTED} --role qa --yes")
+    await company.promote(RELEASE, "system-test", name="again")
+    await company.settle()
+    assert "again is open" in await company.run("alice", line, exit_code=1)
+
+
+async def test_a_shorter_delegation_is_told_that_the_longer_one_lasts(company):
+    await company.run("alice", "delegate to bob --role cab --reason Vacation --end 3w")
+    assert "delegate revoke" in await company.run("alice", "delegate to bob --role cab --reason Vacation --end 1w")

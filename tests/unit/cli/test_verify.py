@@ -49,3 +49,14 @@ def test_rerun_is_refused_after_five_attempts() -> None:
     api = FakeApi(*(tried("Failed", FAILED, name) for name in names))
     assert "5 times: fix it" in run(api, "verify", "rerun", NAME).stderr
     assert api.writes == []
+
+
+def test_rerun_does_not_copy_what_only_the_operator_may_set() -> None:
+    api = FakeApi(tried("Failed", FAILED, follows={"change": "chg-1042", "raisedBy": ["jo"]}, confirmed=True))
+    assert run(api, "verify", "rerun", NAME).exit_code == 0
+    assert set(api.objects["Promotion", STACK, f"{NAME}-2"]["spec"]) == {"releaseRef", "environmentRef", "action"}
+
+
+def test_a_waiting_promotion_shows_its_bulk_change_with_the_namespace() -> None:
+    api = FakeApi(tried("Waiting", [], changeRequestRef={"name": "spring", "namespace": "lockflight-system"}))
+    assert "under change lockflight-system/spring" in run(api, "why", NAME, "--all").output

@@ -1,5 +1,6 @@
 """A promotion with spec.onCall, which is all that the API server accepts from people on call besides rollbacks."""
 
+import json
 from pathlib import Path
 
 import pytest
@@ -50,3 +51,15 @@ async def test_their_freeze_of_all_environments_lets_an_approved_emergency_throu
     assert await company.running("production") == {"app": "1.0.1"}
     assert (await company.running("uat"), await company.running("integration")) == ({"app": "1.0.0"}, {"app": "1.0.1"})
     assert not (await company.status("Release", other)).get("environments")
+
+
+async def test_a_developer_can_verify_it_again_after_the_emergency(tmp_path: Path) -> None:
+    company = await live(tmp_path)
+    fix = await company.build("payments", "1.0.1")
+    await company.run("jo", EMERGENCY)
+    await company.promote(fix, "system-test", name="night", onCall=True)
+    await company.settle()
+    await company.run("jo", "change cancel inc-77 --reason Solved")
+    said = await company.run("jo", "verify rerun night -o json")
+    again = await company.status("Promotion", json.loads(said)["metadata"]["name"])
+    assert again["phase"] == "AwaitingSignOff"

@@ -64,6 +64,7 @@ from lockflight.operations.calendar.under_way import note_too_late_for_change
 from lockflight.operations.common.errors import CliError, ForbiddenError, InputError, NotFoundError
 from lockflight.operations.common.objects import create, edit, first_problem, get, list_all
 from lockflight.operations.common.reading import readable_objects, readable_release, zone_of_stack
+from lockflight.operations.common.successors import require_no_successor
 from lockflight.policy.approvals.answers import open_deferrals
 from lockflight.policy.approvals.conditions import list_conditions
 from lockflight.policy.approvals.standing_rejections import accept_options, describe_accepted
@@ -186,6 +187,7 @@ def decide(
     """Check the decision, show the object, ask, and append the decision. None if the user declines."""
     decider, to_decide = subject.read(app)
     if _is_repeated(decider, to_decide, options, decision, app.now()):
+        require_no_successor(app, to_decide.subject)
         if not app.as_data:
             show_unchanged(app, to_decide.subject)
         return to_decide.subject.dump()
@@ -645,6 +647,9 @@ def delegate_to(
         is_same = each.spec.with_fields(start=spec.start, end=spec.end) == spec and name in (None, each.metadata.name)
         if is_same and each.spec.start <= spec.start < each.spec.end >= spec.end - _MOMENT:
             show_unchanged(app, each)
+            if each.spec.end > spec.end:
+                revoke = app.command(f"delegate revoke {each.metadata.name} --reason WHY")
+                note(f"! it lasts until {each.spec.end:%Y-%m-%d}: to end it earlier, first run {revoke}")
             return
     created = create(app, Delegation, name, spec.dump(), prefix="delegation-")
     output.show_object(app, created, DELEGATION.plural, f"{deputy} decides for {person} as {', '.join(roles)}")

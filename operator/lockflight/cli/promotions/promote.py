@@ -31,7 +31,7 @@ from lockflight.operations.common.objects import create, get, wait_for
 from lockflight.operations.promotions.deployed import configuration_change
 from lockflight.operations.promotions.dry_run import DryRun
 from lockflight.operations.promotions.next_steps import Standstills
-from lockflight.operations.promotions.promoting import abort_promotion, ensure_promotion, free_name
+from lockflight.operations.promotions.promoting import abort_promotion, ensure_promotion, free_name, on_call_mark
 from lockflight.operations.releases.builds import promotions_of
 from lockflight.policy.changes.account.consequences import Order
 from lockflight.policy.promotions.progress import DEPLOYED_AND_WAITING
@@ -244,9 +244,10 @@ def rerun(app: App, *, promotion: str, reason: str | None) -> None:
         msg = f"the verification of {release} failed in {environment} {tries} times: fix it, and release a new version"
         raise CliError(msg)
     named = previous.change_name if previous.spec.change_request_ref else None
-    DryRun(app, release, environment).check(named)
-    spec = {key: value for key, value in previous.spec.dump().items() if key not in ("abort", "abortReason")}
-    spec |= {"reason": reason} if reason else {}
+    dry_run = DryRun(app, release, environment)
+    # The other fields belong to whoever ordered the previous one, such as the operator or somebody on call.
+    spec = previous.spec.dump({"release_ref", "environment_ref", "change_request_ref", "action", "reason"})
+    spec |= on_call_mark(app, dry_run, dry_run.check(named)) | ({"reason": reason} if reason else {})
     name = free_name(release, environment, Action.DEPLOY, {p.metadata.name for p in same_request})
     created = create(app, Promotion, name, spec)
     output.show_object(app, created, PROMOTION.plural, f"created, to verify {release} in {environment} again")

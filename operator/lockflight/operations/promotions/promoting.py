@@ -17,6 +17,7 @@ from lockflight.operations.common.manifests import Manifest
 from lockflight.operations.common.objects import create, edit_by_name, get, list_all, parse
 from lockflight.operations.common.permissions import is_on_call, may
 from lockflight.operations.common.session import Session
+from lockflight.operations.common.successors import require_no_successor
 from lockflight.operations.promotions.deployed import still_runs, why_deploy_again, why_test_again
 from lockflight.operations.promotions.dry_run import DryRun
 from lockflight.operations.releases.builds import list_for_application
@@ -75,8 +76,8 @@ def ensure_promotion(  # noqa: PLR0913
         named = dry_run.check(change)
         dry_run.note_displaced_tests()
         dry_run.note_rejections()
-        if action is not Action.ROLLBACK and (for_emergency or dry_run.is_on_call_work(named)) and is_on_call(app):
-            spec["onCall"] = True
+        if action is not Action.ROLLBACK:
+            spec |= on_call_mark(app, dry_run, named, for_emergency=for_emergency)
         name = free_name(release_name, environment_name, action, {p.metadata.name for p in peers})
         try:
             created = create(app, Promotion, name, spec | _change_reference(named))
@@ -88,6 +89,11 @@ def ensure_promotion(  # noqa: PLR0913
     subject = f"{release_name} to {environment_name}"
     msg = f"somebody else keeps creating promotions of {subject}: check {app.command('board')}, then try again"
     raise CliError(msg)
+
+
+def on_call_mark(app: Session, dry_run: DryRun, change: str | None, *, for_emergency: bool = False) -> dict[str, bool]:
+    """The field of a new promotion's spec with which the API server accepts it from somebody on call."""
+    return {"onCall": True} if (for_emergency or dry_run.is_on_call_work(change)) and is_on_call(app) else {}
 
 
 def _abort_if_stranded(app: Session, existing: Promotion, change: str | None) -> bool:
@@ -278,6 +284,7 @@ def abort_promotion(app: Session, name: str, reason: str | None = None) -> tuple
     promotion, reason = get(app, Promotion, name), (reason or "").strip() or None
     manifest = app.api.get(PROMOTION, app.namespace, name)
     if promotion.status.phase is Phase.ABORTED or _still_open(app, manifest).spec.abort:
+        require_no_successor(app, promotion)
         if reason not in (None, promotion.spec.abort_reason):
             app.note("it was aborted before, so your reason is not recorded")
         return manifest, "unchanged"
