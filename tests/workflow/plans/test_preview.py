@@ -102,6 +102,8 @@ async def test_it_shows_the_fields_and_the_risk_that_the_approver_sees(
         ({"values": {"image": "registry.example/app:1.0.l"}}, "app:1.0.l does not exist"),
         ({"value": {}}, "did you mean values?"),
         ({"type": "Hotfix"}, "basedOn is required"),
+        ({"type": "Hotfix", "basedOn": {"name": "payments-0.9.0"}}, "release payments-0.9.0 does not exist"),
+        ({"version": "1.0.0", "source": {"branch": "main", "tag": "v1.0.0"}}, "has reached UAT with other content"),
     ],
 )
 async def test_a_slip_is_refused_before_it_costs_a_version(fake: FakeWorld, slip: dict[str, Any], says: str) -> None:

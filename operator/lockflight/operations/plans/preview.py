@@ -21,6 +21,7 @@ from lockflight.api.in_force import as_written
 from lockflight.api.models import AnyObject
 from lockflight.api.promotion import Outcome
 from lockflight.api.release import DeploymentRecord, Release
+from lockflight.api.release_record import UsedVersion
 from lockflight.api.releasecalendar import ReleaseCalendar
 from lockflight.api.standardchange import StandardChange
 from lockflight.insight.plans.preview import Finding, PlanPreview, Preview, Verdict
@@ -37,6 +38,7 @@ from lockflight.policy.common.verdicts import NamedVerdict
 from lockflight.policy.gates import evaluate
 from lockflight.policy.gates.in_advance.obstacles import find_obstacles
 from lockflight.policy.gates.in_advance.refusals import OF_TARGET, release_refusals
+from lockflight.policy.gates.version import VERSION_REUSED
 from lockflight.policy.plans.difference import PlanDifference
 from lockflight.policy.plans.model import Plan, PlanProblem
 from lockflight.policy.plans.removals import with_staying
@@ -47,6 +49,7 @@ from lockflight.policy.releases.fixes.losses import describe_losses
 from lockflight.policy.releases.routes.bought import chart_sources
 from lockflight.policy.releases.routes.expected import SOMEBODY
 from lockflight.policy.supply_chain.artifacts.rules import artifact_rules
+from lockflight.workflow.audit.release_record import used_versions
 from lockflight.workflow.changes.assess import Assessment, assess, changes_or_problem, judge_patterns
 from lockflight.workflow.gates.stored_input import in_cluster
 from lockflight.workflow.history.fixes import fix_obstacles
@@ -220,7 +223,8 @@ class StackPreview:
 
     async def _judged(self, case: _Case, cases: Sequence[_Case]) -> list[Finding | PlanPreview]:
         """All that is to be said about a release in one environment."""
-        found = [*self._refusals(case, cases), *await self._lost_values(case)]
+        used = await used_versions(self._deps, case.release)
+        found = [*self._refusals(case, cases, used), *await self._lost_values(case)]
         sources = case.effective.spec.all_sources(case.release.spec.application)
         unread = ", ".join(map(" ".join, sorted({(each.kind, each.name) for each in sources} & self._gaps.sources)))
         if not isinstance(case.assessed, Assessment):
@@ -236,16 +240,23 @@ class StackPreview:
             return [case.finding(*each) for each in found if each[0] is not Verdict.NOT_CHECKED]
         return [*(case.finding(*each) for each in found), plan]
 
-    def _refusals(self, case: _Case, cases: Sequence[_Case]) -> Iterator[tuple[Verdict, str]]:
+    def _refusals(
+        self, case: _Case, cases: Sequence[_Case], used: tuple[UsedVersion, ...]
+    ) -> Iterator[tuple[Verdict, str]]:
         """What the gates say against the release. Tests and approvals that are merely missing do not count."""
         release, effective, name, now = case.release, case.effective, case.effective.name, self._after.now()
         denials = list(self._refusals_of_plans(case, cases))
         if case.is_new:
-            denials += release_refusals(self._after.forecast_input(release, name).gate_input, now)
+            s = self._after.forecast_input(release, name).gate_input
+            denials += release_refusals(s, now)
+            # These two hold whatever runs there, even nothing.
+            version = evaluate((reasons.VERSION,), with_observed(s, used_versions=used, revisions=()), now)
+            denials += (each for each in version if each.verdict.reason in (VERSION_REUSED, reasons.BASE_MISSING))
         for each in denials:
             # Under an emergency, a fix displaces a higher version that is being tested.
             is_fix_in_test = release.spec.based_on and effective.spec.tier is not Tier.PRODUCTION
-            verdict = Verdict.WARNING if is_fix_in_test and each.gate in OF_TARGET else Verdict.REFUSED
+            may_displace = is_fix_in_test and each.gate in OF_TARGET and each.verdict.reason != VERSION_REUSED
+            verdict = Verdict.WARNING if may_displace else Verdict.REFUSED
             yield verdict, _MADE_UP_DIGEST.sub("", each.verdict.message)
         if not case.is_new:
             return
