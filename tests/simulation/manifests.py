@@ -93,9 +93,10 @@ def production(rules: Rules, *, held: bool) -> dict[str, Any]:
         spec["target"] = {"cluster": rules.clusters[0]}
     elif rules.clusters:
         spec["target"] = {"clusters": list(rules.clusters), "pauseBetweenClusters": _duration(PAUSE)}
-        # An earlier source has no values for single clusters. An edit of the replicas then concerns only the first.
+        # An earlier source has no values for single clusters. For the judge, an edit of the replicas concerns them all.
         if "clusters" in EnvironmentSpec.model_fields:
-            spec["values"], spec["clusters"] = {"replicaCount": 2}, {rules.clusters[0]: {"values": spec["values"]}}
+            common = spec.pop("values")
+            spec["clusters"] = {name: {"values": common | {"region": name}} for name in rules.clusters}
     if rules.deployer != "Helm":
         tool = {"type": "ArgoCD", "runsIn": "hub"} if rules.deployer == "CentralArgoCD" else {"type": rules.deployer}
         spec["deployer"] = {**tool, "repository": "oci://registry.example/deployments"}
