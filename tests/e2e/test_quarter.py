@@ -116,7 +116,7 @@ class Bank:
         """The board decides in its next meeting. Returns the agenda."""
         meeting = self.stack.get("lfcal", "four-weekly", ROOT)["status"]["nextMeeting"]["at"]
         self.move_to(instant(meeting))
-        agenda = self.run("carl", "cab", "agenda")
+        agenda = self.run("carl", "cab", "agenda", "--all")
         for person in BOARD:
             self.run(person, "approve", change, "--role", "cab", "--yes")
         self.stack.wait_for_condition("lfchg", change, "Approved", "Approved")

@@ -8,7 +8,7 @@ import pytest
 from lockflight.cli.main import cli
 from lockflight.cli.names import TAKES
 from lockflight.cli.reference import _commands
-from tests.unit.cli.fakes import run
+from tests.unit.cli.fakes import FakeApi, run
 from tests.workflow.company import Company, beginning, live
 from tests.workflow.terminal import reading
 
@@ -66,6 +66,7 @@ def test_every_command_that_names_a_release_or_its_like_resolves_the_name():
     }  # fmt: skip
     # What is restored is not in the cluster, and `why` resolves by itself.
     assert arguments - TAKES.keys() == {"release restore", "why"}
+    assert "You can also give a release or an application" in run(FakeApi(), "abort", "--help").output
     for name, takes in TAKES.items():
         assert takes.parameter in [each.name for each in COMMANDS[name].params], name
 
@@ -163,6 +164,7 @@ async def test_two_releases_under_way_are_listed(company):
         [f"change cancel {CHANGE} --reason No --yes"],
         [f"change cancel {CHANGE} --reason No", f"change reopen {CHANGE}"],
         [f"abort {TESTED} --reason Wrong --yes"],
+        [f"verify rerun {TESTED}"],
         [f"promote {RELEASE} --env uat --yes"],
         [f"hold {RELEASE} --reason Wait --yes"],
         [f"hold {RELEASE} --reason Wait", f"unhold {RELEASE} --yes"],

@@ -11,6 +11,7 @@ from click.shell_completion import get_completion_class
 
 from lockflight.operations.common.errors import FAILED, NOT_FOUND, OK, TIMED_OUT, UNREACHABLE, USAGE, CliError
 lazy from lockflight.cli.guide import advise_on_command, advise_on_extra_argument, advise_on_option
+lazy from lockflight.cli.names import TAKES
 lazy from lockflight.policy.audit.facts import USE_NEWER, UnreadableRecordError
 
 EXIT_CODES = (
@@ -97,6 +98,14 @@ class Command(click.Command):
             if isinstance(parameter, click.Option) and parameter.required
         ]
         return [*arguments, *required, *([self.options_metavar] if self.options_metavar else [])]
+
+    def format_help_text(self, ctx: click.Context, formatter: click.HelpFormatter) -> None:
+        """Write the description, and which other names the command takes."""
+        super().format_help_text(ctx, formatter)
+        if takes := TAKES.get(ctx.command_path.removeprefix(ctx.find_root().command_path).strip()):
+            formatter.write_paragraph()
+            with formatter.indentation():
+                formatter.write_text(takes.describe())
 
     def parse_args(self, ctx: click.Context, args: list[str]) -> list[str]:
         """Refuse repeated options, and say what to type instead of an unknown option or an extra argument."""

@@ -51,6 +51,12 @@ class Takes:
     asks: bool = False
     """Whether the command names its object and asks anyway."""
 
+    def describe(self) -> str:
+        """The sentence for the command's help."""
+        other = {None: "a release", RELEASE: "an application"}.get(self.kind, "a release or an application")
+        limit = ", except in scripts and with --yes" if self.permits else ""
+        return f"You can also give {other} if that is unambiguous{limit}."
+
 
 def _is_ahead(change: ChangeRequest) -> bool:
     return not change.status.has_ended and change.status.phase is not ChangePhase.REVIEW

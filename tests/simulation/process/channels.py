@@ -21,7 +21,7 @@ _ENOUGH_WORDS = 3
 """A table may cut a step short."""
 _DECISIONS = ("Approve", "Ratify", "Confirm", "AcceptLoss", "SignOff", "Review")
 _REQUESTS = (notified.decisions, notified.reviews)
-_ON_AGENDA = re.compile(r"^ *(?:[A-Z]\w+ )?[\w-]+/([\w.-]+): .*(\n  \w+ change\n  Not ready)?", re.MULTILINE)
+_ON_AGENDA = re.compile(r"^ *(?:[A-Z]\w+ )?[\w-]+/([\w.-]+): .*(\n  \w+ change: .*\n  Not ready)?", re.MULTILINE)
 """A change or a rule, and whether it is not ready."""
 
 Request = tuple[str, str, str]

@@ -32,7 +32,7 @@ async def test_the_printed_steps_take_a_late_fix_live_and_everybody_sees_that_it
     assert LATE in company.read("cab", "agenda").output
     assert LATE in content.draft(change(company, name), "key", pages_url=None).description
     assert why_not_ready(change(company, name)) == ""
-    assert "already" in await company.run("jo", f"{NEW} {fix} --replaces payments-1.1.0", exit_code=1)
+    assert "was raised before" in await company.run("jo", f"{NEW} {fix} --replaces payments-1.1.0")
 
     for line in re.findall(r"^next: .*?(lockflight .*)$", printed, re.MULTILINE):
         await company.run("carl" if " approve " in line else "jo", line)

@@ -87,7 +87,8 @@ async def test_it_needs_the_board_and_the_lead_time_and_applies_nothing(company)
     promotion = await company.promote(ADOPTED, "production")
 
     assert await closed(company, promotion) == {"Cadence": "LeadTimeNotMet", "ChangeControl": "ApprovalsMissing"}
-    assert "adopts version 1.4.0 as it runs, without tests" in said
+    assert "becomes the starting point; it was not tested" in said
+    assert "adopts version 1.4.0 as it runs, without tests" in await company.run("jo", "diff adopt")
     company.decide("ChangeRequest", company.stack, "adopt", *BOARD)
     await company.until("2027-01-15")
 

@@ -60,7 +60,7 @@ async def test_a_change_approved_twelve_days_ahead_takes_its_train(tmp_path: Pat
     release = await company.tested("1.1.0")
     await company.ask("chg-2", release, "HelmRollback")
     await company.until("2027-02-11", 14)
-    assert "with train 2027.02" in company.read("cab", "agenda").stdout
+    assert "with train 2027.02" in company.read("cab", "agenda", "--all").stdout
     assert await is_asked(company)
     await approve(company)
     await company.promote(release, "production")

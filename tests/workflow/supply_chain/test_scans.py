@@ -426,7 +426,7 @@ async def test_the_board_sees_new_fixed_and_waived_findings_and_has_to_discuss_t
     change = await read_change(world, "next")
     ((_, text),) = scan_rows(change)
     assert text.startswith("new: 1 High (cve-1); fixed: 1 Medium (CVE-OLD); in all: 1 High, 1 Low; waived: cve-1 until")
-    for command in ("cab agenda", "diff next", "report change next --format md"):
+    for command in ("cab agenda --all", "diff next", "report change next --format md"):
         assert "fixed: 1 Medium" in " ".join((await run("alice", command)).split()), command
     assert text in content.draft(change, "key", pages_url=None).description
     assert text in content.history_comment(change)

@@ -323,7 +323,9 @@ def new(
     statements["schedule"] = stated_schedule(schedule_start, schedule_end)
     if (earlier := changes.raised_before(app, spec, called, statements)) is not None:
         called = earlier.metadata.name
-        changes.require_same(app, earlier, _replacement(app, spec, replaces, called))
+        # For a change that replaces nothing so far, --replaces is refused with the edit that does it.
+        replacement = _replacement(app, spec, replaces, called if earlier.spec.replaces else None)
+        changes.require_same(app, earlier, replacement)
         note(f"change {called} was raised before, and is unchanged")
     else:
         spec = completed(spec.dump(), _replacement(app, spec, replaces))

@@ -14,7 +14,7 @@ from lockflight.api.release import Release, ReleaseType
 from lockflight.cli import output
 from lockflight.cli.app import App, command_options, pass_app
 from lockflight.cli.commands import Command, Group
-from lockflight.cli.objects import note_missing_operator, parse
+from lockflight.cli.objects import note_missing_operator, parse, show_unchanged
 from lockflight.cli.options import (
     environment_option,
     promotion_argument,
@@ -225,20 +225,24 @@ def rerun(app: App, *, promotion: str, reason: str | None) -> None:
     """
     previous = get(app, Promotion, promotion)
     phase, failed = previous.status.phase, any(row.state == "Failed" for row in previous.status.verification)
-    if previous.spec.action is not Action.DEPLOY or not (
-        phase in DEPLOYED_AND_WAITING or (phase is not None and phase.final and failed)
-    ):
+    release, environment = previous.spec.release_ref.name, previous.spec.environment_ref.name
+    same_request = [p for p in promotions_of(app, release) if p.spec.environment_ref.name == environment]
+    under_way = next((p for p in same_request if p.metadata.name != promotion and not p.status.has_ended), None)
+    can_rerun = phase in DEPLOYED_AND_WAITING or (previous.status.has_ended and failed)
+    # The promotion of an earlier run of this command supersedes one that was still waiting.
+    if previous.spec.action is not Action.DEPLOY or not (can_rerun or (phase is Phase.SUPERSEDED and under_way)):
         msg = (
             f"promotion {promotion} is {phase or Phase.WAITING}, and none of its verifications failed, so there is "
             f"nothing to run again; see {app.command(f'why {promotion}')}"
         )
         raise CliError(msg)
-    release, environment = previous.spec.release_ref.name, previous.spec.environment_ref.name
-    same_request = [p for p in promotions_of(app, release) if p.spec.environment_ref.name == environment]
-    under_way = next((p for p in same_request if p.metadata.name != promotion and not p.status.has_ended), None)
     if under_way is not None:
         msg = f"promotion {under_way.metadata.name} is already promoting {release} to {environment}"
-        raise CliError(msg)
+        if under_way.spec.action is not Action.DEPLOY or under_way.spec.abort:
+            raise CliError(msg)
+        note(msg)
+        show_unchanged(app, under_way)
+        return
     tries = sum(any(row.state == "Failed" for row in p.status.verification) for p in same_request)
     if tries >= MOST:
         msg = f"the verification of {release} failed in {environment} {tries} times: fix it, and release a new version"

@@ -91,7 +91,7 @@ async def _abort_form(visit: Visit, values: Values) -> Form:
         promotion = get(app, Promotion, name)
         write(app, values)
         if not app.api.writes:
-            return Action(Form(title=title, back=back, refusal="it is being aborted already"))
+            return Action(Form(title=title, back=back, refusal="somebody has aborted it already"))
         happens = list(_effects_of_abort(promotion, left_by_abort(app, promotion)))
         form = Form(
             title=title,
