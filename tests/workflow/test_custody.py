@@ -12,7 +12,7 @@ from lockflight.api.environment import Environment
 from lockflight.api.identities import Identities
 from lockflight.connector import content
 from lockflight.insight.approvals import agenda, brief
-from lockflight.policy.audit.chain import IDENTITIES_KIND, IDENTITIES_NAME, chart_values_changed
+from lockflight.policy.audit.rule_edits import IDENTITIES_KIND, IDENTITIES_NAME, chart_values_changed
 from lockflight.policy.changes.unauthorized import UnauthorizedWrite
 from lockflight.ports.errors import UnreachableError
 from lockflight.workflow.targets.access.unauthorized import record_findings

@@ -10,7 +10,7 @@ from lockflight.api.auditrecord import AuditAction
 from lockflight.api.promotion import Promotion
 from lockflight.policy.common.request import Request
 from lockflight.policy.promotions.analysis.servers import DEFAULT_DELAY, MetricsServer
-from lockflight.policy.promotions.queue import expected_duration
+from lockflight.policy.promotions.expected_duration import expected_duration
 from lockflight.ports.metrics_servers import NotedValues
 from lockflight.workflow.gates.stored_input import build_gate_input
 from tests.waiting import MAX_WAIT, until

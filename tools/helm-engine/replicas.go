@@ -16,7 +16,7 @@ import (
 // The field manager that holds the number of replicas until the autoscaler changes it.
 const handover = "lockflight-autoscaled"
 
-// The field managers of autoscalers. For drift, policy/targets/drift/facts.py has the same list.
+// The field managers of autoscalers. For drift, policy/targets/drift/field_managers.py has the same list.
 var autoscalers = []string{"kube-controller-manager", "k3s", "keda", handover}
 
 type workload struct{ namespace, kind, name string }

@@ -19,7 +19,8 @@ from lockflight.policy.plans.cluster_scoped import defined_apis
 from lockflight.policy.plans.definitions import is_definition, with_digest_label
 from lockflight.policy.plans.manifests import ManifestError, read_manifest
 from lockflight.policy.plans.model import deployer_user
-from lockflight.policy.targets.drift.facts import HELM, ref_of
+from lockflight.policy.targets.drift.facts import ref_of
+from lockflight.policy.targets.drift.field_managers import HELM
 from lockflight.ports.errors import GoneError, RefusedError
 
 _CHART: Final = r"[^/]+(?:/charts/[^/]+)*"

@@ -25,7 +25,7 @@ from lockflight.api.signatures import VerifiedSignature
 from lockflight.memory import files
 from lockflight.memory.places import Places
 from lockflight.policy.approvals.rights import Signature, Signer, TrustedSignature, UntrustedSignature
-from lockflight.policy.audit.chain import checkpoint_text, signed_bytes
+from lockflight.policy.audit.checkpoints import checkpoint_text, signed_bytes
 from lockflight.policy.supply_chain.trusted_signers import anchors_of, content_digest, fingerprint, matching_identities
 from lockflight.ports.signatures import VerifierError
 

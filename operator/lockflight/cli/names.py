@@ -29,7 +29,7 @@ lazy from lockflight.operations.releases.builds import (
     list_present,
     releases_of_application,
 )
-lazy from lockflight.policy.changes.emergency import owes_ratification
+lazy from lockflight.policy.changes.emergency_debts import owes_ratification
 lazy from lockflight.policy.releases.versions import version_order
 
 _MAX_CHOICES: Final = 8

@@ -29,8 +29,8 @@ from lockflight.connector.problems import problem
 from lockflight.connector.roster import role_basis, why_not_held
 from lockflight.policy.approvals.asked_roles import roles_for_next_start
 from lockflight.policy.approvals.persons import BUILT_IN
-from lockflight.policy.approvals.required import is_among
-from lockflight.policy.changes.emergency import emergency_approvers
+from lockflight.policy.approvals.separation_of_duties import is_among
+from lockflight.policy.changes.emergency_debts import emergency_approvers
 from lockflight.policy.changes.ticket_roles import roles_of
 from lockflight.ports.tickets import Reading, Vote
 

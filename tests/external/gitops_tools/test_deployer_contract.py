@@ -35,7 +35,7 @@ from lockflight.api.environment import EnvironmentSpec
 from lockflight.api.release import Chart
 from lockflight.devcluster import Cluster
 from lockflight.devcluster.deployers import ArgoCD, Flux
-from lockflight.policy.common.digests import IgnoredFields
+from lockflight.policy.common.pointers import IgnoredFields
 from lockflight.policy.plans.approved_objects import ApprovedObjects
 from lockflight.policy.plans.hooks import with_helm_hooks
 from lockflight.policy.plans.model import (

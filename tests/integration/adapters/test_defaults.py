@@ -6,7 +6,7 @@ from typing import Any
 import pytest
 
 from lockflight.devcluster.external import ClusterLike
-from lockflight.policy.common.digests import IgnoredFields
+from lockflight.policy.common.pointers import IgnoredFields
 from lockflight.policy.targets.access.profiles import WORKLOAD_IDENTITY
 from lockflight.policy.targets.drift.facts import ref_of
 from lockflight.policy.targets.drift.manifest_comparison import (

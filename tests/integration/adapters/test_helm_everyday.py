@@ -21,7 +21,8 @@ from lockflight.policy.plans.model import deployer_user
 from lockflight.policy.plans.one_way import KeptValue
 from lockflight.policy.plans.repair import DriftRepair
 from lockflight.policy.targets.access.profiles import WORKLOAD_IDENTITY
-from lockflight.policy.targets.drift.facts import autoscaled, ref_of
+from lockflight.policy.targets.drift.facts import ref_of
+from lockflight.policy.targets.drift.field_managers import autoscaled
 from lockflight.policy.targets.drift.manifest_comparison import compare_with_manifests
 from lockflight.ports.charts import PulledChart
 from lockflight.ports.helm import ApplyOptions, HelmJob, HelmOutcome, HelmResult

@@ -12,7 +12,7 @@ from cryptography.hazmat.primitives.serialization import Encoding, NoEncryption,
 
 from lockflight.adapters.signatures import SignedWebhook
 from lockflight.cli.audit.pack import signed
-from lockflight.policy.audit.chain import parse_checkpoint
+from lockflight.policy.audit.checkpoints import parse_checkpoint
 
 CONTENT = {"format": "lockflight.dev/checkpoint/v1", "at": "2026-12-01T00:00:00Z", "root": "r", "chains": []}
 

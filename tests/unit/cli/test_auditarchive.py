@@ -12,7 +12,8 @@ from cryptography.hazmat.primitives.serialization import Encoding, PublicFormat
 from lockflight.adapters.archive import FolderArchive
 from lockflight.api.auditrecord import AuditRecord
 from lockflight.policy.audit.archive import archived_entry, record_line, record_path
-from lockflight.policy.audit.chain import Head, checkpoint_content, checkpoint_text, head_of, next_record, signed_bytes
+from lockflight.policy.audit.chain import Head, head_of, next_record
+from lockflight.policy.audit.checkpoints import checkpoint_content, checkpoint_text, signed_bytes
 from tests.s3 import Bucket, served
 from tests.unit.cli.fakes import STACK, FakeApi, data, run
 from tests.unit.cli.test_audit import ROOT, api, manifests

@@ -16,7 +16,7 @@ from lockflight.cli.main import cli
 from lockflight.cli.reference import _commands
 from lockflight.memory import MIB, files
 from lockflight.operations.common.errors import CliError
-from lockflight.policy.audit.chain import FORMAT
+from lockflight.policy.audit.checkpoints import FORMAT
 from tests.unit.cli import fakes
 from tests.unit.cli.fakes import FakeApi
 from tests.unit.cli.test_attest_release import NAME, release

@@ -8,10 +8,11 @@ import pytest
 from lockflight.insight.audit import packs as audit
 from lockflight.insight.audit.chain_survey import ChainSurvey
 from lockflight.policy.audit.archive import archived_entry, imported_entries
-from lockflight.policy.audit.chain import DELETED_RULE_KEY, genesis, head_of
+from lockflight.policy.audit.chain import genesis, head_of
 from lockflight.policy.audit.due_entries import promotion_entries
 from lockflight.policy.audit.record_comparison import ActualState, Deployed
 from lockflight.policy.audit.release_records import ReleaseRecords
+from lockflight.policy.audit.rule_edits import DELETED_RULE_KEY
 from lockflight.policy.plans.model import HelmStatus, Revision
 from tests import trails
 from tests.unit.insight.chains import about, at, chain, edited, flaws, numbers

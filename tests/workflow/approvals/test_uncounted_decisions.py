@@ -10,8 +10,8 @@ from lockflight.api.changerequest import ChangeRequest
 from lockflight.api.promotion import Promotion
 from lockflight.insight.approvals.agenda import can_be_decided
 from lockflight.insight.changes.view import approvals, change_diff
+from lockflight.policy.approvals.asked import asked_to_approve
 from lockflight.policy.approvals.persons import BUILT_IN
-from lockflight.policy.changes.lifecycle import asked_to_approve
 from tests.workflow.changes import test_bulk
 from tests.workflow.notifications.test_personal_notifiers import bind
 from tests.workflow.targets.test_clusters import connect, production

@@ -8,15 +8,8 @@ import pytest
 
 from lockflight.api.auditrecord import AuditRecord
 from lockflight.insight.audit.packs import verify_chain
-from lockflight.policy.audit.chain import (
-    Flaw,
-    Head,
-    InvalidCheckpoint,
-    checkpoint_content,
-    checkpoint_text,
-    head_of,
-    parse_checkpoint,
-)
+from lockflight.policy.audit.chain import Flaw, Head, head_of
+from lockflight.policy.audit.checkpoints import InvalidCheckpoint, checkpoint_content, checkpoint_text, parse_checkpoint
 from lockflight.ports.errors import PortError, UnreachableError
 from lockflight.workflow.audit.archive import CheckpointPoster
 from tests.trails import verify_records

@@ -9,7 +9,7 @@ import pytest
 
 from lockflight.policy.audit.retention.copies import copies_folder
 from lockflight.policy.changes.covered_rollback import back_out_until
-from lockflight.policy.changes.emergency import grants_access
+from lockflight.policy.changes.temporary_access import grants_access
 from lockflight.policy.targets.access.guard import BreakGlassSession
 from lockflight.ports.audit import DocumentArchive
 from lockflight.ports.errors import GoneError

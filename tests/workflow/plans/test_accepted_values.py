@@ -9,7 +9,7 @@ from hypothesis import example, given
 from hypothesis import strategies as st
 
 from lockflight.policy import gates
-from lockflight.policy.promotions import queue
+from lockflight.policy.promotions import expected_duration
 from lockflight.policy.promotions.analysis.servers import MetricsServer
 from lockflight.workflow.notifications.delivery import Delivery
 from tests.accepted import accepts, edges, fields_of, values
@@ -362,7 +362,7 @@ async def test_a_standard_change_can_be_valid_forever():
 
 
 async def test_the_longest_timeout_for_each_of_many_hooks(monkeypatch):
-    monkeypatch.setattr(queue, "_hook_runs", lambda _: 12)
+    monkeypatch.setattr(expected_duration, "_hook_runs", lambda _: 12)
     await tell(by_train, "Environment", "timeout", edges(fields_of("Environment")["timeout"])[-1])
 
 

@@ -8,8 +8,8 @@ from lockflight.api.promotion import Promotion
 from lockflight.insight.promotions.view import logs
 from lockflight.policy.plans.model import Ref
 from lockflight.policy.targets.access.rbac import access_level
-from lockflight.policy.targets.drift.facts import PodProblem
 from lockflight.policy.targets.health.failure_logs import first_failing_container
+from lockflight.policy.targets.health.pod_problems import PodProblem
 from lockflight.ports.errors import RefusedError
 from lockflight.ports.kubernetes import Live
 from tests.workflow.world import INTEGRATION, FakeWorld

@@ -14,7 +14,7 @@ from lockflight.policy.common.request import Request
 from lockflight.policy.history.deliveries import DeliveryRecords
 from lockflight.policy.history.delivery_figures import deliveries, recoveries
 from lockflight.policy.promotions.analysis.servers import MetricsServer
-from lockflight.policy.promotions.queue import expected_duration
+from lockflight.policy.promotions.expected_duration import expected_duration
 from lockflight.ports.metrics_servers import InvalidQueryError
 from lockflight.workflow.gates.stored_input import build_gate_input
 from tests.workflow.measured import EMERGENCIES, ERRORS, WATCH, MeasuredWorld, verified

@@ -15,7 +15,7 @@ from lockflight.api.releasecalendar import ReleaseCalendar
 from lockflight.handlers.controller import reconcile
 from lockflight.insight.audit.packs import rule_version, rules_on
 from lockflight.policy.approvals.persons import Persons
-from lockflight.policy.gates.rules import changes_since_approval
+from lockflight.policy.rules.approved_versions import changes_since_approval
 from lockflight.policy.supply_chain.trusted_signers import content_digest
 from lockflight.workflow.audit.trail import queue_unsealed
 from lockflight.workflow.runtime.context import Options

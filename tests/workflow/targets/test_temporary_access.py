@@ -8,7 +8,7 @@ import pytest
 from lockflight.api.auditrecord import AuditAction
 from lockflight.api.changerequest import Approval, ChangeRequest
 from lockflight.policy.approvals.persons import BUILT_IN
-from lockflight.policy.changes.emergency import refused_subjects
+from lockflight.policy.changes.temporary_access import refused_subjects
 from lockflight.policy.targets.access.rbac import RbacSubject
 from lockflight.ports.errors import UnreachableError
 from tests.workflow.targets.test_access import bindings

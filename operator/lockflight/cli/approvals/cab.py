@@ -40,7 +40,7 @@ from lockflight.operations.common.stacks import calendars_of_stack
 from lockflight.policy.changes.account import account_of
 from lockflight.policy.changes.account.request import subject
 from lockflight.policy.changes.account.statements import Part, by_label
-from lockflight.policy.changes.emergency import owes_ratification
+from lockflight.policy.changes.emergency_debts import owes_ratification
 from lockflight.policy.common.kubectl import approve_arguments
 from lockflight.ports.audit import Archive
 from lockflight.writers.notes import note

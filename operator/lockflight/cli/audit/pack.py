@@ -42,7 +42,8 @@ from lockflight.operations.audit.packs import (
 from lockflight.operations.audit.record_spool import RecordSpool
 from lockflight.operations.audit.reports import quarter_period
 from lockflight.operations.common.errors import CliError
-from lockflight.policy.audit.chain import Head, InvalidCheckpoint, parse_checkpoint
+from lockflight.policy.audit.chain import Head
+from lockflight.policy.audit.checkpoints import InvalidCheckpoint, parse_checkpoint
 from lockflight.ports.audit import Archive
 from lockflight.ports.signatures import ArtifactSignatures
 from lockflight.writers.notes import note

@@ -28,7 +28,7 @@ from lockflight.operations.common.objects import create as make
 from lockflight.operations.common.objects import get, wait_for
 from lockflight.operations.common.reading import zone_of_stack
 from lockflight.operations.releases.replacements import find_replacement, group_of_candidate, next_steps
-from lockflight.policy.approvals.required import lacks_submission
+from lockflight.policy.approvals.separation_of_duties import lacks_submission
 from lockflight.writers.notes import note
 
 

@@ -25,7 +25,7 @@ from lockflight.cli.commands import Group
 from lockflight.insight.doctor.survey import Finding, Level
 from lockflight.operations.common.objects import first_problem
 from lockflight.policy.approvals.persons import BUILT_IN
-from lockflight.policy.approvals.required import is_among
+from lockflight.policy.approvals.separation_of_duties import is_among
 from lockflight.policy.supply_chain.git import is_pattern, repository_name
 from lockflight.policy.supply_chain.reviews.chain import Chain, CommitHistory, authors_in
 from lockflight.policy.supply_chain.reviews.commits import JudgedCommit, dropping_pull_requests, judge_commits

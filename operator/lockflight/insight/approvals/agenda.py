@@ -25,8 +25,8 @@ from lockflight.policy.changes.account import account_of
 from lockflight.policy.changes.account.request import NO_SCHEDULE, subject
 from lockflight.policy.changes.account.statements import Part, by_label
 from lockflight.policy.changes.debts import open_debts
-from lockflight.policy.changes.emergency import owes_ratification
-from lockflight.policy.gates.rules import changes_since_approval
+from lockflight.policy.changes.emergency_debts import owes_ratification
+from lockflight.policy.rules.approved_versions import changes_since_approval
 from lockflight.policy.rules.edits import rejection_of
 
 _TO_DECIDE: Final = (None, ChangePhase.NEW, ChangePhase.ASSESS, ChangePhase.AUTHORIZE, ChangePhase.ON_HOLD)

@@ -11,7 +11,7 @@ from lockflight.api.history import EventType
 from lockflight.insight.promotions.headline import Tone, needs
 from lockflight.policy.changes.account.way import standing_deferral
 from lockflight.policy.changes.background.text import Concern, Story, story_of
-from lockflight.policy.changes.emergency import owes_ratification
+from lockflight.policy.changes.emergency_debts import owes_ratification
 from lockflight.policy.changes.removal_text import LOSSES, describe_removals, removal_effects
 from lockflight.policy.promotions.status_text import join_names
 from lockflight.policy.releases.failed_evidence import describe_replacements

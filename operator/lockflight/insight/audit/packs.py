@@ -21,22 +21,14 @@ from lockflight.insight.audit.chain_survey import ChainSurvey
 from lockflight.insight.audit.population import approvers
 from lockflight.insight.rules.rule import replaced_spec, without_edit
 from lockflight.policy.approvals.counted import standing_approvals
-from lockflight.policy.audit.chain import (
-    CHART_VALUES_KINDS,
-    DELETED_RULE_KEY,
-    ChainVerifier,
-    Finding,
-    Flaw,
-    Head,
-    head_of,
-    json_differences,
-)
+from lockflight.policy.audit.chain import ChainVerifier, Finding, Flaw, Head, head_of
 from lockflight.policy.audit.events import DECISION_WORDS, Decided, Difference, Event, RulesChanged, TookEffect
 from lockflight.policy.audit.losses import AcceptedGaps, describe_losses, losses_after, losses_in, without_losses
+from lockflight.policy.audit.rule_edits import CHART_VALUES_KINDS, DELETED_RULE_KEY, json_differences
 from lockflight.policy.calendar.windows import freeze_occurrences
 from lockflight.policy.common.digests import canonical_json
-from lockflight.policy.gates.rules import field_changes
 from lockflight.policy.plans.values.secrecy import mask_secrets, numbered_mask
+from lockflight.policy.rules.approved_versions import field_changes
 
 # Chains that are partly in the archive
 

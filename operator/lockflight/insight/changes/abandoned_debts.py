@@ -9,8 +9,8 @@ from dataclasses import dataclass, field
 
 from lockflight.api.auditrecord import AuditAction, AuditRecord, AuditRecordSpec
 from lockflight.api.common import ChangeType
-from lockflight.policy.audit.chain import DELETED_RULE_KEY
 from lockflight.policy.audit.events import Began, ChangeEnded, Event
+from lockflight.policy.audit.rule_edits import DELETED_RULE_KEY
 
 
 @dataclass(slots=True)

@@ -7,7 +7,8 @@ from typing import Any
 from lockflight.api.environment import EnvironmentSpec, TargetStatus
 from lockflight.api.promotion import PlanStatus
 from lockflight.api.release import Component, Release
-from lockflight.policy.common.digests import canonical_digest, to_pointer
+from lockflight.policy.common.digests import canonical_digest
+from lockflight.policy.common.pointers import to_pointer
 from lockflight.policy.plans.values.merging import value_layers
 from lockflight.policy.promotions.gate_input import EffectiveEnvironment
 

@@ -12,12 +12,12 @@ from lockflight.api.common import shortened
 from lockflight.api.environment import Environment
 from lockflight.insight.audit.population import approvers, describe_approval
 from lockflight.insight.common.document import Block, clean, table
-from lockflight.policy.audit.chain import json_differences
 from lockflight.policy.audit.events import Decided, Event, RulesChanged, TookEffect
+from lockflight.policy.audit.rule_edits import json_differences
 from lockflight.policy.changes.account.course import seen_in
 from lockflight.policy.common.digests import canonical_json
-from lockflight.policy.gates.rules import field_changes
 from lockflight.policy.plans.values.secrecy import mask_secrets, numbered_mask
+from lockflight.policy.rules.approved_versions import field_changes
 
 _WITH_DETAILS: Final = ("Environment", "ReleaseCalendar", "FreezeWindow", "Delegation")
 _OF_A_NEW_RULE: Final = ("reason", "from", "to", "roles", "start", "end", "applications")

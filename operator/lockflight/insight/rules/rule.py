@@ -30,7 +30,7 @@ from lockflight.policy.calendar.trains import is_postponed
 from lockflight.policy.plans.values.secrecy import has_stored_mask, mask_secrets, numbered_mask
 from lockflight.policy.rules.edits import rejection_of
 from lockflight.policy.rules.unknown_names import names_warning
-lazy from lockflight.policy.gates.rules import last_approved_spec
+lazy from lockflight.policy.rules.approved_versions import last_approved_spec
 
 NOT_SET: Final = "not set"
 _ABSENT = sentinel("_ABSENT")

@@ -19,8 +19,8 @@ from lockflight.insight.supply_chain.deployments import Deployment, Place, deplo
 from lockflight.insight.supply_chain.exceptions import CustodyException, Kind, exceptions_of
 from lockflight.policy.approvals.counted import decider
 from lockflight.policy.approvals.persons import BUILT_IN, Persons, persons_with
-from lockflight.policy.audit.chain import IDENTITIES_KIND, IDENTITIES_NAME
 from lockflight.policy.audit.events import Applied, Decided, Event, Finished, RulesChanged
+from lockflight.policy.audit.rule_edits import IDENTITIES_KIND, IDENTITIES_NAME
 from lockflight.policy.supply_chain.custody import count_of
 
 WHOLE_TRAIL: Final = Scope(datetime.min.replace(tzinfo=UTC), datetime.max.replace(tzinfo=UTC), Tier.PRODUCTION.value)

@@ -56,7 +56,6 @@ from lockflight.policy.approvals.asked_roles import roles_to_accept_rejections
 from lockflight.policy.approvals.counting import appoints, is_in_force
 from lockflight.policy.approvals.persons import BUILT_IN, persons_of
 from lockflight.policy.approvals.persons import Kind as NameKind
-from lockflight.policy.approvals.required import same_person, why_barred
 from lockflight.policy.approvals.rights import (
     APPROVAL_ROLES,
     APPROVE,
@@ -65,6 +64,7 @@ from lockflight.policy.approvals.rights import (
     RELEASE_MANAGER,
     is_only_on_call,
 )
+from lockflight.policy.approvals.separation_of_duties import same_person, why_barred
 from lockflight.policy.changes.outcome import actual_outcome
 from lockflight.policy.changes.review import owes_security_impact
 from lockflight.policy.common.kubectl import confirm_command

@@ -22,16 +22,16 @@ from lockflight.insight.approvals.roles import required_roles
 from lockflight.policy.approvals.asked_roles import DecisionRequest, roles_for_next_start, why_approval_is_useless
 from lockflight.policy.approvals.decisions import separates_functions
 from lockflight.policy.approvals.persons import Persons
-from lockflight.policy.approvals.required import (
+from lockflight.policy.approvals.rights import APPROVE, RELEASE_MANAGER
+from lockflight.policy.approvals.separation_of_duties import (
     barred_from_approving,
     barred_from_reviewing,
     barred_from_signing_off,
     editors_of,
     same_person,
 )
-from lockflight.policy.approvals.rights import APPROVE, RELEASE_MANAGER
 from lockflight.policy.changes.approval_reasons import steps_to_complete
-from lockflight.policy.changes.emergency import APPROVER, emergency_approvers, owes_ratification
+from lockflight.policy.changes.emergency_debts import APPROVER, emergency_approvers, owes_ratification
 from lockflight.policy.changes.outcome import actual_outcome
 from lockflight.policy.common.steps import add_command
 from lockflight.policy.history.outcome import Outcome

@@ -51,10 +51,10 @@ from lockflight.operations.common.reading import zone_of_calendars
 from lockflight.operations.common.session import Session
 from lockflight.operations.common.stacks import calendars_of_stack
 from lockflight.operations.releases.builds import list_for_application
-from lockflight.policy.audit.chain import RULE_KINDS
 from lockflight.policy.audit.events import Applied, Event, RulesChanged
 from lockflight.policy.audit.losses import Gap, describe_losses, losses_in
 from lockflight.policy.audit.retention.archived import digest_of_path, release_folder
+from lockflight.policy.audit.rule_edits import RULE_KINDS
 from lockflight.ports.audit import Archive, read_pruned
 
 _LEAD: Final = timedelta(days=31)

@@ -33,12 +33,12 @@ from lockflight.operations.promotions.rollbacks import expected_reversals
 from lockflight.policy.approvals.answers import inherited_holds, standing_deferrals
 from lockflight.policy.approvals.counted import approvals_at_stake
 from lockflight.policy.changes.dead_end_steps import can_become_normal
+from lockflight.policy.changes.drafting import draft_change
 from lockflight.policy.changes.review import review_command_for
 from lockflight.policy.changes.rollback_strategies import Reversal, advised_strategy, is_target_empty
 from lockflight.policy.changes.tickets import current_ticket
 from lockflight.policy.common.placeholders import placeholder_error
 from lockflight.policy.gates.in_advance.refusals import exceeded_by_plan, only_waits
-from lockflight.policy.promotions.automatic import draft_change
 
 BY_PEOPLE: Final = (Strategy.MANUAL, Strategy.RESTORE, Strategy.ROLL_FORWARD)
 """The strategies that need steps."""

@@ -12,8 +12,8 @@ from lockflight.api.changerequest import ChangePhase, ChangeRequest, ChangeReque
 from lockflight.api.common import ChangeType, find
 from lockflight.api.environment_rules import RATIFICATION
 from lockflight.policy.approvals.persons import Persons
-from lockflight.policy.approvals.required import is_among, why_barred
-from lockflight.policy.changes.emergency import owes_ratification
+from lockflight.policy.approvals.separation_of_duties import is_among, why_barred
+from lockflight.policy.changes.emergency_debts import owes_ratification
 from lockflight.policy.releases.fixes.undone_text import awaiting_acceptance
 from lockflight.policy.releases.routes.status import has_own_route
 

@@ -14,10 +14,11 @@ from lockflight.api.changerequest import Approval, ChangePhase, ChangeRequest
 from lockflight.api.common import ChangeType, RoleCount
 from lockflight.policy.approvals.conditions import condition_of
 from lockflight.policy.approvals.persons import BUILT_IN
-from lockflight.policy.approvals.required import Count, same_person
+from lockflight.policy.approvals.required import Count
+from lockflight.policy.approvals.separation_of_duties import same_person
 from lockflight.policy.audit.events import RecordedDecision
 from lockflight.policy.calendar.windows import FOREVER
-from lockflight.policy.changes.emergency import emergency_approvers
+from lockflight.policy.changes.emergency_debts import emergency_approvers
 
 
 def counted_approvals(change: ChangeRequest, indexes: Iterable[int]) -> tuple[CountedApproval, ...]:

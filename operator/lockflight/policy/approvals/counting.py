@@ -39,15 +39,7 @@ from lockflight.api.common import Decision, RoleCount
 from lockflight.api.delegation import Delegation
 from lockflight.api.promotion import Attestation
 from lockflight.policy.approvals.persons import Kind, Persons
-from lockflight.policy.approvals.required import (
-    Count,
-    assign_roles,
-    has_quorum,
-    is_certainly,
-    is_person,
-    same_person,
-    why_barred,
-)
+from lockflight.policy.approvals.required import Count, assign_roles, has_quorum
 from lockflight.policy.approvals.rights import (
     APPROVAL_ROLES,
     APPROVE,
@@ -60,6 +52,7 @@ from lockflight.policy.approvals.rights import (
     Rights,
     is_only_on_call,
 )
+from lockflight.policy.approvals.separation_of_duties import is_certainly, is_person, same_person, why_barred
 from lockflight.policy.calendar.windows import FOREVER
 
 Entry = Decision | Review | Attestation

@@ -14,10 +14,10 @@ from lockflight.api.next_steps import PLATFORM_TEAM, NextStep, StepAction
 from lockflight.api.release import Release
 from lockflight.policy.approvals.conditions import how_to_confirm, list_conditions
 from lockflight.policy.approvals.decisions import how_to_review
-from lockflight.policy.approvals.required import barred_from_reviewing
+from lockflight.policy.approvals.separation_of_duties import barred_from_reviewing
 from lockflight.policy.changes.covered_rollback import review_waits_until
 from lockflight.policy.changes.debts import SETTLED_BY_REVIEW, acceptance, debt_title, lost_release_digest, open_debts
-from lockflight.policy.changes.emergency import (
+from lockflight.policy.changes.emergency_debts import (
     Ratification,
     describe_refusal,
     environments_to_roll_back,

@@ -22,17 +22,15 @@ from lockflight.api.tickets import TicketApproval, TicketRecord
 from lockflight.policy.approvals.conditions import conditions_to_count
 from lockflight.policy.approvals.counting import Authority, Ballot, Objection
 from lockflight.policy.approvals.coverage import coverage_of_target, with_coverage
-from lockflight.policy.approvals.required import (
-    RuleObject,
+from lockflight.policy.approvals.required import RuleObject, required_rule_approvals, rules_needing_approval
+from lockflight.policy.approvals.rights import ATTEST, EVIDENCE_TYPES, SIGN_OFF, Question
+from lockflight.policy.approvals.separation_of_duties import (
     barred_from_approving,
     barred_from_reviewing,
     barred_from_signing_off,
     editors_of,
-    required_rule_approvals,
-    rules_needing_approval,
     same_person,
 )
-from lockflight.policy.approvals.rights import ATTEST, EVIDENCE_TYPES, SIGN_OFF, Question
 from lockflight.policy.approvals.train_window import CLOCK_SKEW, DEFAULT_VALID_FOR, TrainWindow, train_window_of_target
 from lockflight.policy.common.digests import canonical_digest, change_digest
 from lockflight.policy.common.kubectl import append_command

@@ -17,7 +17,7 @@ from lockflight.api.rejections import MAX_REJECTIONS, RejectionEnd, SignOffRejec
 from lockflight.api.release import Release
 from lockflight.api.release_record import AdverseEvent
 from lockflight.policy.approvals.persons import Persons
-from lockflight.policy.approvals.required import is_certainly
+from lockflight.policy.approvals.separation_of_duties import is_certainly
 from lockflight.policy.audit.chain import AuditEntry
 from lockflight.policy.audit.events import AdverseEventRecorded
 from lockflight.policy.releases.builds import config_bases

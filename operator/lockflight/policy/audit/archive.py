@@ -19,7 +19,6 @@ import rfc8785
 from lockflight.api.auditrecord import AuditAction, AuditRecord, AuditRecordSpec, AuditSubject, record_name
 from lockflight.api.common import API_VERSION, GROUP
 from lockflight.policy.audit.chain import (
-    DELETED_RULE_KEY,
     IMAGE_DIGEST_KIND,
     STATE_ACTIONS,
     AuditEntry,
@@ -35,6 +34,7 @@ from lockflight.policy.audit.events import LegalHoldChanged, Linked, LinkedRelea
 from lockflight.policy.audit.facts import LOST_KEY, UnreadableRecordError
 from lockflight.policy.audit.losses import AcceptedGaps, dump_losses, losses_after
 from lockflight.policy.audit.release_records import ReleaseRecords
+from lockflight.policy.audit.rule_edits import DELETED_RULE_KEY
 
 MOST_KEPT: Final = 16_384
 """The number of identities in an Archived record: about half a megabyte, which fits into etcd."""

@@ -25,7 +25,7 @@ from lockflight.api.reasons import APPROVED, HELD, READY, SUCCEEDED
 from lockflight.api.release import Release
 from lockflight.api.tickets import TicketApproval, TicketRecord, TicketStage
 from lockflight.policy.approvals.counted import counted_approvals
-from lockflight.policy.audit.chain import AuditEntry, rules_in_force
+from lockflight.policy.audit.chain import AuditEntry
 from lockflight.policy.audit.events import (
     Applied,
     Began,
@@ -56,6 +56,7 @@ from lockflight.policy.audit.events import (
     Verified,
 )
 from lockflight.policy.audit.facts import Facts
+from lockflight.policy.audit.rule_edits import rules_in_force
 from lockflight.policy.changes.bulk import change_name_in_stack
 from lockflight.policy.changes.tickets import current_ticket
 from lockflight.policy.changes.unauthorized import change_application

@@ -1,22 +1,18 @@
-"""Bulk changes, and changes that are scheduled at the same time.
+"""Shows a bulk change, which is one approval for releases of several stacks, as each stack sees it.
 
-A bulk change is one approval for releases of several stacks. It lives in the operator's namespace, and its plans and
-uses name their targets ``stack/environment``. ``part_for_stack`` returns it as one stack sees it: as an ordinary
-change for the stack's own release.
+A bulk change lives in the operator's namespace, and its plans and uses name their targets ``stack/environment``.
+``part_for_stack`` returns it as an ordinary change for one stack's own release.
 """
 
-from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
+from collections.abc import Iterable, Iterator
 from dataclasses import dataclass
-from datetime import UTC, datetime, timedelta
 from itertools import chain
-from typing import Final
 
 from lockflight.api import reasons
-from lockflight.api.changerequest import ChangePhase, ChangePlan, ChangeRequest, Conflict, Schedule, Slot, Use
+from lockflight.api.changerequest import ChangePlan, ChangeRequest, Use
 from lockflight.api.common import Meta, Ref, find
 from lockflight.api.release import Release, ReleaseSpec, Source
-from lockflight.policy.approvals.required import authors_of
-from lockflight.policy.calendar.recurrence import Span
+from lockflight.policy.approvals.separation_of_duties import authors_of
 
 
 @dataclass(frozen=True, slots=True)
@@ -113,113 +109,3 @@ def _uses(change: ChangeRequest, stack: str) -> Iterator[Use]:
         stack_name, _, environment = use.environment.partition("/")
         if stack_name == stack:
             yield use.with_fields(environment=environment)
-
-
-# Schedule conflicts
-
-
-_FAR: Final = datetime.max.replace(tzinfo=UTC)
-_SEARCHED: Final = timedelta(days=92)
-"""How far after the last scheduled change a free slot is searched."""
-_YEAR: Final = timedelta(days=366)
-"""How far ahead scheduled changes count for that, and how long the slot may be. Otherwise, a schedule until the year
-2999 would take the operator minutes."""
-
-
-def schedule_conflicts(
-    change: ChangeRequest, other_changes: Sequence[ChangeRequest], applications: Mapping[str, str]
-) -> tuple[Conflict, ...]:
-    """Return the other changes whose schedule overlaps on the same target.
-
-    ``applications`` maps releases to applications. Of two changes, the one that starts earlier goes first, then the
-    older one.
-    """
-    conflicts = [
-        Conflict(
-            change=other.metadata.name,
-            environment=environment,
-            start=other.spec.schedule.start,
-            end=other.spec.schedule.end,
-            goes_first=_schedule_order(other) < _schedule_order(change),
-        )
-        for other, environment in _same_target(change, other_changes, applications)
-        if change.spec.schedule and other.spec.schedule and _overlap(change.spec.schedule, other.spec.schedule)
-    ]
-    return tuple(sorted(conflicts, key=lambda c: (c.start, c.change, c.environment)))
-
-
-def next_free_slot(
-    change: ChangeRequest,
-    other_changes: Sequence[ChangeRequest],
-    applications: Mapping[str, str],
-    now: datetime,
-    freezes: Callable[[Span], Iterable[Span]],
-) -> Slot | None:
-    """Return the first period of the same length, not before its own start, in which all its targets are free.
-
-    ``freezes`` returns when the change is frozen in a period. None: there is no such slot for a quarter.
-    """
-    schedule = change.spec.schedule
-    if schedule is None:
-        return None
-    taken = [
-        Span(o.spec.schedule.start.astimezone(UTC), o.spec.schedule.end.astimezone(UTC))
-        for o, _ in _same_target(change, other_changes, applications)
-        if o.spec.schedule is not None
-    ]
-    length, earliest = schedule.end - schedule.start, max(schedule.start, now).astimezone(UTC)
-    if length > _YEAR:
-        return None
-    latest = min(max([earliest, *(span.end for span in taken)]), earliest + _YEAR) + _SEARCHED
-    start = earliest
-    for span in sorted([*taken, *freezes(Span(earliest, latest + length))]):
-        if start > latest or start + length <= span.start:
-            break
-        start = max(start, span.end)
-    return Slot(start=start, end=start + length) if start <= latest else None
-
-
-def _same_target(
-    change: ChangeRequest, other_changes: Sequence[ChangeRequest], applications: Mapping[str, str]
-) -> Iterator[tuple[ChangeRequest, str]]:
-    for other in other_changes:
-        phase = other.status.phase
-        is_over = phase is not None and (phase.ended or phase is ChangePhase.REVIEW)
-        if (
-            is_over
-            or other.metadata.uid == change.metadata.uid
-            or not affect_same_application(change, other, applications)
-        ):
-            continue
-        for environment in change.spec.environments:
-            if environment in other.spec.environments:
-                yield other, environment
-
-
-def affect_same_application(one: ChangeRequest, other: ChangeRequest, applications: Mapping[str, str]) -> bool:
-    """Return whether both changes affect a common application. ``applications`` maps releases to applications."""
-    applications_of_one, applications_of_other = _applications(one, applications), _applications(other, applications)
-    return (
-        applications_of_one is None
-        or applications_of_other is None
-        or bool(applications_of_one & applications_of_other)
-    )
-
-
-def _applications(change: ChangeRequest, applications: Mapping[str, str]) -> frozenset[str] | None:
-    """Return the affected applications, or None for all. A missing release counts as an application of its own."""
-    if change.spec.activity is not None:
-        return frozenset(change.spec.activity.applications) or None
-    if change.spec.unauthorized is not None:
-        return frozenset({change.spec.unauthorized.application})
-    name = change.spec.release
-    return frozenset({applications.get(name, f"release {name}")})
-
-
-def _overlap(one: Schedule, other: Schedule) -> bool:
-    return one.start < other.end and other.start < one.end
-
-
-def _schedule_order(change: ChangeRequest) -> tuple[datetime, datetime, str]:
-    start = change.spec.schedule.start if change.spec.schedule else _FAR
-    return start, change.metadata.creation_timestamp or _FAR, change.metadata.name

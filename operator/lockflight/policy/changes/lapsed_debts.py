@@ -16,7 +16,7 @@ from lockflight.api.change_records import Bypass
 from lockflight.api.changerequest import ChangeRequest
 from lockflight.api.environment_rules import Debt
 from lockflight.api.promotion import Action, Phase, Promotion
-from lockflight.policy.changes.emergency import passed_since
+from lockflight.policy.changes.emergency_debts import passed_since
 from lockflight.policy.history.outcome import State
 from lockflight.policy.history.outcomes import Outcomes
 from lockflight.policy.promotions.gate_input import GateInput, PartialInput

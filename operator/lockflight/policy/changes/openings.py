@@ -20,7 +20,8 @@ from lockflight.policy.common.digests import canonical_digest
 from lockflight.policy.common.verdicts import format_utc
 from lockflight.policy.targets.access.grants import until_text
 from lockflight.policy.targets.access.guard import BreakGlassSession
-from lockflight.policy.targets.drift.facts import ref_of, written_at
+from lockflight.policy.targets.drift.facts import ref_of
+from lockflight.policy.targets.drift.field_managers import written_at
 from lockflight.policy.targets.drift.manifest_comparison import Difference
 
 _CLOCK_SKEW: Final = timedelta(minutes=1)

@@ -27,10 +27,11 @@ from lockflight.api.history import (
     Revision,
     SeenVersion,
 )
-from lockflight.policy.audit.chain import json_differences
+from lockflight.policy.audit.rule_edits import json_differences
 from lockflight.policy.changes.background.collecting import stamped
 from lockflight.policy.changes.bound_rules import BoundSettings
-from lockflight.policy.common.digests import canonical_digest, change_base, pointer_segments
+from lockflight.policy.common.digests import canonical_digest, change_base
+from lockflight.policy.common.pointers import pointer_segments
 from lockflight.policy.rules.edits import editor_since
 from lockflight.policy.rules.effects_of_decisions import differing
 

@@ -1,33 +1,27 @@
 """Computes the risk of a change (Low, Medium, or High), which can raise the number of approvals that it needs.
 
 Points are added for what the plan changes, such as a major version or new permissions, and for how earlier promotions
-went. The last part plans activities: changes without a release, such as a failover exercise.
+went.
 """
 
 from collections.abc import Collection, Iterable, Iterator, Mapping
 from dataclasses import dataclass, replace
-from datetime import datetime
 from itertools import islice
-from typing import Any, Final
+from typing import Final
 
-from lockflight.api.change_records import Activity
 from lockflight.api.changerequest import (
     LEFT_TO_REVIEW,
-    ChangePhase,
-    ChangePlan,
     ChangeRequest,
-    ChangeRequestStatus,
     DeclaredRisk,
 )
-from lockflight.api.common import ChangeType, Meta, RiskLevel, Tier, format_duration, parse_duration, shortened
+from lockflight.api.common import ChangeType, RiskLevel, Tier
 from lockflight.api.promotion import Action, Phase, Promotion
-from lockflight.api.release import DeploymentRecord, EarlierDeploymentRecord, Release, ReleaseSpec
+from lockflight.api.release import DeploymentRecord, EarlierDeploymentRecord, Release
 from lockflight.api.release_record import RecordedPromotion
 from lockflight.api.removals import Removal
 from lockflight.api.replacing import ImmutableChange
 from lockflight.policy.changes.removal_text import deleted_data
 from lockflight.policy.common.digests import canonical_digest
-from lockflight.policy.common.verdicts import Verdict
 from lockflight.policy.history.deployment import Deployment
 from lockflight.policy.history.helm import target_history
 from lockflight.policy.history.history import History
@@ -39,10 +33,7 @@ from lockflight.policy.plans.removals import with_staying
 from lockflight.policy.promotions.gate_input import (
     DEPLOYED_PHASES,
     FAILED_PHASES,
-    EffectiveEnvironment,
     GateInput,
-    PartialInput,
-    with_objects,
 )
 from lockflight.policy.promotions.observed import if_read
 from lockflight.policy.promotions.progress import failed_watch
@@ -65,7 +56,6 @@ MEDIUM_FROM: Final = 3
 HIGH_FROM: Final = 6
 HISTORY_LENGTH: Final = 10
 """How many earlier promotions are checked for failures."""
-_SUMMARY: Final = 2048
 
 
 @dataclass(frozen=True, slots=True)
@@ -342,74 +332,6 @@ def running_base(s: GateInput) -> str:
 
 def used_environments(change: ChangeRequest) -> frozenset[str]:
     return frozenset(use.environment for use in change.status.used_by)
-
-
-# Activities: changes without a release
-
-
-def activity_plan(
-    change: ChangeRequest, activity: Activity, effective: EffectiveEnvironment, rules: Mapping[str, Any]
-) -> ChangePlan:
-    """Return what people approve for one environment. Its digest covers ``rules``, so editing them voids approvals."""
-    spec, tier = change.spec, effective.spec.tier
-    approved_fields = {
-        "target": [change.metadata.namespace, effective.name, tier.value],
-        "activity": activity.dump(),
-        "schedule": spec.schedule.dump() if spec.schedule else None,
-        "rollbackPlan": spec.rollback_plan.dump() if spec.rollback_plan else None,
-        "rules": rules,
-    }
-    text = f"{activity.kind}, {format_duration(parse_duration(activity.duration))}: {activity.description}"
-    row = ChangePlan(
-        environment=effective.name,
-        digest=canonical_digest(approved_fields),
-        summary=shortened(text, _SUMMARY),
-    )
-    if effective.spec.change_control is None:
-        return row
-    risk = activity_risk(tier)
-    return row.with_fields(risk=risk.level, risk_reasons=risk.reasons)
-
-
-def activity_risk(tier: Tier) -> Risk:
-    """Return the risk of an activity, which depends only on the tier; people declare the rest."""
-    level = RiskLevel.MEDIUM if tier is Tier.PRODUCTION else RiskLevel.LOW
-    return Risk(level, (f"an activity in tier {tier}; declare in spec.risk what it affects",))
-
-
-def activity_inputs(
-    change: ChangeRequest, activity: Activity, base_input: PartialInput, applications: Iterable[str]
-) -> tuple[PartialInput, ...]:
-    """Return an input for each application that the activity affects: those it names, or else all of the stack."""
-    names = activity.applications or sorted(set(applications)) or ("",)
-    return tuple(
-        with_objects(replace(base_input, release=_placeholder_release(change, name)), changes=(change,))
-        for name in names
-    )
-
-
-def _placeholder_release(change: ChangeRequest, application: str) -> Release:
-    """Return a release that only carries the application's name, because gates need one."""
-    spec = ReleaseSpec.model_construct(application=application, version="0.0.0")
-    return Release(metadata=Meta(name=change.metadata.name, namespace=change.metadata.namespace), spec=spec)
-
-
-def mark_activity_begun(change: ChangeRequest, status: ChangeRequestStatus, verdict: Verdict) -> ChangeRequestStatus:
-    """Set phase Implement once an activity may be carried out, because nobody reports its actual start."""
-    if change.spec.activity is None or not verdict.open:
-        return status
-    return status.with_fields(phase=ChangePhase.IMPLEMENT, in_use=True)
-
-
-def activity_in_progress(change: ChangeRequest, now: datetime) -> bool:
-    """Return whether the activity may be in progress."""
-    schedule = change.spec.schedule
-    return (
-        change.status.phase is ChangePhase.IMPLEMENT
-        and change.spec.cancel is None
-        and schedule is not None
-        and now < schedule.end
-    )
 
 
 def security_impact_advice(change: ChangeRequest) -> str:

@@ -50,14 +50,16 @@ from lockflight.policy.approvals.counted import describe_count, with_void_approv
 from lockflight.policy.approvals.counting import Ballot
 from lockflight.policy.approvals.decisions import change_approvals, how_to_review
 from lockflight.policy.approvals.persons import Persons
-from lockflight.policy.approvals.required import Count, lacks_submission, merge_role_counts
+from lockflight.policy.approvals.required import Count, merge_role_counts
 from lockflight.policy.approvals.rights import Rights
+from lockflight.policy.approvals.separation_of_duties import lacks_submission
 from lockflight.policy.approvals.train_window import TrainWindow
 from lockflight.policy.calendar.freeze_overrides import override_approvals
 from lockflight.policy.calendar.meetings import end_of_lead_time
 from lockflight.policy.calendar.times import InvalidTime, load_time_zone, local_and_utc, local_or_utc
 from lockflight.policy.changes.covered_rollback import uses_with_setbacks
-from lockflight.policy.changes.emergency import Ratification, check_emergency, emergency_terms_of, owes_ratification
+from lockflight.policy.changes.emergency import check_emergency, emergency_terms_of
+from lockflight.policy.changes.emergency_debts import Ratification, owes_ratification
 from lockflight.policy.changes.lifecycle import ChangeState, change_state, missing_statements
 from lockflight.policy.changes.outcome import actual_outcome
 from lockflight.policy.changes.review import owes_security_impact, reviewing_role

@@ -1,4 +1,4 @@
-"""SHA-256 digests over canonical JSON (RFC 8785), and JSON pointers (RFC 6901)."""
+"""Computes the digests of releases, changes, and other content: SHA-256 over canonical JSON (RFC 8785)."""
 
 import hashlib
 import json
@@ -10,6 +10,7 @@ import rfc8785
 from lockflight.api.changerequest import ChangePlan
 from lockflight.api.release import Release
 from lockflight.formats.spellings import former_release
+from lockflight.policy.common.pointers import shorten_path
 
 _MAX_SAFE_INTEGER: Final = 2**53 - 1
 _PLAIN_JSON: Final = json.JSONEncoder(ensure_ascii=False, check_circular=False, sort_keys=True, separators=(",", ":"))
@@ -132,62 +133,3 @@ def change_digest(plans: Sequence[ChangePlan]) -> str:
             for plan in plans
         }
     )
-
-
-# Paths of fields: readable ones, and JSON pointers, in which ``*`` matches any one segment.
-
-
-ANY: Final = "*"
-
-
-def to_pointer(segments: Iterable[str | int]) -> str:
-    """Build a JSON pointer from its segments."""
-    return "".join("/" + str(segment).replace("~", "~0").replace("/", "~1") for segment in segments)
-
-
-_MAX_PATH_LENGTH: Final = 512
-
-
-def shorten_path(path: str) -> str:
-    """The path of a field, with a digest in place of its end if it is very long.
-
-    Thousands of fields below a long key would otherwise fill the memory with copies of it.
-    """
-    if len(path) <= _MAX_PATH_LENGTH:
-        return path
-    digest = hashlib.blake2b(path.encode("utf-8", "surrogatepass"), digest_size=16).hexdigest()
-    return f"{path[: _MAX_PATH_LENGTH - len(digest) - 1]}…{digest}"
-
-
-def child_path(path: str, key: str) -> str:
-    """The readable path of a field below ``path``, such as ``data[app.ini]`` or ``spec.replicas``."""
-    if any(sign in key for sign in "./[] "):
-        return f"{path}[{key}]"
-    return f"{path}.{key}" if path else key
-
-
-def pointer_segments(pointer: str) -> tuple[str, ...]:
-    """Split a JSON pointer. Raises ValueError if it is invalid."""
-    if pointer == "":
-        return ()
-    first, *remaining = pointer.split("/")
-    if first or any("~" in segment.replace("~0", "").replace("~1", "") for segment in remaining):
-        msg = f"{pointer!r} is not a JSON pointer: write /spec/replicas, with ~0 for ~ and ~1 for /"
-        raise ValueError(msg)
-    return tuple(segment.replace("~1", "/").replace("~0", "~") for segment in remaining)
-
-
-class IgnoredFields:
-    """Fields that a comparison ignores, with everything below them."""
-
-    def __init__(self, pointers: Iterable[str]) -> None:
-        """Raises ValueError if a JSON pointer is invalid."""
-        self._patterns = tuple(tuple(segment for segment in pointer_segments(pointer)) for pointer in pointers)
-
-    def covers(self, segments: Sequence[str | int]) -> bool:
-        """Whether the field at ``segments`` is ignored."""
-        return any(
-            len(pattern) <= len(segments)
-            and all(part in (ANY, str(segment)) for part, segment in zip(pattern, segments, strict=False))
-            for pattern in self._patterns
-        )

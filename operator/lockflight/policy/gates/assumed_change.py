@@ -24,11 +24,11 @@ from lockflight.api.changerequest import (
 from lockflight.api.common import MAX_ROLE_COUNT
 from lockflight.policy.approvals.answers import open_deferrals
 from lockflight.policy.approvals.rights import ASSUMED_RIGHTS, Question, Rights
+from lockflight.policy.changes.drafting import possible_rollback_plan
 from lockflight.policy.changes.rollback_strategies import reversal_of
 from lockflight.policy.common.digests import canonical_digest, change_digest
 from lockflight.policy.common.verdicts import Verdict
 from lockflight.policy.plans.model import Plan
-from lockflight.policy.promotions.automatic import possible_rollback_plan
 from lockflight.policy.promotions.gate_input import Assumption, PartialInput, with_objects, with_observed
 from lockflight.policy.releases.routes.expected import SOMEBODY, expected_change
 

@@ -49,9 +49,9 @@ from lockflight.policy.history.revisions import is_deployed, newest_revision
 from lockflight.policy.plans.canary_problems import unsupported_canaries
 from lockflight.policy.plans.immutable import describe_obstacle, describe_outcomes, replace_options
 from lockflight.policy.plans.model import HelmStatus, Plan, PlanProblem, Revision, deployer_user
+from lockflight.policy.promotions.expected_duration import DEFAULT_TIMEOUT, expected_duration
 from lockflight.policy.promotions.gate_input import GateInput
 from lockflight.policy.promotions.observed import if_read
-from lockflight.policy.promotions.queue import DEFAULT_TIMEOUT, expected_duration
 from lockflight.policy.promotions.status_text import join_names
 from lockflight.policy.promotions.urgency import terms_of_promotion
 from lockflight.policy.releases.fixes.acceptance import judged_values

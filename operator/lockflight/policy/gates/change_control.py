@@ -24,7 +24,8 @@ from lockflight.policy.approvals.conditions import condition_of, list_conditions
 from lockflight.policy.approvals.decision_steps import approval_step, confirmation_step
 from lockflight.policy.approvals.decisions import change_approvals_for_target
 from lockflight.policy.approvals.pauses import as_it_stops, held_or_deferred, without_inherited_pauses
-from lockflight.policy.approvals.required import Count, lacks_submission, merge_role_counts
+from lockflight.policy.approvals.required import Count, merge_role_counts
+from lockflight.policy.approvals.separation_of_duties import lacks_submission
 from lockflight.policy.calendar.times import local_or_utc
 from lockflight.policy.calendar.windows import zone_name
 from lockflight.policy.changes.approval_reasons import has_outlived_its_schedule
@@ -39,7 +40,8 @@ from lockflight.policy.changes.edit_steps import (
     submit_step,
     until_edited,
 )
-from lockflight.policy.changes.emergency import count_without_ratifiers, refuse_emergency
+from lockflight.policy.changes.emergency import refuse_emergency
+from lockflight.policy.changes.emergency_debts import count_without_ratifiers
 from lockflight.policy.changes.risk import effective_risk, running_base, target_risk, used_environments
 from lockflight.policy.changes.rollback_strategies import advised_strategy, reversal_of
 from lockflight.policy.changes.status import current_uses, observed_approvals

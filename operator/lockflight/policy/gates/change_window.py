@@ -23,9 +23,9 @@ from lockflight.policy.common.gate_steps import edit_change, platform_repairs, r
 from lockflight.policy.common.verdicts import Verdict, denied, not_applicable, passed, waiting
 from lockflight.policy.gates.gate import UNLESS_BACK_OUT, Cause, Gate, Opening, Skip
 from lockflight.policy.gates.unknown import no_change_yet, unless_for_another_release
+from lockflight.policy.promotions.expected_duration import canary_duration
 from lockflight.policy.promotions.gate_input import GateInput, PartialInput, with_objects
 from lockflight.policy.promotions.pause_between_clusters import time_until_last_cluster
-from lockflight.policy.promotions.queue import canary_duration
 
 WINDOW_MISSING = Reason("WindowMissing", "Needs a change window", Awaits.PEOPLE)
 WINDOW_INVALID = Reason("WindowInvalid", "Change window is invalid")

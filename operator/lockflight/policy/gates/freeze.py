@@ -45,8 +45,8 @@ from lockflight.policy.gates.assumed_change import with_approvals
 from lockflight.policy.gates.cadence import calendar_step
 from lockflight.policy.gates.gate import UNLESS_BACK_OUT, Gate, Opening
 from lockflight.policy.gates.unplaced import correction, describe_beside_step, describe_unplaced, lift_step
+from lockflight.policy.promotions.expected_duration import expected_duration
 from lockflight.policy.promotions.gate_input import Assumption, GateInput, PartialInput, with_objects
-from lockflight.policy.promotions.queue import expected_duration
 from lockflight.policy.releases.routes.status import train_gone_by
 from lockflight.policy.rules.edits import has_open_edit, rejection_of
 

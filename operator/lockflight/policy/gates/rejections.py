@@ -13,7 +13,7 @@ from lockflight.api.next_steps import NextStep, StepAction, StepObject
 from lockflight.api.promotion import Action
 from lockflight.api.rejections import SignOffRejection
 from lockflight.policy.approvals.asked_roles import roles_to_accept_rejections, why_approval_is_useless
-from lockflight.policy.approvals.required import barred_from_approving
+from lockflight.policy.approvals.separation_of_duties import barred_from_approving
 from lockflight.policy.approvals.standing_rejections import accept_options, names_to_accept
 from lockflight.policy.common.gate_steps import new_version
 from lockflight.policy.common.kubectl import append_command, approve_command, how_to_approve

@@ -16,7 +16,7 @@ from lockflight.api.next_steps import NextStep
 from lockflight.api.reasons import Awaits, Reason
 from lockflight.policy.approvals.decision_steps import approval_step, is_settled_by_decisions, review_step
 from lockflight.policy.changes.debts import describe_debt, open_debts
-from lockflight.policy.changes.emergency import next_due_date, overdue_debts, owes_ratification
+from lockflight.policy.changes.emergency_debts import next_due_date, overdue_debts, owes_ratification
 from lockflight.policy.changes.lapsed_debts import is_step_to_settle
 from lockflight.policy.changes.review import reviewing_role
 from lockflight.policy.common.verdicts import Verdict, not_applicable, passed, waiting

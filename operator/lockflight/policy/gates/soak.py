@@ -22,7 +22,7 @@ from lockflight.api.promotion import Action, Promotion
 from lockflight.api.reasons import Reason
 from lockflight.api.release import DeploymentRecord
 from lockflight.policy.approvals.decisions import change_approvals_for_target
-from lockflight.policy.approvals.required import barred_from_approving
+from lockflight.policy.approvals.separation_of_duties import barred_from_approving
 from lockflight.policy.calendar.windows import FOREVER
 from lockflight.policy.changes.dead_end_steps import normal_change_step
 from lockflight.policy.common.gate_steps import (

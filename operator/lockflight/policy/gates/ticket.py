@@ -34,9 +34,9 @@ from lockflight.policy.common.verdicts import (
     waiting,
 )
 from lockflight.policy.gates.gate import UNLESS_BACK_OUT, Cause, Gate, Skip
-from lockflight.policy.gates.rules import rule_status
 from lockflight.policy.gates.unknown import no_change_yet
 from lockflight.policy.promotions.gate_input import Assumption, GateInput, PartialInput
+from lockflight.policy.rules.approved_versions import rule_status
 from lockflight.policy.rules.repairs import repair_of
 
 TICKET_CANCELED = Reason("TicketCanceled", "Ticket canceled")

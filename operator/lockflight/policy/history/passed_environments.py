@@ -20,8 +20,8 @@ from lockflight.api.promotion import Action, Phase, Promotion, SignOff
 from lockflight.api.release import DeploymentRecord, Release
 from lockflight.policy.approvals.decisions import sign_offs
 from lockflight.policy.approvals.persons import BUILT_IN, Persons
-from lockflight.policy.approvals.required import is_among, is_certainly
 from lockflight.policy.approvals.rights import AssumedRights
+from lockflight.policy.approvals.separation_of_duties import is_among, is_certainly
 from lockflight.policy.changes.owed_checks import emergency_owing_checks, step_to_check, with_checks
 from lockflight.policy.common.gate_steps import new_version
 from lockflight.policy.common.verdicts import Verdict, denied, passed, waiting

@@ -19,7 +19,7 @@ from lockflight.api.models import Rule
 from lockflight.api.notifier import News
 from lockflight.api.promotion import Phase, Promotion
 from lockflight.api.release import Release
-from lockflight.policy.approvals.required import same_person
+from lockflight.policy.approvals.separation_of_duties import same_person
 from lockflight.policy.changes.approval_reasons import steps_to_complete
 from lockflight.policy.common.kubectl import approve_command
 from lockflight.policy.common.verdicts import format_utc

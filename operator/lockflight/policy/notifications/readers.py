@@ -12,8 +12,8 @@ from typing import Any, Final
 
 from lockflight.api.notifier import MAX_ACCOUNTS, Account, News, Notifier
 from lockflight.policy.approvals.persons import Persons
-from lockflight.policy.approvals.required import is_certainly
 from lockflight.policy.approvals.rights import APPROVAL_ROLES
+from lockflight.policy.approvals.separation_of_duties import is_certainly
 from lockflight.policy.notifications.message import Item
 from lockflight.policy.targets.access.rbac import RbacSubject, binding_subjects, role_rules
 

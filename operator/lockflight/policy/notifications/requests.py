@@ -27,8 +27,8 @@ from lockflight.policy.approvals.coverage import describe_comparison, describe_w
 from lockflight.policy.approvals.decision_steps import review_step
 from lockflight.policy.approvals.decisions import reviews
 from lockflight.policy.approvals.persons import Persons
-from lockflight.policy.approvals.required import same_person
 from lockflight.policy.approvals.rights import AssumedRights
+from lockflight.policy.approvals.separation_of_duties import same_person
 from lockflight.policy.calendar.meetings import Meeting
 from lockflight.policy.calendar.unplaced import holds_in
 from lockflight.policy.changes.account import account_of
@@ -36,7 +36,7 @@ from lockflight.policy.changes.account.request import subject
 from lockflight.policy.changes.account.statements import HISTORY, Account, Part, Weight
 from lockflight.policy.changes.covered_rollback import review_waits_until
 from lockflight.policy.changes.debts import describe_debt, open_debts
-from lockflight.policy.changes.emergency import owes_ratification
+from lockflight.policy.changes.emergency_debts import owes_ratification
 from lockflight.policy.changes.review import reviewing_role
 from lockflight.policy.common.verdicts import format_utc
 from lockflight.policy.notifications.message import Item, item_id, plain

@@ -12,7 +12,7 @@ from dataclasses import dataclass, field, replace
 from typing import Any, Final, NamedTuple
 
 from lockflight.api.common import Manifest
-from lockflight.policy.common.digests import child_path, shorten_path
+from lockflight.policy.common.pointers import child_path, shorten_path
 from lockflight.policy.plans.chance import could_render
 from lockflight.policy.plans.hooks import with_name
 from lockflight.policy.plans.model import Footprint, Plan, RenderedObject

@@ -16,8 +16,8 @@ from typing import Any, Final
 
 from lockflight.api.common import Manifest
 from lockflight.api.environment_rules import DATA_CLASS_LABEL
-from lockflight.policy.common.digests import shorten_path
 from lockflight.policy.common.numbers import rounded
+from lockflight.policy.common.pointers import shorten_path
 from lockflight.policy.plans.add_ons import in_further_namespaces, wildcard_role
 from lockflight.policy.plans.approved_objects import pairs_of
 from lockflight.policy.plans.canaries import planned_canaries

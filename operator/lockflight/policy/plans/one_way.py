@@ -18,7 +18,8 @@ from lockflight.policy.plans.approved_objects import identity_of
 from lockflight.policy.plans.data_objects import has_keys
 from lockflight.policy.plans.hooks import is_hook
 from lockflight.policy.promotions.status_text import join_names
-from lockflight.policy.targets.drift.facts import has_pods, is_deployers_field
+from lockflight.policy.targets.drift.facts import has_pods
+from lockflight.policy.targets.drift.field_managers import is_deployers_field
 from lockflight.policy.targets.drift.manifest_comparison import fulfills
 
 FieldPath = tuple[str, ...]

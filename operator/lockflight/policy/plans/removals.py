@@ -32,7 +32,8 @@ from lockflight.policy.plans.hooks import hook_events, is_hook
 from lockflight.policy.plans.model import Ref
 from lockflight.policy.plans.values.generated import Generated, Keys, secrets_in, values_of
 from lockflight.policy.promotions.status_text import join_names
-from lockflight.policy.targets.drift.facts import autoscaled, is_test_hook, ref_of
+from lockflight.policy.targets.drift.facts import is_test_hook, ref_of
+from lockflight.policy.targets.drift.field_managers import autoscaled
 from lockflight.policy.targets.drift.ownership import SPARED
 
 _Identity = tuple[str, str]

@@ -10,7 +10,7 @@ from typing import Any
 
 from lockflight.api.common import Manifest
 from lockflight.api.schema import at
-from lockflight.policy.common.digests import IgnoredFields
+from lockflight.policy.common.pointers import IgnoredFields
 from lockflight.policy.plans.approved_objects import identity_of
 from lockflight.policy.plans.one_way import KeptValue
 from lockflight.policy.plans.writers import Writers

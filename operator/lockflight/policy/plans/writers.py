@@ -16,10 +16,11 @@ from typing import Any, Final
 from lockflight.api.common import BREAK_GLASS_ANNOTATION, BREAK_GLASS_KEYS_ANNOTATION, Manifest
 from lockflight.api.profiles import PodAdditions
 from lockflight.api.schema import at
-from lockflight.policy.common.digests import IgnoredFields
+from lockflight.policy.common.pointers import IgnoredFields
 from lockflight.policy.plans.data_objects import has_keys
 from lockflight.policy.plans.values.generated import keys_left_behind
-from lockflight.policy.targets.drift.facts import DATA_FIELDS, Path, manager_of, scaled_by_hand
+from lockflight.policy.targets.drift.facts import DATA_FIELDS, Path
+from lockflight.policy.targets.drift.field_managers import manager_of, scaled_by_hand
 from lockflight.policy.targets.drift.manifest_comparison import NOTHING_IGNORED, added
 
 _RESOURCES: Final = {"Secret": "secrets", "ConfigMap": "configmaps"}

@@ -13,9 +13,9 @@ from lockflight.api.analysis import AnalysisState, WatchStatus
 from lockflight.api.change_records import Bypass
 from lockflight.api.promotion import Action, Promotion
 from lockflight.policy.promotions.analysis.watch import is_watching, watch_time
+from lockflight.policy.promotions.expected_duration import canary_duration, measuring_duration
 from lockflight.policy.promotions.gate_input import GateInput, PartialInput
 from lockflight.policy.promotions.progress import start_order
-from lockflight.policy.promotions.queue import canary_duration, measuring_duration
 from lockflight.policy.promotions.urgency import terms_of_promotion, waives_metrics
 from lockflight.policy.promotions.waves import is_between_clusters, pause_between_clusters, pause_ends_at
 

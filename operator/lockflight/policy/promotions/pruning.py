@@ -23,7 +23,8 @@ from lockflight.policy.plans.model import Ref, Revision
 from lockflight.policy.plans.removals import is_lasting_hook
 from lockflight.policy.promotions.status_text import join_names
 from lockflight.policy.targets.deployers.objects import annotation
-from lockflight.policy.targets.drift.facts import APPLIED_BY_ANNOTATION, CONTAINERS, pod_specs, ref_of
+from lockflight.policy.targets.drift.facts import CONTAINERS, pod_specs, ref_of
+from lockflight.policy.targets.drift.field_managers import APPLIED_BY_ANNOTATION
 from lockflight.policy.targets.drift.ownership import SPARED
 
 Identity = tuple[str, str, str, str]

@@ -14,7 +14,8 @@ from lockflight.api.changerequest import ChangeRequest
 from lockflight.api.common import Tier, find
 from lockflight.api.promotion import Promotion
 from lockflight.api.release import Release
-from lockflight.policy.promotions.automatic import automatic_promotions, environments_to_draft_for
+from lockflight.policy.changes.drafting import environments_to_draft_for
+from lockflight.policy.promotions.automatic import automatic_promotions
 from lockflight.policy.promotions.gate_input import EffectiveEnvironment
 from lockflight.policy.releases.relevant_builds import ApplicationHistory
 

@@ -19,7 +19,6 @@ from lockflight.api.environment_rules import Trust
 from lockflight.api.evidence import PULL_REQUEST, Evidence, EvidenceWord
 from lockflight.api.release import Release
 from lockflight.policy.approvals.persons import BUILT_IN, Kind, Persons
-from lockflight.policy.approvals.required import authors_of, editors_of, is_among, is_person, same_person, why_barred
 from lockflight.policy.approvals.rights import (
     APPROVAL_ROLES,
     ATTEST,
@@ -32,6 +31,14 @@ from lockflight.policy.approvals.rights import (
     Signer,
     TrustedSignature,
     UntrustedSignature,
+)
+from lockflight.policy.approvals.separation_of_duties import (
+    authors_of,
+    editors_of,
+    is_among,
+    is_person,
+    same_person,
+    why_barred,
 )
 from lockflight.policy.common.verdicts import format_utc
 from lockflight.policy.releases.failed_evidence import standing_failures

@@ -26,8 +26,8 @@ from lockflight.policy.calendar.times import InvalidTime
 from lockflight.policy.changes.debts import is_open_or_owes, named_releases
 from lockflight.policy.common.internal_errors import internal_error_of
 from lockflight.policy.promotions.analysis.watch import is_monitored
+from lockflight.policy.promotions.expected_duration import MAX_MEASURED
 from lockflight.policy.promotions.progress import execution_start, is_in_all_clusters, start_order
-from lockflight.policy.promotions.queue import MAX_MEASURED
 from lockflight.policy.releases.at_rest import is_moving, is_settled
 from lockflight.policy.releases.past_labels import Past, needed_releases
 from lockflight.policy.releases.services import names_in_stack

@@ -7,7 +7,7 @@ from lockflight.api.freezewindow import FreezeWindow
 from lockflight.api.in_force import as_written
 from lockflight.api.models import Rule
 from lockflight.api.next_steps import NextStep, StepAction
-from lockflight.policy.approvals.required import editors_of, same_person
+from lockflight.policy.approvals.separation_of_duties import editors_of, same_person
 from lockflight.policy.common.kubectl import approve_command, how_to_approve
 from lockflight.policy.common.steps import step
 

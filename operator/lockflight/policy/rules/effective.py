@@ -38,9 +38,9 @@ from lockflight.policy.promotions.analysis.rules import check_metric_rules, merg
 from lockflight.policy.promotions.gate_input import EffectiveEnvironment
 from lockflight.policy.releases.evidence import merge_trust
 from lockflight.policy.rules.baselines import merge_calendar, merge_soak, names_calendar
+from lockflight.policy.rules.environment_order import bypassed_environments
 from lockflight.policy.rules.tightening import (
     DEFAULT_SEVERITIES,
-    bypassed_environments,
     check_branches,
     check_review_rules,
     merge_canary_rules,

@@ -11,6 +11,7 @@ from lockflight.api.consequences import ConsequenceKind
 from lockflight.api.next_steps import DELIVERY_TEAM, NextStep, StepAction
 from lockflight.api.promotion import Action, Promotion
 from lockflight.api.release import Release
+from lockflight.policy.approvals.asked import asked_to_accept, asked_to_approve, asked_to_confirm
 from lockflight.policy.approvals.asked_roles import DecisionRequest, roles_for_next_start, why_not_ready
 from lockflight.policy.approvals.decision_steps import approval_step, confirmation_step
 from lockflight.policy.approvals.pauses import answer_steps, inherited_hold_steps, is_planned_work, unhold_step
@@ -21,13 +22,12 @@ from lockflight.policy.changes.dead_end_steps import cancel_step
 from lockflight.policy.changes.edit_steps import (
     planning_step,
 )
-from lockflight.policy.changes.emergency import (
+from lockflight.policy.changes.emergency_debts import (
     describe_refusal,
     environments_to_roll_back,
     owes_ratification,
     ratification_refused_by,
 )
-from lockflight.policy.changes.lifecycle import asked_to_accept, asked_to_approve, asked_to_confirm
 from lockflight.policy.changes.revisions import FAILURES, revisions_of
 from lockflight.policy.common.steps import (
     step,

@@ -25,8 +25,8 @@ from lockflight.operations.common.errors import ForbiddenError, NotFoundError
 from lockflight.operations.common.objects import get, list_all, parse
 from lockflight.operations.releases.builds import list_present
 from lockflight.policy.approvals.answers import inherited_holds, standing_deferrals
-from lockflight.policy.approvals.required import lacks_submission
 from lockflight.policy.approvals.rights import APPROVAL_ROLES
+from lockflight.policy.approvals.separation_of_duties import lacks_submission
 from lockflight.policy.changes.dead_end_steps import can_become_normal
 from lockflight.policy.changes.tickets import current_ticket
 from lockflight.web import actions, change_fields, forms

@@ -29,7 +29,7 @@ from lockflight.policy.calendar.meetings import Meeting, meetings
 from lockflight.policy.calendar.times import InvalidTime, read_day
 from lockflight.policy.changes.account.request import risk_reasons
 from lockflight.policy.changes.debts import open_debts
-from lockflight.policy.changes.emergency import owes_ratification
+from lockflight.policy.changes.emergency_debts import owes_ratification
 from lockflight.policy.supply_chain.scans.summary import scan_rows
 from lockflight.ports.errors import PortError, RefusedError
 from lockflight.web import decisions

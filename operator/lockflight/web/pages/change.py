@@ -32,6 +32,7 @@ from lockflight.operations.approvals.subjects import (
     why_closed,
 )
 from lockflight.policy.approvals.answers import open_deferrals, rejecting_entry
+from lockflight.policy.approvals.asked import asked_to_accept, asked_to_approve, asked_to_confirm
 from lockflight.policy.approvals.asked_roles import DecisionRequest, roles_to_accept_rejections
 from lockflight.policy.approvals.conditions import condition_of, remark_of
 from lockflight.policy.approvals.pauses import is_carried_out
@@ -41,8 +42,7 @@ from lockflight.policy.changes.account.decisions import review_acts
 from lockflight.policy.changes.account.request import SKIPPED, subject
 from lockflight.policy.changes.account.statements import HISTORY, Part, by_label
 from lockflight.policy.changes.debts import open_debts
-from lockflight.policy.changes.emergency import owes_ratification
-from lockflight.policy.changes.lifecycle import asked_to_accept, asked_to_approve, asked_to_confirm
+from lockflight.policy.changes.emergency_debts import owes_ratification
 from lockflight.policy.changes.outcome import actual_outcome
 from lockflight.policy.changes.review import owes_security_impact, review_command_for
 from lockflight.policy.releases.fixes.undone_text import awaiting_acceptance

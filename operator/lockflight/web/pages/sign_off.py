@@ -22,10 +22,10 @@ from lockflight.insight.promotions.headline import not_yet
 from lockflight.insight.steps.wording import describe_step
 from lockflight.operations.approvals.rejections import roles_to_take_back
 from lockflight.operations.approvals.subjects import SIGN_OFFS, WITHDRAWN, why_closed
+from lockflight.policy.approvals.asked import asked_to_sign_off
 from lockflight.policy.approvals.asked_roles import DecisionRequest
 from lockflight.policy.approvals.standing_rejections import standing_rejections
 from lockflight.policy.changes.debts import open_debts
-from lockflight.policy.changes.lifecycle import asked_to_sign_off
 from lockflight.policy.gates.forecast.path import forecast_path
 from lockflight.policy.releases.evidence import evidence_failed_by
 from lockflight.policy.releases.failed_evidence import replaced_failures

@@ -44,7 +44,8 @@ from lockflight.policy.audit.archive import (
     verify_next,
 )
 from lockflight.policy.audit.backup.proof import revived
-from lockflight.policy.audit.chain import AuditEntry, Head, checkpoint_content, genesis, head_of
+from lockflight.policy.audit.chain import AuditEntry, Head, genesis, head_of
+from lockflight.policy.audit.checkpoints import checkpoint_content
 from lockflight.policy.audit.losses import AcceptedGaps, Gap, unaccepted, with_loss
 from lockflight.policy.audit.release_records import ReleaseRecords
 from lockflight.policy.releases.groups import ended_at

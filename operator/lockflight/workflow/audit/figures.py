@@ -23,7 +23,7 @@ from lockflight.api.freezewindow import FreezePhase, FreezeWindow
 from lockflight.api.health import HealthState
 from lockflight.api.promotion import Outcome, Phase, Promotion
 from lockflight.api.release import Release
-from lockflight.policy.changes.emergency import overdue_debts
+from lockflight.policy.changes.emergency_debts import overdue_debts
 from lockflight.policy.history.delivery_figures import recent_figures
 from lockflight.workflow.notifications.requests import decisions, stacks
 from lockflight.workflow.runtime.deps import Deps

@@ -45,9 +45,7 @@ from lockflight.policy.audit.archive import (
     record_path,
 )
 from lockflight.policy.audit.chain import (
-    DELETED_RULE_KEY,
     IMAGE_DIGEST_KIND,
-    RULE_KINDS,
     STATE_ACTIONS,
     AuditEntry,
     Head,
@@ -57,10 +55,7 @@ from lockflight.policy.audit.chain import (
     head_of,
     identity,
     is_among,
-    key_of_rule,
     next_record,
-    rule_changed,
-    rule_deleted,
     with_earliest_time,
 )
 from lockflight.policy.audit.due_entries import (
@@ -76,6 +71,7 @@ from lockflight.policy.audit.losses import AcceptedGaps, losses_after
 from lockflight.policy.audit.record_comparison import FirstDeployments
 from lockflight.policy.audit.release_records import ReleaseRecords
 from lockflight.policy.audit.retention.descriptions import description_entry, is_worth_describing, state_of
+from lockflight.policy.audit.rule_edits import DELETED_RULE_KEY, RULE_KINDS, key_of_rule, rule_changed, rule_deleted
 from lockflight.policy.history.deliveries import DeliveryRecords
 from lockflight.policy.releases.lasting_record import RELEASE_DIGEST_KIND, is_rejection, rejection_entry
 from lockflight.ports.audit import Archive, Span, TimeLimit, archived_numbers

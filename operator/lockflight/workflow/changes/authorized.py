@@ -14,7 +14,7 @@ from lockflight.workflow.runtime.deps import Deps
 async def gather_targets(deps: Deps, change: ChangeRequest) -> tuple[PartialInput, ...] | None:
     """The input of the gates in each target; None if the change has neither a release nor an activity."""
     spec = change.spec
-    # Activities have no release. The name only identifies the request; see policy.changes.risk.
+    # Activities have no release. The name only identifies the request; see policy.changes.activities.
     release = spec.release or change.metadata.name
     requests = [Request.under(change, release, name) for name in spec.environments]
     if spec.activity is not None:

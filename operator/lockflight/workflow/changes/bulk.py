@@ -16,7 +16,8 @@ from lockflight.api.release import Release
 from lockflight.policy.approvals.decisions import change_approvals
 from lockflight.policy.calendar.freeze_overrides import freezes_to_override
 from lockflight.policy.changes import bulk
-from lockflight.policy.changes.bulk import BulkTarget, schedule_conflicts
+from lockflight.policy.changes.bulk import BulkTarget
+from lockflight.policy.changes.schedule_conflicts import schedule_conflicts
 from lockflight.policy.gates.in_advance.change_decision import ChangeInputs, decide_change
 from lockflight.policy.plans.model import PlanProblem
 from lockflight.policy.promotions.gate_input import EffectiveEnvironment

@@ -20,9 +20,10 @@ from lockflight.api.scans import MAX_OWED_IMAGES
 from lockflight.policy.approvals.counting import Ballot
 from lockflight.policy.approvals.decision_steps import deciding_step
 from lockflight.policy.approvals.rights import Rights
-from lockflight.policy.changes import emergency, lapsed_debts
+from lockflight.policy.changes import emergency_debts, lapsed_debts
 from lockflight.policy.changes.debts import lost_release_digest, open_debts
-from lockflight.policy.changes.emergency import Key, Ratification, emergency_terms_of, replacing_promotion
+from lockflight.policy.changes.emergency import emergency_terms_of
+from lockflight.policy.changes.emergency_debts import Key, Ratification, replacing_promotion
 from lockflight.policy.changes.review import reviewing_role
 from lockflight.policy.common.request import Request
 from lockflight.policy.common.verdicts import Verdict, format_utc, passed
@@ -58,15 +59,15 @@ async def settle_debts(
     """Return the change's updated debts, the state of its ratification, and when to check again."""
     now, rules = deps.clock.now(), emergency_terms_of(change, effective_environments)
     change_with_debts = change.with_fields(
-        status=change.status.with_fields(debts=emergency.unauthorized_change_debts(change, rules, now))
+        status=change.status.with_fields(debts=emergency_debts.unauthorized_change_debts(change, rules, now))
     )
     if not open_debts(change_with_debts):
         return change_with_debts.status.debts, None, None
-    ratification = emergency.ratification_state(
+    ratification = emergency_debts.ratification_state(
         change_with_debts, rules if change.spec.unauthorized is None else (), approvals, rights, release
     )
     progress = await _read_progress(deps, change_with_debts, now)
-    debts = emergency.settle_debts(
+    debts = emergency_debts.settle_debts(
         change_with_debts, rules, release, ratification, progress.lapsed | progress.passed, now, rights.persons
     )
     ratifying = ratification.count.needs[0].role if ratification is not None else None
@@ -114,8 +115,8 @@ async def owe_metrics(deps: Deps, promotion: Promotion, message: str) -> None:
     """Add the debt to the promotion's emergency, before it skips metrics. Can be repeated. Raises PortError."""
     change = await deps.hub.get("ChangeRequest", promotion.metadata.namespace, promotion.status.change or "")
     if isinstance(change, ChangeRequest):
-        debt = emergency.metrics_debt(change, promotion.spec.environment_ref.name, message, deps.clock.now())
-        status = change.status.with_fields(debts=emergency.add_debts(change.status.debts, [debt]))
+        debt = emergency_debts.metrics_debt(change, promotion.spec.environment_ref.name, message, deps.clock.now())
+        status = change.status.with_fields(debts=emergency_debts.add_debts(change.status.debts, [debt]))
         await write_status(deps, change, status, guarded=True)
 
 

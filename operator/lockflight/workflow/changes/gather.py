@@ -30,13 +30,13 @@ from lockflight.policy.calendar.freezes import freezes_in_schedule, frozen_perio
 from lockflight.policy.calendar.unplaced import stand_ins_for
 from lockflight.policy.calendar.windows import Target
 from lockflight.policy.changes.adverse_events import standard_objection, with_voiding_events
-from lockflight.policy.changes.bulk import next_free_slot, schedule_conflicts
 from lockflight.policy.changes.covered_rollback import first_rollback
 from lockflight.policy.changes.dead_end_steps import needs_normal_change
-from lockflight.policy.changes.emergency import owes_ratification
+from lockflight.policy.changes.emergency_debts import owes_ratification
 from lockflight.policy.changes.lifecycle import awaits_only_review
 from lockflight.policy.changes.risk import used_environments
 from lockflight.policy.changes.rollback_strategies import Reversal
+from lockflight.policy.changes.schedule_conflicts import next_free_slot, schedule_conflicts
 from lockflight.policy.changes.standard import check_pattern as judge_standard_change
 from lockflight.policy.changes.status import current_uses, with_entries_seen
 from lockflight.policy.common.digests import change_digest
@@ -49,8 +49,8 @@ from lockflight.policy.promotions.gate_input import EffectiveEnvironment, with_o
 from lockflight.policy.releases.base_release import is_overtaken, with_base_failures
 from lockflight.policy.releases.failed_evidence import replaced_failures
 from lockflight.policy.releases.routes.bought import chart_sources
+from lockflight.policy.rules.environment_order import lower_environments_not_passed, unreachable_because
 from lockflight.policy.rules.repairs import requested_repair, with_problems_for
-from lockflight.policy.rules.tightening import lower_environments_not_passed, unreachable_because
 from lockflight.ports.operator import unwatched_since
 from lockflight.workflow.approvals.context import with_contexts
 from lockflight.workflow.audit.release_record import adverse_events

@@ -18,7 +18,7 @@ from lockflight.api.promotion import Action, Promotion
 from lockflight.policy.approvals.coverage import with_coverage
 from lockflight.policy.approvals.pauses import has_unseen_end_of_hold
 from lockflight.policy.changes.bulk import qualified_name
-from lockflight.policy.changes.emergency import add_debts
+from lockflight.policy.changes.emergency_debts import add_debts
 from lockflight.policy.changes.status import observed_approvals
 from lockflight.policy.gates.in_advance.change_decision import ChangeDecision, decide_change
 from lockflight.policy.promotions.analysis.watch import is_inconclusive

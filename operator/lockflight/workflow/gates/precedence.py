@@ -13,7 +13,7 @@ from lockflight.api.common import Tier, find
 from lockflight.api.environment import Environment
 from lockflight.api.promotion import Action, Promotion
 from lockflight.api.release import Release
-from lockflight.policy.approvals.required import is_person, lacks_submission
+from lockflight.policy.approvals.separation_of_duties import is_person, lacks_submission
 from lockflight.policy.promotions.gate_input import PartialInput, TargetPromotions, with_objects
 from lockflight.policy.promotions.incidents import MAX_WAIT, OpenIncident, Planned, Work, needed_work
 from lockflight.policy.releases.groups import can_wait_for_others, closed_gates, group_of, own_names

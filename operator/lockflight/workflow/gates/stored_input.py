@@ -23,7 +23,7 @@ from lockflight.policy.changes import bulk
 from lockflight.policy.changes.adverse_events import standing_events
 from lockflight.policy.changes.bulk import part_for_stack
 from lockflight.policy.changes.covered_rollback import changes_for_rollback
-from lockflight.policy.changes.emergency import has_debts_for
+from lockflight.policy.changes.emergency_debts import has_debts_for
 from lockflight.policy.changes.risk import rollback_rehearsals
 from lockflight.policy.changes.standard import is_unfit
 from lockflight.policy.common.request import Request

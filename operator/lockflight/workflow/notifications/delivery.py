@@ -25,7 +25,7 @@ from lockflight.api.freezewindow import FreezeWindow
 from lockflight.api.notifier import DeferredMail, News, Notifier, NotifierStatus, ReadUpTo
 from lockflight.api.promotion import Promotion
 from lockflight.memory.places import Places
-from lockflight.policy.approvals.required import is_among
+from lockflight.policy.approvals.separation_of_duties import is_among
 from lockflight.policy.audit.events import Event, ListEntry
 from lockflight.policy.calendar.times import InvalidTime
 from lockflight.policy.changes.unauthorized import repeats_alert

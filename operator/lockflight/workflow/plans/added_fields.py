@@ -9,7 +9,7 @@ from typing import Final
 from lockflight.api.environment import Environment, EnvironmentSpec
 from lockflight.api.environment_rules import DriftMode
 from lockflight.api.removals import MAX_DETAIL, MAX_NAME, Effect, Removal
-from lockflight.policy.common.digests import to_pointer
+from lockflight.policy.common.pointers import to_pointer
 from lockflight.policy.history.running_revisions import running_revisions
 from lockflight.policy.plans.data_objects import object_name
 from lockflight.policy.plans.model import Revision

@@ -18,7 +18,8 @@ from lockflight.policy.plans.adoption import find_mismatch, lost_hooks, rendered
 from lockflight.policy.plans.model import PlannedComponent, PlanProblem, Ref, Revision
 from lockflight.policy.promotions.gate_input import EffectiveEnvironment
 from lockflight.policy.targets.deployers.handover import managed_by
-from lockflight.policy.targets.drift.facts import HELM, is_temporary, ref_of
+from lockflight.policy.targets.drift.facts import is_temporary, ref_of
+from lockflight.policy.targets.drift.field_managers import HELM
 from lockflight.policy.targets.drift.manifest_comparison import (
     Difference,
     affects_pods,

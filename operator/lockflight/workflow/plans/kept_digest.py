@@ -14,7 +14,7 @@ from lockflight.api.common import StoredDigest
 from lockflight.api.release import Release
 from lockflight.formats import digests
 from lockflight.formats.statuses import VERSION_1
-from lockflight.policy.changes import risk
+from lockflight.policy.changes import activities
 from lockflight.policy.changes.bound_rules import rules_of, with_starting_commit_of
 from lockflight.policy.plans.cluster_scoped import defined_apis
 from lockflight.policy.plans.model import DIGEST_VERSION, PlannedComponent, PlanProblem
@@ -82,14 +82,14 @@ async def _digest_of_version_1(
 def activity_plan(change: ChangeRequest, activity: Activity, effective: EffectiveEnvironment) -> ChangePlan:
     """The plan for one environment, with the stored digest if that is still its digest by an earlier computation."""
     rules = rules_of(effective)
-    plan = risk.activity_plan(change, activity, effective, rules)
+    plan = activities.activity_plan(change, activity, effective, rules)
     is_stored = any(each.digest == plan.digest for each in change.status.plans)
     if not is_stored:
         # An activity has no commits. Only a digest from an earlier version covers them.
-        plan = risk.activity_plan(change, activity, effective, with_starting_commit_of(None, rules))
+        plan = activities.activity_plan(change, activity, effective, with_starting_commit_of(None, rules))
     stored, former_rules = change.stored_digest(effective.name), digests.rules(rules)
     if stored is not None and stored.needs_check(plan.digest) and former_rules is not None:
-        former = risk.activity_plan(change, activity, effective, former_rules)
+        former = activities.activity_plan(change, activity, effective, former_rules)
         if former.digest == stored.digest:
             return with_version(change, former, VERSION_1)
     return with_version(change, plan)

@@ -8,14 +8,15 @@ from collections.abc import Iterable, Sequence
 from lockflight.api.common import GUARD_LABEL, TIER_LABEL, Manifest, Tier
 from lockflight.api.environment import EnvironmentSpec
 from lockflight.api.environment_rules import DriftMode
-from lockflight.policy.common.digests import IgnoredFields
+from lockflight.policy.common.pointers import IgnoredFields
 from lockflight.policy.plans.model import Revision
 from lockflight.policy.plans.writers import Writers, keys_of_others, removed_fields, rules_of
 from lockflight.policy.rules.tightening import accepted_additions, drift_ignored_fields, drift_mode
 from lockflight.policy.targets.access.guard import is_guarded, writer_lines
 from lockflight.policy.targets.access.ladder import has_on_call
 from lockflight.policy.targets.deployers.handover import revisions_in_effect
-from lockflight.policy.targets.drift.facts import Path, assign_to_helm, changed_by_others, is_temporary, ref_of
+from lockflight.policy.targets.drift.facts import Path, is_temporary, ref_of
+from lockflight.policy.targets.drift.field_managers import assign_to_helm, changed_by_others
 from lockflight.workflow.runtime.deps import Deps
 
 

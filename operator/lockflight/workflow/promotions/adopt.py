@@ -8,7 +8,7 @@ from typing import Literal
 
 from lockflight.api.common import Manifest
 from lockflight.api.promotion import ComponentStatus, Phase
-from lockflight.policy.common.digests import IgnoredFields
+from lockflight.policy.common.pointers import IgnoredFields
 from lockflight.policy.common.request import Request
 from lockflight.policy.history.revisions import newest_revision, next_revision
 from lockflight.policy.history.starting_point import refuse_adoption

@@ -11,7 +11,7 @@ from lockflight.api import reasons
 from lockflight.api.common import format_duration, parse_duration
 from lockflight.api.environment import Environment
 from lockflight.api.promotion import Phase, Promotion
-from lockflight.policy.promotions.queue import DEFAULT_TIMEOUT
+from lockflight.policy.promotions.expected_duration import DEFAULT_TIMEOUT
 from lockflight.ports.errors import PortError
 from lockflight.ports.operator import Severity
 from lockflight.workflow.gates.stored_input import effective_environment

@@ -44,7 +44,7 @@ from lockflight.policy.approvals.coverage import coverage_of_target
 from lockflight.policy.calendar.freeze_overrides import overridden_freezes, override_record
 from lockflight.policy.changes.authorization import approvals_of_change, authorization
 from lockflight.policy.changes.bulk import change_name_in_stack, part_for_stack
-from lockflight.policy.changes.emergency import new_debts
+from lockflight.policy.changes.emergency_debts import new_debts
 from lockflight.policy.changes.tickets import with_reading_requested
 from lockflight.policy.common.request import Request
 from lockflight.policy.common.verdicts import NamedVerdict, without_rechecks

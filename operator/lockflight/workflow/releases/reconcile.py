@@ -28,6 +28,7 @@ from lockflight.api.release import (
 from lockflight.policy.audit.due_entries import hold_entry
 from lockflight.policy.audit.facts import UPGRADE_ADVICE, UnreadableRecordError
 from lockflight.policy.changes.bulk import part_for_stack
+from lockflight.policy.changes.drafting import draft_change, environments_to_draft_for
 from lockflight.policy.common.digests import release_digest
 from lockflight.policy.common.object_names import promotion_name
 from lockflight.policy.gates.in_advance.obstacles import (
@@ -38,13 +39,7 @@ from lockflight.policy.gates.in_advance.obstacles import (
 )
 from lockflight.policy.gates.in_advance.refusals import content_refusal
 from lockflight.policy.plans.model import Plan, PlanProblem
-from lockflight.policy.promotions.automatic import (
-    AutomaticPromotion,
-    automatic_promotions,
-    draft_change,
-    environments_to_draft_for,
-    why_skipped,
-)
+from lockflight.policy.promotions.automatic import AutomaticPromotion, automatic_promotions, why_skipped
 from lockflight.policy.promotions.gate_input import EffectiveEnvironment
 from lockflight.policy.releases import at_rest, evidence
 from lockflight.policy.releases.failed_evidence import evidence_failures

@@ -40,15 +40,15 @@ from lockflight.policy.calendar.freezes import approvals_to_lift
 from lockflight.policy.calendar.on_train import place_of
 from lockflight.policy.calendar.times import InvalidTime
 from lockflight.policy.changes.standard import with_uses
-from lockflight.policy.gates.rules import (
+from lockflight.policy.promotions.gate_input import EffectiveEnvironment
+from lockflight.policy.releases.base_release import is_live
+from lockflight.policy.rules.approved_versions import (
     RuleStatus,
     baseline_digest,
     last_approved_digest,
     last_approved_spec,
     rule_digest,
 )
-from lockflight.policy.promotions.gate_input import EffectiveEnvironment
-from lockflight.policy.releases.base_release import is_live
 from lockflight.policy.rules.baselines import baseline_for_tier
 from lockflight.policy.rules.chart_values import persons_in_force
 from lockflight.policy.rules.effective import merge_baseline

@@ -10,7 +10,7 @@ from lockflight.api import reasons
 from lockflight.api.changesystem import ChangeSystem
 from lockflight.api.common import Condition, condition, find, merge
 from lockflight.api.in_force import as_approved, generation_in_force, has_edit
-from lockflight.policy.gates.rules import rule_digest
+from lockflight.policy.rules.approved_versions import rule_digest
 from lockflight.ports.operator import Severity
 from lockflight.workflow.rules.approvals import freeze_or_calendar_approvals, stays_in_force
 from lockflight.workflow.runtime.deps import Deps

@@ -11,7 +11,7 @@ from lockflight.api.auditrecord import AuditSubject
 from lockflight.api.environment import Environment
 from lockflight.api.git_servers import describe_git_servers
 from lockflight.api.in_force import as_written
-from lockflight.policy.audit.chain import (
+from lockflight.policy.audit.rule_edits import (
     GIT_SERVERS_KIND,
     GIT_SERVERS_NAME,
     IDENTITIES_KIND,
@@ -24,9 +24,9 @@ from lockflight.policy.audit.chain import (
     chart_values_entry,
 )
 from lockflight.policy.common.digests import canonical_digest
-from lockflight.policy.gates.rules import baseline_digest, with_metrics_servers
 from lockflight.policy.plans.model import short_digest
 from lockflight.policy.promotions.analysis.servers import describe_servers
+from lockflight.policy.rules.approved_versions import baseline_digest, with_metrics_servers
 from lockflight.policy.supply_chain.trusted_signers import content_digest
 from lockflight.workflow.runtime.deps import Deps
 

@@ -39,7 +39,8 @@ from lockflight.policy.plans.values.pending import pending_condition
 from lockflight.policy.promotions.gate_input import EffectiveEnvironment
 from lockflight.policy.promotions.waves import removed_targets
 from lockflight.policy.rules.effective import baseline_problems
-from lockflight.policy.rules.tightening import environment_dependents, hold_in_force
+from lockflight.policy.rules.environment_order import environment_dependents
+from lockflight.policy.rules.tightening import hold_in_force
 from lockflight.policy.rules.upstream_environments import upstream_environments
 from lockflight.policy.targets.access.grants import (
     Grant,

@@ -27,7 +27,7 @@ from lockflight.api.releasecalendar import (
 )
 from lockflight.api.standardchange import StandardChange
 from lockflight.policy.approvals.decisions import new_pattern_approvals, pattern_approvals, separates_catalog
-from lockflight.policy.approvals.required import is_certainly
+from lockflight.policy.approvals.separation_of_duties import is_certainly
 from lockflight.policy.calendar import trains
 from lockflight.policy.calendar.boarding import calendar_key
 from lockflight.policy.calendar.freeze_overrides import aborting_freeze

@@ -30,7 +30,7 @@ from lockflight.api.release import Release
 from lockflight.api.releasecalendar import ReleaseCalendar
 from lockflight.api.standardchange import StandardChange
 from lockflight.policy.changes.debts import open_debts
-from lockflight.policy.changes.emergency import environments_with_debts
+from lockflight.policy.changes.emergency_debts import environments_with_debts
 from lockflight.policy.history.soak_time import interruptions_of
 from lockflight.policy.promotions.analysis.rules import invalid_queries
 from lockflight.policy.promotions.queue import gates_seen_by_peers

@@ -19,8 +19,8 @@ from lockflight.api.release import Release
 from lockflight.api.releasecalendar import ReleaseCalendar
 from lockflight.api.routes import Replacement
 from lockflight.policy.approvals.rights import AssumedRights
+from lockflight.policy.changes.activities import activity_inputs
 from lockflight.policy.changes.bulk import includes_stack, part_for_stack
-from lockflight.policy.changes.risk import activity_inputs
 from lockflight.policy.common.internal_errors import describe_exception
 from lockflight.policy.common.request import Request
 from lockflight.policy.common.steps import step

@@ -9,8 +9,9 @@ from hypothesis import strategies as st
 from lockflight.api.changerequest import Approval
 from lockflight.api.common import RoleCount
 from lockflight.policy.approvals.persons import BUILT_IN
-from lockflight.policy.approvals.required import Count, has_quorum, is_person, merge_role_counts
+from lockflight.policy.approvals.required import Count, has_quorum, merge_role_counts
 from lockflight.policy.approvals.rights import ASSUMED_RIGHTS
+from lockflight.policy.approvals.separation_of_duties import is_person
 from tests.unit.policy.builders import NOW, approval, ballot, digest, hours
 
 ROLES = ("cab", "security", "business")

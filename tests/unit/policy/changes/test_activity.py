@@ -11,8 +11,8 @@ from lockflight.policy.approvals.decisions import change_approvals
 from lockflight.policy.approvals.persons import BUILT_IN
 from lockflight.policy.approvals.rights import ASSUMED_RIGHTS
 from lockflight.policy.changes import risk as policy
-from lockflight.policy.changes.bulk import schedule_conflicts
 from lockflight.policy.changes.lifecycle import change_state, reachable_phases
+from lockflight.policy.changes.schedule_conflicts import schedule_conflicts
 from lockflight.policy.common.request import Request
 from lockflight.policy.common.verdicts import Verdict, passed, waiting
 from lockflight.policy.rules.effective import merge_baseline

@@ -4,7 +4,7 @@ from lockflight.api import reasons
 from lockflight.api.changerequest import ChangePlan, ChangeRequest, StackRelease
 from lockflight.api.common import condition
 from lockflight.api.promotion import Outcome
-from lockflight.policy.approvals.required import barred_from_approving
+from lockflight.policy.approvals.separation_of_duties import barred_from_approving
 from lockflight.policy.changes import bulk
 from lockflight.policy.common.digests import change_digest
 from tests.unit.policy.builders import (

@@ -16,7 +16,7 @@ from lockflight.policy.approvals.decisions import change_approvals
 from lockflight.policy.approvals.persons import BUILT_IN
 from lockflight.policy.approvals.rights import ASSUMED_RIGHTS, Rights
 from lockflight.policy.changes.debts import open_debts
-from lockflight.policy.changes.emergency import (
+from lockflight.policy.changes.emergency_debts import (
     Ratification,
     add_debts,
     has_debts_for,

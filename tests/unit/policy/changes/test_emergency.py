@@ -14,7 +14,7 @@ from lockflight.api.changerequest import ChangePhase
 from lockflight.api.common import condition
 from lockflight.api.environment import Environment
 from lockflight.api.promotion import Outcome, Phase
-from lockflight.policy.changes.emergency import grants_access
+from lockflight.policy.changes.temporary_access import grants_access
 from lockflight.policy.common.verdicts import Verdict, denied, waiting
 from lockflight.policy.gates import GATES, evaluate_all, evaluate_one
 from lockflight.policy.gates.start_decision import Finish, Start, Wait, decide

@@ -10,7 +10,7 @@ from lockflight.api.release import Release
 from lockflight.api.services import MAX_REMEMBERED, Departure
 from lockflight.policy.approvals.coverage import contributions_to_keep, coverage
 from lockflight.policy.approvals.persons import BUILT_IN
-from lockflight.policy.approvals.required import authors_of_covered, why_barred
+from lockflight.policy.approvals.separation_of_duties import authors_of_covered, why_barred
 from lockflight.policy.changes.background.text import story_of
 from lockflight.policy.common.long_lists import within_limits
 from lockflight.policy.releases.lasting_record import with_earlier_failures

@@ -4,7 +4,7 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
-from lockflight.policy.common.digests import IgnoredFields, pointer_segments, to_pointer
+from lockflight.policy.common.pointers import IgnoredFields, pointer_segments, to_pointer
 
 SEGMENTS = st.lists(st.text(alphabet="ab~/01*.-", max_size=5), max_size=5)
 

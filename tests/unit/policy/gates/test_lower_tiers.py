@@ -7,7 +7,7 @@ import pytest
 from lockflight.api.environment import Environment
 from lockflight.api.promotion import Phase, Promotion
 from lockflight.policy.rules.effective import merge_baseline
-from lockflight.policy.rules.tightening import environment_dependents, lower_environments_not_passed
+from lockflight.policy.rules.environment_order import environment_dependents, lower_environments_not_passed
 from lockflight.policy.rules.upstream_environments import upstream_environments
 from tests.unit.policy.builders import FIVE, deployment_record, environment, promotion, release
 

@@ -4,7 +4,7 @@ import pytest
 
 from lockflight.api.environment import EnvironmentSpec, Require
 from lockflight.policy.promotions.gate_input import EffectiveEnvironment
-from lockflight.policy.rules.tightening import unreachable_because
+from lockflight.policy.rules.environment_order import unreachable_because
 
 
 def env(name: str, *before: str, problem: str = "", any_: bool = False) -> EffectiveEnvironment:

@@ -10,16 +10,9 @@ from lockflight.api.common import Meta
 from lockflight.api.environment import Environment, EnvironmentSpec
 from lockflight.insight.audit.packs import rule_version
 from lockflight.insight.rules.rule import replaced_spec, settings_between
-from lockflight.policy.audit.chain import (
-    AuditEntry,
-    genesis,
-    head_of,
-    next_record,
-    rule_changed,
-    rule_deleted,
-    rule_spec,
-)
+from lockflight.policy.audit.chain import AuditEntry, genesis, head_of, next_record
 from lockflight.policy.audit.events import RulesChanged
+from lockflight.policy.audit.rule_edits import rule_changed, rule_deleted, rule_spec
 from lockflight.policy.plans.values.secrecy import hide_secrets, keyed_mask, mask_secrets, mask_values
 from tests.unit.policy.audit.test_audit import NOW
 

@@ -6,9 +6,9 @@ from typing import Any
 import pytest
 
 from lockflight.api.profiles import PodAdditions
-from lockflight.policy.common.digests import IgnoredFields
+from lockflight.policy.common.pointers import IgnoredFields
 from lockflight.policy.plans.writers import Writers, keys_of_others, removed_fields
-from lockflight.policy.targets.drift.facts import changed_by_others
+from lockflight.policy.targets.drift.field_managers import changed_by_others
 from lockflight.policy.targets.drift.manifest_comparison import possible_drift
 
 Object = dict[str, Any]

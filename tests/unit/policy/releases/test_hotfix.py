@@ -14,7 +14,7 @@ from lockflight.api.environment import TargetStatus
 from lockflight.api.fixes import UndoneFix
 from lockflight.api.promotion import Outcome, Phase
 from lockflight.api.release import DeploymentRecord, Release
-from lockflight.policy.changes.lifecycle import asked_to_accept
+from lockflight.policy.approvals.asked import asked_to_accept
 from lockflight.policy.gates import evaluate_all
 from lockflight.policy.promotions.gate_input import PartialInput
 from lockflight.policy.promotions.queue import superseded_by

@@ -11,7 +11,7 @@ from lockflight.api.common import Tier
 from lockflight.policy.calendar.freezes import freezes_in_schedule
 from lockflight.policy.calendar.recurrence import Span
 from lockflight.policy.calendar.windows import FOREVER, Target
-from lockflight.policy.changes.bulk import next_free_slot, schedule_conflicts
+from lockflight.policy.changes.schedule_conflicts import next_free_slot, schedule_conflicts
 from tests.unit.policy.builders import NOW, change, freeze, hours
 
 APPS = {"payments-2.4.0": "payments", "payments-2.5.0": "payments", "ledger-1.0.0": "ledger"}

@@ -18,8 +18,8 @@ from lockflight.policy.approvals.decisions import pattern_approvals
 from lockflight.policy.approvals.required import Count, RuleObject, required_rule_approvals
 from lockflight.policy.approvals.rights import Question, Rights
 from lockflight.policy.common.verdicts import Verdict
-from lockflight.policy.gates.rules import rule_digest, rule_statuses
 from lockflight.policy.promotions.gate_input import PartialInput
+from lockflight.policy.rules.approved_versions import rule_digest, rule_statuses
 from lockflight.policy.rules.effective import merge_baseline
 from tests.unit.policy.builders import EVERYBODY, FIVE, ROOT, STACK, environment, meta, verdict, world
 from tests.unit.policy.catalog import PRODUCTION as WITH_CATALOG

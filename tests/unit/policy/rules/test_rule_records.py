@@ -9,14 +9,8 @@ from hypothesis import strategies as st
 from lockflight.api.auditrecord import AuditRecord, record_name
 from lockflight.api.common import CREATOR_ANNOTATION, EDITORS_ANNOTATION, Meta
 from lockflight.api.freezewindow import FreezeWindow
-from lockflight.policy.audit.chain import (
-    genesis,
-    json_differences,
-    next_record,
-    rule_changed,
-    rule_deleted,
-    rules_in_force,
-)
+from lockflight.policy.audit.chain import genesis, next_record
+from lockflight.policy.audit.rule_edits import json_differences, rule_changed, rule_deleted, rules_in_force
 from tests.unit.policy.audit.test_audit import NOW, json_values
 
 objects = st.dictionaries(st.text(max_size=3), json_values, max_size=4)

@@ -5,7 +5,7 @@ from typing import Any
 from hypothesis import given
 
 from lockflight.insight.plans.values import ExplainedValue, explain_values
-from lockflight.policy.common.digests import pointer_segments
+from lockflight.policy.common.pointers import pointer_segments
 from lockflight.policy.plans.values.merging import merge_layers
 from lockflight.policy.rules.effective import merge_baseline
 from tests.unit.policy.builders import component, environment, release

@@ -12,7 +12,7 @@ from lockflight.api.in_force import InForce
 from lockflight.api.promotion import Attestation
 from lockflight.policy.approvals.counting import Authority, Objection
 from lockflight.policy.approvals.persons import BUILT_IN
-from lockflight.policy.approvals.required import is_certainly
+from lockflight.policy.approvals.separation_of_duties import is_certainly
 from lockflight.policy.rules.in_force import seal, with_seal
 from tests.unit.policy.builders import EVERYBODY, NOW, STACK, TWO_HOURS_AGO, ballot, digest, hours, meta, reviewed
 from tests.unit.policy.tables.cases import ROBOT, SECOND, Except, ago, needs, without_roles

@@ -14,13 +14,11 @@ from lockflight.api.reviews import SourceReading
 from lockflight.api.tickets import TicketApprover
 from lockflight.policy.approvals import decisions
 from lockflight.policy.approvals.conditions import condition_of, enforced_conditions, remark_of
-from lockflight.policy.approvals.required import (
+from lockflight.policy.approvals.required import freeze_was_edited, merge_role_counts, rules_needing_approval
+from lockflight.policy.approvals.separation_of_duties import (
     barred_from_approving,
     barred_from_reviewing,
-    freeze_was_edited,
     lacks_submission,
-    merge_role_counts,
-    rules_needing_approval,
 )
 from lockflight.policy.approvals.train_window import TrainWindow
 from lockflight.policy.rules.baselines import baseline_for_tier

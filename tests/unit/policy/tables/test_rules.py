@@ -11,9 +11,9 @@ from lockflight.api.in_force import InForce
 from lockflight.formats import spellings
 from lockflight.policy.approvals.decisions import new_rule_approvals, questions
 from lockflight.policy.approvals.persons import Persons
-from lockflight.policy.audit.chain import rule_spec_as_written
+from lockflight.policy.audit.rule_edits import rule_spec_as_written
 from lockflight.policy.common.digests import canonical_digest
-from lockflight.policy.gates.rules import (
+from lockflight.policy.rules.approved_versions import (
     RuleChange,
     baseline_digest,
     changes_since_approval,

@@ -7,9 +7,9 @@ from lockflight.api.changesystem import ChangeSystem
 from lockflight.api.common import condition
 from lockflight.api.tickets import ChangeSystemUse, ConnectorProblem, TicketApprover
 from lockflight.policy.changes.account.request import request_statements
-from lockflight.policy.gates.rules import rule_digest
 from lockflight.policy.gates.ticket import last_reading, needs_reading
 from lockflight.policy.promotions.gate_input import Assumption
+from lockflight.policy.rules.approved_versions import rule_digest
 from tests.unit.policy.builders import NOW, ROOT, approval, change, environment, hours, meta, promotion, world
 from tests.unit.policy.tables.cases import (
     CONNECTOR,

@@ -8,7 +8,7 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
-from lockflight.policy.common.digests import IgnoredFields
+from lockflight.policy.common.pointers import IgnoredFields
 from lockflight.policy.plans.repair import spared_values
 from lockflight.policy.plans.writers import Writers
 from lockflight.policy.targets.access.profiles import WORKLOAD_IDENTITY

@@ -2,8 +2,8 @@
 
 from typing import Any
 
-from lockflight.policy.common.digests import IgnoredFields
-from lockflight.policy.targets.drift.facts import assign_to_helm, autoscaled
+from lockflight.policy.common.pointers import IgnoredFields
+from lockflight.policy.targets.drift.field_managers import assign_to_helm, autoscaled
 from lockflight.policy.targets.drift.manifest_comparison import added
 
 NOTHING = IgnoredFields(())

@@ -4,7 +4,7 @@ from typing import Any
 
 import pytest
 
-from lockflight.policy.common.digests import IgnoredFields
+from lockflight.policy.common.pointers import IgnoredFields
 from lockflight.policy.targets.drift.ownership import keeping_ignored_fields, metadata_to_take_over
 
 

@@ -4,7 +4,7 @@ from typing import Any
 
 import pytest
 
-from lockflight.policy.targets.drift.facts import describe_problems, pod_problems, rejected_pods
+from lockflight.policy.targets.health.pod_problems import describe_problems, pod_problems, rejected_pods
 
 
 def pod(name: str = "web-abc-1", *containers: dict[str, Any], **rest: Any) -> dict[str, Any]:

@@ -5,7 +5,8 @@ from typing import Any
 
 import pytest
 
-from lockflight.policy.targets.drift.facts import PodProblem, ref_of
+from lockflight.policy.targets.drift.facts import ref_of
+from lockflight.policy.targets.health.pod_problems import PodProblem
 from lockflight.policy.targets.health.start_problems import (
     Sighting,
     describe_causes,

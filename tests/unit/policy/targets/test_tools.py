@@ -11,7 +11,7 @@ from lockflight.policy.targets.deployers.artifact import build_artifact, unsuppo
 from lockflight.policy.targets.deployers.handover import leftovers
 from lockflight.policy.targets.deployers.objects import ApplyRequest, Failed, Patch, Pending, Site
 from lockflight.policy.targets.deployers.outside import applied_by_tool, needed_by_dry_run
-from lockflight.policy.targets.drift.facts import added_by_others
+from lockflight.policy.targets.drift.field_managers import added_by_others
 from lockflight.policy.targets.health.readiness import is_awaited, not_ready, stuck_pods
 from tests.fakes.tools import merged, unpacked
 

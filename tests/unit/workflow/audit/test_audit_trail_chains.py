@@ -12,7 +12,8 @@ from lockflight.api.changerequest import ChangePhase
 from lockflight.api.promotion import Phase
 from lockflight.policy.approvals.persons import BUILT_IN
 from lockflight.policy.audit.archive import LegalHold, archived_entry, legal_hold_entry, record_path
-from lockflight.policy.audit.chain import DELETED_RULE_KEY, Head, head_of, rule_changed
+from lockflight.policy.audit.chain import Head, head_of
+from lockflight.policy.audit.rule_edits import DELETED_RULE_KEY, rule_changed
 from lockflight.policy.releases.lasting_record import RELEASE_DIGEST_KIND
 from lockflight.ports.errors import UnreachableError
 from lockflight.workflow.audit import trail

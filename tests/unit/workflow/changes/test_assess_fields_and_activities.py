@@ -10,7 +10,7 @@ from lockflight.api.common import RiskLevel
 from lockflight.api.environment_rules import Debt
 from lockflight.api.reviews import Reviews
 from lockflight.formats import digests as former_digests
-from lockflight.policy.changes import risk
+from lockflight.policy.changes import activities
 from lockflight.policy.changes.bound_rules import rules_of
 from lockflight.policy.plans.values.secrecy import MASKED
 from lockflight.policy.plans.whole_difference import WholeChange
@@ -292,7 +292,7 @@ def test_starting_commits_are_only_in_the_digest_of_an_activity_that_an_earlier_
     made, without = activity(), with_spec(REVIEWED, entry=REVIEWED.spec.entry.with_fields(reviews=Reviews()))
     assert digest_of(made, REVIEWED) == digest_of(made, without)
     effective = effective_of(holding(REVIEWED))["production"]
-    earlier = risk.activity_plan(made, made.spec.activity, effective, rules_of(effective)).digest
+    earlier = activities.activity_plan(made, made.spec.activity, effective, rules_of(effective)).digest
     assert digest_of(activity(plans={"uat": PLAN_DIGEST, "production": earlier}), REVIEWED) == earlier
     assert earlier != digest_of(made, REVIEWED)
 
@@ -300,7 +300,9 @@ def test_starting_commits_are_only_in_the_digest_of_an_activity_that_an_earlier_
 def test_an_approved_activity_keeps_its_digest_from_the_first_version_and_no_other():
     made, target = activity(), environment(promotesFrom=[], data={"allowed": ["Anonymized"]})
     effective = effective_of(holding(target))["production"]
-    former = risk.activity_plan(made, made.spec.activity, effective, former_digests.rules(rules_of(effective))).digest
+    former = activities.activity_plan(
+        made, made.spec.activity, effective, former_digests.rules(rules_of(effective))
+    ).digest
     assert digest_of(activity(plans={"production": former}), target) == former != digest_of(made, target)
 
 

@@ -9,7 +9,7 @@ from lockflight.api.environment import Environment
 from lockflight.api.environment_rules import AccessLevel, SubjectAccess
 from lockflight.api.in_force import InForce
 from lockflight.api.routine import ON_CALL_POLICY
-from lockflight.policy.gates.rules import last_approved_digest, rule_digest
+from lockflight.policy.rules.approved_versions import last_approved_digest, rule_digest
 from lockflight.policy.targets.access.selftest import AdmissionStatus, PolicyComparison
 from lockflight.ports.errors import RefusedError
 from lockflight.workflow.gates.stored_input import effective_environment

@@ -21,7 +21,7 @@ from lockflight.cli.targets.adoption.stack import APPLICATION
 from lockflight.policy.plans.hooks import is_hook
 from lockflight.policy.plans.model import PROMOTION_LABEL
 from lockflight.policy.targets.deployers.objects import annotation, text_at
-from lockflight.policy.targets.drift.facts import APPLIED_BY_ANNOTATION
+from lockflight.policy.targets.drift.field_managers import APPLIED_BY_ANNOTATION
 from lockflight.policy.targets.drift.ownership import owner_of
 
 _WORKLOADS: Final = {"deployments": "apps", "statefulsets": "apps", "daemonsets": "apps", "cronjobs": "batch"}

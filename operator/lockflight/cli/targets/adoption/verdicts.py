@@ -24,7 +24,7 @@ from lockflight.cli.targets.adoption.stack import Stack
 from lockflight.insight.plans.needs.environments import ChartInEnvironment, chart_needs
 from lockflight.insight.plans.needs.rules import missing_rules
 from lockflight.operations.common.errors import CliError
-from lockflight.policy.common.digests import IgnoredFields, to_pointer
+from lockflight.policy.common.pointers import IgnoredFields, to_pointer
 from lockflight.policy.plans.images import images_of, with_planned_names
 from lockflight.policy.promotions.status_text import join_names
 from lockflight.policy.rules.tightening import accepted_additions, drift_ignored_fields, image_registries

@@ -12,8 +12,8 @@ from lockflight.insight.common.document import Block, Heading, table, text
 from lockflight.insight.rules.process.rules import RuleKey
 from lockflight.insight.rules.rule import replaced_spec, settings_between, without_edit
 from lockflight.insight.rules.strategy.words import series
-from lockflight.policy.audit.chain import DELETED_RULE_KEY
 from lockflight.policy.audit.events import Decided, RulesChanged
+from lockflight.policy.audit.rule_edits import DELETED_RULE_KEY
 
 _SPECS: Final[Mapping[str, Any]] = {model.__name__: model.model_fields["spec"].annotation for model in RULE_MODELS}
 _MAX_VERSIONS: Final = 100

@@ -36,7 +36,6 @@ from lockflight.policy.audit.backup.objects import ManifestsByKey, ObjectKey, pa
 from lockflight.policy.audit.backup.proof import EFFECTS, EffectOfRecord, Trail, describe
 from lockflight.policy.audit.backup.serialized import Serialized
 from lockflight.policy.audit.backup.what_ran import WhatRan, last_deployments, of_promotions
-from lockflight.policy.audit.chain import DELETED_RULE_KEY, RULE_KINDS, rule_spec
 from lockflight.policy.audit.events import (
     DECISION_WORDS,
     Applied,
@@ -46,6 +45,7 @@ from lockflight.policy.audit.events import (
     Lost,
     RulesChanged,
 )
+from lockflight.policy.audit.rule_edits import DELETED_RULE_KEY, RULE_KINDS, rule_spec
 from lockflight.policy.common.digests import canonical_digest
 from lockflight.policy.plans.model import Revision, short_digest
 from lockflight.policy.plans.values.secrecy import has_stored_mask

@@ -13,7 +13,7 @@ from lockflight.api.promotion import Promotion
 from lockflight.api.release import Release
 from lockflight.api.standardchange import StandardChange
 from lockflight.policy.approvals.persons import BUILT_IN, Persons
-from lockflight.policy.approvals.required import is_among
+from lockflight.policy.approvals.separation_of_duties import is_among
 from lockflight.policy.changes.account.content import content_statements
 from lockflight.policy.changes.account.outcome import later_statements, outcome_statements
 from lockflight.policy.changes.account.request import (

@@ -17,16 +17,16 @@ from lockflight.api.auditrecord import AuditAction, AuditRecordSpec
 from lockflight.api.changerequest import ChangePhase, ChangeRequest, Use
 from lockflight.api.history import ChangeHistory, FormerCoverage, StageResult
 from lockflight.api.promotion import Promotion
-from lockflight.policy.audit.chain import json_differences
 from lockflight.policy.audit.events import LOCKFLIGHT, Applied, ChangeEnded, Described, Event, RulesChanged, Said
 from lockflight.policy.audit.facts import UnreadableRecordError
+from lockflight.policy.audit.rule_edits import json_differences
 from lockflight.policy.changes.account.decisions import REPLACED, Act, End, Seen, decision_acts, review_acts
 from lockflight.policy.changes.account.outcome import began_at, describe_use, use_result
 from lockflight.policy.changes.account.statements import Account
 from lockflight.policy.changes.account.way import describe_checks, describe_stage
 from lockflight.policy.changes.background.stages import MISSING, PENDING, SIGN_OFF_MISSING, SIGN_OFF_VOID, SIGNED_OFF
 from lockflight.policy.changes.revisions import covers_on_record
-from lockflight.policy.common.digests import pointer_segments
+from lockflight.policy.common.pointers import pointer_segments
 from lockflight.policy.releases.groups import ended_at
 from lockflight.policy.rules.edits import editor_since
 

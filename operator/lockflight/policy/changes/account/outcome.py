@@ -12,7 +12,7 @@ from lockflight.api.changerequest import ChangeRequest, Use
 from lockflight.api.environment_rules import Debt
 from lockflight.api.history import StageResult
 from lockflight.policy.approvals.counted import approvals_in_status
-from lockflight.policy.approvals.required import same_person
+from lockflight.policy.approvals.separation_of_duties import same_person
 from lockflight.policy.changes.account.request import SKIPPED
 from lockflight.policy.changes.account.statements import Part, Statement, detail, key, moment, unusual
 from lockflight.policy.changes.background.stages import NO_TESTS

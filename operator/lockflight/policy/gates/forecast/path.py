@@ -51,6 +51,7 @@ from lockflight.policy.gates.forecast.forecast import (
 from lockflight.policy.gates.forecast.forecast_input import ForecastInput, ReadableStack
 from lockflight.policy.history.passed_environments import find_deployment_record, with_deployment_record
 from lockflight.policy.history.soak_time import soaked_time
+from lockflight.policy.promotions.expected_duration import ExpectedDuration, expected_duration
 from lockflight.policy.promotions.gate_input import (
     EffectiveEnvironment,
     GateInput,
@@ -60,7 +61,6 @@ from lockflight.policy.promotions.gate_input import (
     with_observed,
 )
 from lockflight.policy.promotions.pause_between_clusters import time_between_clusters
-from lockflight.policy.promotions.queue import ExpectedDuration, expected_duration
 from lockflight.policy.promotions.waves import clusters_after, is_between_clusters, pause_ends_at, promotion_in
 from lockflight.policy.releases.base_release import is_behind_production
 from lockflight.policy.releases.routes.expected import NEW_CHANGE, with_expected_route

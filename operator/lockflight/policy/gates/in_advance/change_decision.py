@@ -21,8 +21,8 @@ from lockflight.api.release import Release
 from lockflight.api.releasecalendar import ReleaseCalendar
 from lockflight.policy.approvals.rights import Rights
 from lockflight.policy.approvals.train_window import TrainWindow
-from lockflight.policy.changes.emergency import Ratification
-from lockflight.policy.changes.risk import mark_activity_begun
+from lockflight.policy.changes.activities import mark_activity_begun
+from lockflight.policy.changes.emergency_debts import Ratification
 from lockflight.policy.changes.rollback_strategies import Reversal
 from lockflight.policy.changes.status import (
     change_status,

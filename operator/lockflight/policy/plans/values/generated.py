@@ -20,7 +20,8 @@ from lockflight.policy.plans.approved_objects import Objects
 from lockflight.policy.plans.data_objects import has_keys, object_name
 from lockflight.policy.plans.model import PlannedComponent
 from lockflight.policy.plans.same_text import without_times
-from lockflight.policy.targets.drift.facts import FIELD_MANAGERS, is_test_hook
+from lockflight.policy.targets.drift.facts import is_test_hook
+from lockflight.policy.targets.drift.field_managers import FIELD_MANAGERS
 
 Keys = Mapping[str, frozenset[str]]
 """Keys by Secret, which is named as in ``spec.deleteData``."""

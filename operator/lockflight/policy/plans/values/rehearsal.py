@@ -13,7 +13,7 @@ from typing import Final
 
 from lockflight.api.common import Manifest
 from lockflight.api.schema import at
-from lockflight.policy.common.digests import child_path
+from lockflight.policy.common.pointers import child_path
 from lockflight.policy.plans.approved_objects import Objects
 from lockflight.policy.plans.values.generated import (
     Keys,

@@ -15,7 +15,7 @@ from pydantic import ConfigDict, Field, field_validator, model_validator
 
 from lockflight.api.analysis import MetricRule
 from lockflight.api.common import Duration, Label, Name, Schema, parse_duration
-from lockflight.policy.common.digests import shorten_path
+from lockflight.policy.common.pointers import shorten_path
 
 DEFAULT_DELAY: Final = timedelta(seconds=30)
 """What VictoriaMetrics itself allows for samples to arrive (-search.latencyOffset)."""

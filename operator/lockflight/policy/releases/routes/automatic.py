@@ -16,7 +16,7 @@ from lockflight.api.promotion import MAX_RAISERS, Action, ChangeRef, Following, 
 from lockflight.api.release import MAX_FOLLOWED, Followed, Release, ReleaseType
 from lockflight.api.releasecalendar import HotfixRule
 from lockflight.policy.approvals.persons import BUILT_IN, Persons
-from lockflight.policy.approvals.required import lacks_submission
+from lockflight.policy.approvals.separation_of_duties import lacks_submission
 from lockflight.policy.changes.bulk import change_name_in_stack
 from lockflight.policy.changes.standard import is_unfit
 from lockflight.policy.common.object_names import numbered, promotion_name

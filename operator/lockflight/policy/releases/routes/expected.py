@@ -13,7 +13,7 @@ from lockflight.api.changerequest import ChangeRequest, HotfixClaim
 from lockflight.api.common import CREATOR_ANNOTATION, Meta, condition, find
 from lockflight.api.release import Release, ReleaseType
 from lockflight.policy.changes.approval_reasons import is_beyond_its_pattern
-from lockflight.policy.promotions.automatic import draft_change
+from lockflight.policy.changes.drafting import draft_change
 from lockflight.policy.promotions.gate_input import Assumption, PartialInput, with_objects
 from lockflight.policy.releases.routes.route import route_of
 

@@ -22,7 +22,8 @@ from lockflight.api.release import Release, ReleaseType
 from lockflight.api.releasecalendar import HotfixRule, ReleaseCalendar
 from lockflight.api.routes import MAX_ROUTE_TEXT, Replacement, RouteKind, RouteStatus
 from lockflight.policy.approvals.decisions import change_approvals_for_target
-from lockflight.policy.approvals.required import lacks_submission, merge_role_counts
+from lockflight.policy.approvals.required import merge_role_counts
+from lockflight.policy.approvals.separation_of_duties import lacks_submission
 from lockflight.policy.calendar.boarding import board_late
 from lockflight.policy.common.digests import change_digest
 from lockflight.policy.history.helm import target_history

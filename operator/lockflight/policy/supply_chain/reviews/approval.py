@@ -9,7 +9,7 @@ from dataclasses import dataclass
 from lockflight.api.common import shown
 from lockflight.api.reviews import CodeReview, Merge, MergedPullRequest, Reviews, ReviewState
 from lockflight.policy.approvals.persons import BUILT_IN, Persons
-from lockflight.policy.approvals.required import is_among, is_person
+from lockflight.policy.approvals.separation_of_duties import is_among, is_person
 from lockflight.policy.supply_chain.git import matches_branch
 from lockflight.policy.supply_chain.reviews.chain import authors_in
 

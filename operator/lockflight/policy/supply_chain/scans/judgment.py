@@ -24,7 +24,6 @@ from lockflight.api.scans import (
     ScanRule,
     Waiver,
 )
-from lockflight.policy.approvals.required import is_among
 from lockflight.policy.approvals.rights import (
     APPROVAL_ROLES,
     ATTEST,
@@ -34,6 +33,7 @@ from lockflight.policy.approvals.rights import (
     Question,
     Rights,
 )
+from lockflight.policy.approvals.separation_of_duties import is_among
 from lockflight.policy.common.request import Request
 from lockflight.policy.common.verdicts import format_utc
 from lockflight.policy.plans.model import Plan, Refuse

@@ -32,7 +32,7 @@ from lockflight.policy.plans.values.file import write_values_file
 from lockflight.policy.targets.deployers.central import stamped
 from lockflight.policy.targets.deployers.objects import Site, annotation
 from lockflight.policy.targets.deployers.outside import applied_by_lockflight, applied_by_tool, outside_of_artifact
-from lockflight.policy.targets.drift.facts import APPLIED_BY_ANNOTATION
+from lockflight.policy.targets.drift.field_managers import APPLIED_BY_ANNOTATION
 from lockflight.policy.targets.drift.manifest_comparison import as_helm_applies
 
 MANIFEST_TYPE: Final = "application/vnd.oci.image.manifest.v1+json"

@@ -15,7 +15,8 @@ from lockflight.policy.history.running_revisions import revisions_since_complete
 from lockflight.policy.plans.hooks import is_hook
 from lockflight.policy.plans.model import HelmStatus, Ref, Revision
 from lockflight.policy.targets.deployers.artifact import is_kept
-from lockflight.policy.targets.drift.facts import FIELD_MANAGERS, ref_of
+from lockflight.policy.targets.drift.facts import ref_of
+from lockflight.policy.targets.drift.field_managers import FIELD_MANAGERS
 
 _DEPLOYERS: Final = frozenset({*FIELD_MANAGERS.values(), "helm-controller"})
 _WITH_DATA: Final = ("Namespace", "PersistentVolume", "PersistentVolumeClaim")

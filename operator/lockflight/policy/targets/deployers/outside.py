@@ -18,7 +18,8 @@ from lockflight.policy.plans.definitions import is_definition
 from lockflight.policy.plans.hooks import ARGO_HOOK, is_hook, name_of
 from lockflight.policy.plans.values.stand_ins import CHECKSUM
 from lockflight.policy.targets.deployers.objects import annotation, text_at
-from lockflight.policy.targets.drift.facts import HELM, deployer_of, is_temporary, is_test_hook
+from lockflight.policy.targets.drift.facts import is_temporary, is_test_hook
+from lockflight.policy.targets.drift.field_managers import HELM, deployer_of
 
 READS_CLUSTER: Final = re.compile(rb"\blookup\s+[\\\"`$.(]|\.Revision\b")
 """In a template or a value: the chart may render differently in the cluster than in the plan."""

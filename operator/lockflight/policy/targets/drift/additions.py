@@ -20,7 +20,8 @@ from pydantic.alias_generators import to_camel
 from lockflight.api.common import Manifest
 from lockflight.api.profiles import PodAdditions
 from lockflight.policy.targets.access.profiles import PROFILES
-from lockflight.policy.targets.drift.facts import Path, manager_of, normalize, pod_specs
+from lockflight.policy.targets.drift.facts import Path, normalize, pod_specs
+from lockflight.policy.targets.drift.field_managers import manager_of
 from lockflight.policy.targets.drift.ignored import ABSENT, changes_what_runs
 
 ConfigMaps = Mapping[str, Mapping[str, Any]]

@@ -12,7 +12,8 @@ from typing import Any, Final
 from lockflight.api.common import Manifest
 from lockflight.api.schema import at
 from lockflight.policy.plans.model import Ref
-from lockflight.policy.targets.drift.facts import CANARY_CONTROLLERS, CONTAINERS, FLAGGER, Path, manager_of, ref_of
+from lockflight.policy.targets.drift.facts import CONTAINERS, Path, ref_of
+from lockflight.policy.targets.drift.field_managers import CANARY_CONTROLLERS, FLAGGER, manager_of
 
 API_VERSIONS: Final[Mapping[str, str]] = {"Rollout": "argoproj.io/v1alpha1", "Canary": "flagger.app/v1beta1"}
 PRIMARY: Final = "-primary"

@@ -4,7 +4,7 @@ from collections.abc import Iterator, Mapping
 from itertools import pairwise
 from typing import Any, Final
 
-from lockflight.policy.common.digests import IgnoredFields
+from lockflight.policy.common.pointers import IgnoredFields
 from lockflight.policy.targets.drift.facts import CONTAINERS, DATA_FIELDS, RBAC_FIELDS, Path
 
 Pair = tuple[Path, Any, Any]

@@ -18,8 +18,9 @@ from lockflight.api.common import BREAK_GLASS_KEYS_ANNOTATION, Manifest
 from lockflight.api.environment_rules import DriftField, DriftObject
 from lockflight.api.profiles import PodAdditions
 from lockflight.formats.findings import drift_description
-from lockflight.policy.common.digests import IgnoredFields, canonical_digest, child_path, to_pointer
+from lockflight.policy.common.digests import canonical_digest
 from lockflight.policy.common.numbers import is_same_number
+from lockflight.policy.common.pointers import IgnoredFields, child_path, to_pointer
 from lockflight.policy.plans.model import Ref
 from lockflight.policy.targets.access.profiles import WORKLOAD_IDENTITY
 from lockflight.policy.targets.drift.additions import Addition, ConfigMaps, find_additions, with_additions
@@ -38,16 +39,14 @@ from lockflight.policy.targets.drift.facts import (
     POD_FIELDS,
     RBAC_FIELDS,
     Path,
-    added_by_others,
-    autoscaled,
     has_pods,
     is_temporary,
-    manager_of,
     normalize,
     normalize_quantity,
     pod_specs,
     ref_of,
 )
+from lockflight.policy.targets.drift.field_managers import added_by_others, autoscaled, manager_of
 from lockflight.policy.targets.drift.ignored import ABSENT, Pair, changes_what_runs, is_ignored
 from lockflight.policy.targets.health.rollouts import may_be_outdated
 

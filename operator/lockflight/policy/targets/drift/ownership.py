@@ -9,8 +9,9 @@ from datetime import datetime
 from typing import Any, Final
 
 from lockflight.api.common import GROUP
-from lockflight.policy.common.digests import IgnoredFields
-from lockflight.policy.targets.drift.facts import HELM, Path, hand_over_to_helm, keep_from_deployer
+from lockflight.policy.common.pointers import IgnoredFields
+from lockflight.policy.targets.drift.facts import Path
+from lockflight.policy.targets.drift.field_managers import HELM, hand_over_to_helm, keep_from_deployer
 from lockflight.policy.targets.drift.ignored import ABSENT, changes_what_runs, is_ignored
 
 SPARED: Final = f"{GROUP}/spared"

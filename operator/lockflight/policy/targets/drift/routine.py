@@ -23,7 +23,8 @@ from lockflight.policy.common.digests import canonical_digest
 from lockflight.policy.plans.model import Ref
 from lockflight.policy.plans.writers import Writers
 from lockflight.policy.targets.access.grants import until_text
-from lockflight.policy.targets.drift.facts import ref_of, written_at
+from lockflight.policy.targets.drift.facts import ref_of
+from lockflight.policy.targets.drift.field_managers import written_at
 
 _RESTART: Final = ("spec", "template", "metadata", "annotations", RESTARTED_ANNOTATION)
 _JOB_LABELS: Final = frozenset(

@@ -11,7 +11,7 @@ from typing import Any, Final
 
 from lockflight.api.common import Manifest, Tier
 from lockflight.policy.plans.model import Ref
-from lockflight.policy.targets.drift.facts import PodProblem
+from lockflight.policy.targets.health.pod_problems import PodProblem
 
 _SECRET_REFERENCES: Final = {"secretKeyRef": "name", "secretRef": "name", "secret": "secretName"}
 

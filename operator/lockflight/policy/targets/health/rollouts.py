@@ -4,7 +4,7 @@ from collections.abc import Mapping
 from typing import Any, Final
 
 from lockflight.policy.targets.drift.canary_objects import ROLLOUT_HASH, is_rollout
-from lockflight.policy.targets.drift.facts import autoscaled
+from lockflight.policy.targets.drift.field_managers import autoscaled
 
 _DAEMON_SET_GENERATION: Final = "deprecated.daemonset.template.generation"
 

@@ -13,9 +13,9 @@ from typing import Final
 
 from lockflight.api.common import Manifest, shown
 from lockflight.policy.plans.model import Ref
-from lockflight.policy.targets.drift.facts import (
+from lockflight.policy.targets.drift.field_managers import deployer_of
+from lockflight.policy.targets.health.pod_problems import (
     PodProblem,
-    deployer_of,
     describe_problems,
     pod_problems,
     quoting,

@@ -24,8 +24,8 @@ from lockflight.policy.approvals.rights import Question
 from lockflight.policy.audit.chain import AuditEntry
 from lockflight.policy.audit.due_entries import audit_subject
 from lockflight.policy.audit.events import Access
-from lockflight.policy.changes.emergency import active_grants, grants_access, refused_subjects
-from lockflight.policy.changes.emergency import next_access_change as temporary_access_next_access_change
+from lockflight.policy.changes.temporary_access import active_grants, grants_access, refused_subjects
+from lockflight.policy.changes.temporary_access import next_access_change as temporary_access_next_access_change
 from lockflight.policy.plans.model import PlanProblem
 from lockflight.policy.promotions.gate_input import EffectiveEnvironment
 from lockflight.policy.targets.access.grants import CHANGE_ANNOTATION, Grant, until_text

@@ -27,7 +27,7 @@ from lockflight.policy.changes.unauthorized import UnauthorizedWrite, continued_
 from lockflight.policy.common.digests import canonical_digest
 from lockflight.policy.targets.access.grants import until_text
 from lockflight.policy.targets.access.guard import BreakGlassSession, TargetNamespace, closed_sessions
-from lockflight.policy.targets.drift.facts import written_at
+from lockflight.policy.targets.drift.field_managers import written_at
 from lockflight.policy.targets.drift.manifest_comparison import Difference
 from lockflight.workflow.runtime.deps import Deps
 from lockflight.workflow.runtime.keys import Index

@@ -7,13 +7,13 @@ from dataclasses import dataclass
 from lockflight.api.common import Manifest
 from lockflight.policy.history.revisions import newest_revision
 from lockflight.policy.plans.model import Ref
-from lockflight.policy.targets.drift.facts import PodProblem
 from lockflight.policy.targets.health.failure_logs import (
     FailingContainer,
     first_failing_container,
     secrets_named_by,
     values_of,
 )
+from lockflight.policy.targets.health.pod_problems import PodProblem
 from lockflight.ports.errors import PortError
 from lockflight.ports.kubernetes import ReadsLogs
 from lockflight.workflow.plans.rendering import redact

@@ -28,7 +28,7 @@ from lockflight.policy.targets.deployers.central import (
 )
 from lockflight.policy.targets.deployers.handover import managed_by, revisions_in_effect
 from lockflight.policy.targets.deployers.objects import ApplyRequest, Failed, Patch, Pending, Site, Step, ToolObjects
-from lockflight.policy.targets.drift.facts import FIELD_MANAGERS
+from lockflight.policy.targets.drift.field_managers import FIELD_MANAGERS
 from lockflight.policy.targets.drift.ownership import metadata_to_adopt, owner_of
 from lockflight.ports.errors import ConflictError, GoneError, RefusedError, UnreachableError
 from lockflight.ports.helm import HelmOutcome, HelmResult

@@ -26,7 +26,7 @@ from lockflight.policy.plans.values.merging import MergedValues
 from lockflight.policy.plans.values.stand_ins import SecretsRepeatedError, find_unapproved_difference
 from lockflight.policy.promotions.gate_input import EffectiveEnvironment
 from lockflight.policy.targets.deployers.leaks import find_leak
-from lockflight.policy.targets.drift.facts import assign_to_helm
+from lockflight.policy.targets.drift.field_managers import assign_to_helm
 from lockflight.ports.errors import ConflictError, GoneError, RefusedError
 from lockflight.ports.helm import HelmJob, RenderError
 from lockflight.workflow.plans.planning import render_job

@@ -30,7 +30,7 @@ from lockflight.policy.promotions.gate_input import EffectiveEnvironment, GateIn
 from lockflight.policy.promotions.progress import authorized_step
 from lockflight.policy.supply_chain.reviews.judgment import joined_entries
 from lockflight.policy.targets.clusters.outage import outage_of
-from lockflight.policy.targets.drift.facts import PodProblem
+from lockflight.policy.targets.health.pod_problems import PodProblem
 from lockflight.policy.targets.health.start_problems import STARTING, describe_causes, last_word
 from lockflight.ports.deployer import Rollback
 from lockflight.ports.errors import ConflictError, GoneError, NotLeaderError, PortError, UnreachableError

@@ -14,7 +14,8 @@ from lockflight.policy.plans.hooks import hook_events, name_of, names_when_rende
 from lockflight.policy.plans.model import Ref
 from lockflight.policy.plans.values.secrecy import hide_secrets, secrets_among
 from lockflight.policy.promotions.gate_input import EffectiveEnvironment
-from lockflight.policy.targets.drift.facts import PodProblem, ref_of
+from lockflight.policy.targets.drift.facts import ref_of
+from lockflight.policy.targets.health.pod_problems import PodProblem
 from lockflight.policy.targets.health.readiness import is_awaited
 from lockflight.policy.targets.health.start_problems import (
     Sighting,

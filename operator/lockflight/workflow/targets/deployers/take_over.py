@@ -7,7 +7,7 @@ from collections.abc import Sequence
 
 from lockflight.api.address import namespace_in
 from lockflight.api.common import Manifest
-from lockflight.policy.common.digests import IgnoredFields
+from lockflight.policy.common.pointers import IgnoredFields
 from lockflight.policy.history.running_revisions import is_complete
 from lockflight.policy.plans.model import Ref, Revision
 from lockflight.policy.promotions.status_text import join_names

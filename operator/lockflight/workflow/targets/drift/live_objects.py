@@ -17,7 +17,8 @@ from lockflight.api.environment import Environment, EnvironmentSpec, TargetStatu
 from lockflight.api.environment_rules import DriftState
 from lockflight.api.promotion import Promotion
 from lockflight.api.release import Release
-from lockflight.policy.common.digests import IgnoredFields, canonical_digest
+from lockflight.policy.common.digests import canonical_digest
+from lockflight.policy.common.pointers import IgnoredFields
 from lockflight.policy.history.target_status import (
     NewestRevisions,
     RevisionLedger,

@@ -5,7 +5,7 @@ from functools import partial
 from typing import Any, Final
 
 from lockflight.api.common import shortened
-from lockflight.policy.common.digests import IgnoredFields
+from lockflight.policy.common.pointers import IgnoredFields
 from lockflight.policy.plans.images import with_planned_names
 from lockflight.policy.promotions.gate_input import EffectiveEnvironment
 from lockflight.policy.rules.tightening import accepted_additions, drift_ignored_fields, image_registries

@@ -1,0 +1,88 @@
+"""Decides who gets temporary access to a target namespace through an emergency change, and for how long."""
+
+from collections.abc import Iterable, Iterator, Mapping, Sequence
+from datetime import datetime
+
+from lockflight.api import reasons
+from lockflight.api.changerequest import Approval, ChangePhase, ChangeRequest
+from lockflight.api.common import ChangeType, find, parse_duration
+from lockflight.api.environment_rules import AccessLevel, TemporaryAccess
+from lockflight.policy.approvals.persons import Persons
+from lockflight.policy.approvals.separation_of_duties import is_among, same_person
+from lockflight.policy.targets.access.grants import Grant, rbac_subject
+from lockflight.policy.targets.access.rbac import RbacSubject
+
+
+def active_grants(
+    changes: Iterable[ChangeRequest], environment: str, now: datetime, persons: Persons
+) -> tuple[Grant, ...]:
+    """Return the access that the changes grant at ``now``."""
+    return tuple(
+        Grant(AccessLevel(entry.level), subjects, change.metadata.name, until)
+        for change in changes
+        for entry, start, until in _periods(change, environment)
+        if start <= now < until and (subjects := _subjects(change, entry, persons))
+    )
+
+
+def grants_access(change: ChangeRequest, environment: str, now: datetime) -> bool:
+    """Return whether the change grants access to the environment at ``now``."""
+    return any(start <= now < until for _, start, until in _periods(change, environment))
+
+
+def next_access_change(changes: Iterable[ChangeRequest], environment: str, now: datetime) -> datetime | None:
+    """Return when the next grant begins or ends."""
+    times = (t for change in changes for _, start, until in _periods(change, environment) for t in (start, until))
+    return min((t for t in times if t > now), default=None)
+
+
+def _periods(change: ChangeRequest, environment: str) -> Iterator[tuple[TemporaryAccess, datetime, datetime]]:
+    """Yield each access entry with its period, which starts with the approval and ends with the schedule."""
+    spec, phase = change.spec, change.status.phase
+    approved = find(change.status.conditions, reasons.APPROVED)
+    if (
+        spec.type is not ChangeType.EMERGENCY
+        or spec.unauthorized is not None
+        or change.debts_only
+        or approved is None
+        or approved.status != "True"
+    ):
+        return
+    # After an edit, the change needs new approvals.
+    if change.status.observed_generation != change.metadata.generation or spec.cancel is not None:
+        return
+    if phase is None or phase.ended or phase is ChangePhase.ON_HOLD or spec.hold is not None:
+        return
+    begin = max(filter(None, (approved.last_transition_time, spec.schedule.start if spec.schedule else None)))
+    for entry in spec.access:
+        if entry.environment == environment:
+            until = begin + parse_duration(entry.duration)
+            yield entry, begin, min(until, spec.schedule.end) if spec.schedule else until
+
+
+def refused_subjects(change: ChangeRequest, persons: Persons) -> Mapping[RbacSubject, str]:
+    """Return the subjects that get no access, and why: approvers cannot grant it to themselves or their groups."""
+    entries, generation = change.status.approvals, change.metadata.generation
+    deciders = {same_person(name) for entry in entries for name in (entry.by, entry.on_behalf_of) if name}
+    approvals = [entry for entry in entries if entry.decision == "Approved" and entry.generation == generation]
+    refused: dict[RbacSubject, str] = {}
+    for each in (rbac_subject(subject) for entry in change.spec.access for subject in entry.subjects):
+        if each.kind == "User" and is_among(each.name, deciders, persons):
+            refused[each] = "has decided on this emergency"
+        elif each.kind == "Group" and (cause := _why_group_is_refused(each.name, approvals)):
+            refused[each] = cause
+    return refused
+
+
+def _why_group_is_refused(group: str, approvals: Sequence[Approval]) -> str | None:
+    if members := [entry.by or "" for entry in approvals if group in entry.groups]:
+        return f"includes {members[-1]}, who approved this emergency: list the other members by name"
+    # Only the groups of the person who sent the approval are known, not those of the person they represent.
+    if represented := [entry.on_behalf_of for entry in approvals if entry.on_behalf_of]:
+        return f"may include {represented[0]}, on whose behalf this was approved: list the members by name"
+    return None
+
+
+def _subjects(change: ChangeRequest, entry: TemporaryAccess, persons: Persons) -> frozenset[RbacSubject]:
+    refused = refused_subjects(change, persons)
+    return frozenset(each for each in map(rbac_subject, entry.subjects) if each not in refused)
