@@ -17,7 +17,7 @@ SecretPaths = Annotated[
 ]
 
 
-class SecretsFate(StrEnum):
+class SecretsOutcome(StrEnum):
     """Kept, or why a rollback brings back earlier secret values."""
 
     KEPT = "Kept"
@@ -31,13 +31,13 @@ class SecretsFate(StrEnum):
 
 
 _CAUSES: Final = {
-    SecretsFate.REQUESTED: "as requested",
-    SecretsFate.UNDOES_VALUES: "because it undoes a change of values",
-    SecretsFate.CHART_UNAVAILABLE: "because the earlier chart cannot be fetched",
-    SecretsFate.RENDER_FAILED: "because the earlier chart cannot be applied with those that run",
-    SecretsFate.ADOPTED: "because an adopted release only returns as it was",
-    SecretsFate.DEPLOYER_CHANGED: "because the earlier revision had another deployer",
-    SecretsFate.UNKNOWN: "because it cannot tell which secret values Lockflight has deployed",
+    SecretsOutcome.REQUESTED: "as requested",
+    SecretsOutcome.UNDOES_VALUES: "because it undoes a change of values",
+    SecretsOutcome.CHART_UNAVAILABLE: "because the earlier chart cannot be fetched",
+    SecretsOutcome.RENDER_FAILED: "because the earlier chart cannot be applied with those that run",
+    SecretsOutcome.ADOPTED: "because an adopted release only returns as it was",
+    SecretsOutcome.DEPLOYER_CHANGED: "because the earlier revision had another deployer",
+    SecretsOutcome.UNKNOWN: "because it cannot tell which secret values Lockflight has deployed",
 }
 
 
@@ -48,7 +48,7 @@ class RollbackWay(Schema):
         (),
         description="The Helm releases that get the earlier chart. For the others, a revision is restored.",
     )
-    secrets: SecretsFate | None = Field(
+    secrets: SecretsOutcome | None = Field(
         None,
         description="Kept: the secret values that run stay. Anything else is why the earlier ones come back. Absent "
         "if there are none.",
@@ -64,7 +64,7 @@ class RollbackWay(Schema):
     @property
     def drops_secrets(self) -> bool:
         """Whether secret values that run give way to earlier ones."""
-        return self.secrets not in (None, SecretsFate.KEPT)
+        return self.secrets not in (None, SecretsOutcome.KEPT)
 
     def describe(self) -> str:
         """What it does with secret values, without a subject; empty if there are none."""
@@ -72,12 +72,14 @@ class RollbackWay(Schema):
         names = ", ".join(self.returning) + (f" and {more} more" if more > 0 else "")
         if self.secrets is None:
             return ""
-        if self.secrets is SecretsFate.KEPT:
+        if self.secrets is SecretsOutcome.KEPT:
             others = f", and brings back those that only the earlier revision has: {names}" if names else ""
             hooks = ", so it skips rollback hooks, which need the Helm engine for that" if self.skips_hooks else ""
             return f"keeps the secret values that run now{hooks}{others}"
         which = (
-            "any earlier secret values among" if self.secrets is SecretsFate.UNKNOWN else "the earlier secret values of"
+            "any earlier secret values among"
+            if self.secrets is SecretsOutcome.UNKNOWN
+            else "the earlier secret values of"
         )
         return f"brings back {which} {names}, {_CAUSES[self.secrets]}"
 

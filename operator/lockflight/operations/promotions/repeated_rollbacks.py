@@ -11,7 +11,7 @@ from datetime import UTC, datetime, tzinfo
 from lockflight.api.environment import Environment
 from lockflight.api.promotion import Action, Phase, Promotion
 from lockflight.api.release import Release
-from lockflight.api.rollbacks import SecretsFate
+from lockflight.api.rollbacks import SecretsOutcome
 from lockflight.operations.common.errors import CliError
 from lockflight.operations.common.session import Session
 from lockflight.operations.promotions.promoting import check_existing_promotion
@@ -74,7 +74,7 @@ class EarlierOrder:
         if self.further is not None:
             further = f"to go further back, run {command(self.further.metadata.name)}"
         way = plan.rollback if plan is not None and self.has_failed else None
-        if way is None or not way.rendered or way.secrets is not SecretsFate.KEPT:
+        if way is None or not way.rendered or way.secrets is not SecretsOutcome.KEPT:
             return further
         earlier = command(f"{spec.release_ref.name} --earlier-secrets")
         return f"if it needs its earlier secret values, run {earlier}; {further}"

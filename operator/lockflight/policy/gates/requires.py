@@ -140,14 +140,14 @@ def _closed(inputs: GateInput, problem: _Problem, now: datetime) -> Verdict:
     if not (fitting := list(filter(fits, compatible))):
         return replace(_without_fitting_release(inputs, problem, compatible), opens_at=FOREVER)
     needed = max(fitting, key=progress_order)
-    if (fate := _setback(needed, n)) is not None:
-        message += f"; {needed.metadata.name} would fit, but {fate}"
+    if (outcome := _setback(needed, n)) is not None:
+        message += f"; {needed.metadata.name} would fit, but {outcome}"
         fixes = (each for each in fitting if _is_lower(needed, each) and _setback(each, n) is None)
         fix = max(fixes, key=progress_order, default=None)
         # After a failed attempt or a rollback, its own steps know whether it can be tried again.
         if fix is None and is_rejected(needed):
             why = "; ".join((message, *(each.with_reason for each in standing_rejections(needed))))
-            fixing = fixed_version(needed, f"because {needed.metadata.name} {fate}").with_fields(why=why)
+            fixing = fixed_version(needed, f"because {needed.metadata.name} {outcome}").with_fields(why=why)
             return replace(waiting(reason, message, fixing), opens_at=FOREVER).because_of(needed)
         needed = fix or needed
     verdict = _waiting_for_release(inputs, needed, reason, f"{message}; it needs {needed.metadata.name}", now)

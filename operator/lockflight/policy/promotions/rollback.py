@@ -13,7 +13,7 @@ from lockflight.api.changerequest import ChangeRequest
 from lockflight.api.deployer import Tool
 from lockflight.api.promotion import Action, Phase, Promotion, WaveStatus
 from lockflight.api.release import Release
-from lockflight.api.rollbacks import SecretsFate
+from lockflight.api.rollbacks import SecretsOutcome
 from lockflight.policy.common.request import Request
 from lockflight.policy.history.helm import HelmHistory, target_history
 from lockflight.policy.history.running_revisions import is_complete, revisions_since_complete, running_revision
@@ -182,23 +182,23 @@ def _last_deployed(revisions: Sequence[Revision], helm_release: str) -> Revision
 
 def why_revisions_return(
     order: RollbackOrder, release: Release, returns: Iterable[Return], tool: Tool | None
-) -> SecretsFate | None:
+) -> SecretsOutcome | None:
     """Why the revisions of ``returns`` are restored although they have other secret values; None to keep those.
 
     ``tool`` is the environment's. After a switch, it may be what has failed, so Helm restores the revision.
     """
     pairs = [(each.target, each.running) for each in returns if each.target and each.running]
     if order.asks_for_earlier_secrets:
-        return SecretsFate.REQUESTED
+        return SecretsOutcome.REQUESTED
     if release.spec.adopts is not None:
-        return SecretsFate.ADOPTED
+        return SecretsOutcome.ADOPTED
     rollbacks = order.history.promotions.rollbacks
     if all(
         (target.release_digest, target.version) == (running.release_digest, running.version)
         and running.promotion_uid not in rollbacks
         for target, running in pairs
     ):
-        return SecretsFate.UNDOES_VALUES
+        return SecretsOutcome.UNDOES_VALUES
     if any(target.tool != (tool and tool.without_repository) for target, _ in pairs):
-        return SecretsFate.DEPLOYER_CHANGED
+        return SecretsOutcome.DEPLOYER_CHANGED
     return None

@@ -85,7 +85,7 @@ from lockflight.workflow.gates.stored_input import (
 from lockflight.workflow.plans.added_fields import find_removed_fields
 from lockflight.workflow.plans.adoption import find_adoption_problem
 from lockflight.workflow.plans.definitions import running_with_definitions, with_live_contents
-from lockflight.workflow.plans.generated import find_fates
+from lockflight.workflow.plans.generated import find_outcomes
 from lockflight.workflow.plans.gone_kinds import check_revisions
 from lockflight.workflow.plans.immutable import find_immutable_changes
 from lockflight.workflow.plans.kept_digest import activity_plan, with_kept_digest
@@ -614,8 +614,8 @@ def _removal_summary(plan: Plan, options: RemovalOptions) -> Iterator[str]:
         yield "uninstalls what is running, with its Helm history"
     if options == UNINSTALL:
         yield "ends all that waits for the application here, also emergencies and rollbacks"
-    fate = "keeps running" if plan.hands_over else "gone" if plan.is_gone else "removed"
-    yield from (f"{r.helm_release}: {fate}, revision {r.revision} of {r.release or r.version}" for r in plan.removes)
+    outcome = "keeps running" if plan.hands_over else "gone" if plan.is_gone else "removed"
+    yield from (f"{r.helm_release}: {outcome}, revision {r.revision} of {r.release or r.version}" for r in plan.removes)
 
 
 def _summary(
@@ -737,7 +737,7 @@ async def _changed_fields(deps: Deps, assessment: Assessment, running: Sequence[
     parts = parts_to_apply(running, assessment.plan).values()
     objects = await with_live_contents(deps, namespace, await asyncio.to_thread(list, compare_objects(running, parts)))
     is_random = any(each.unstable for each in planned.plan.components)
-    fates = await find_fates(deps, planned, assessment.revisions) if is_random else None
+    outcomes = await find_outcomes(deps, planned, assessment.revisions) if is_random else None
     harmless = await objects_without_secrets(deps, assessment.release, planned) if planned.disguised else None
 
     def compared() -> Sequence[WholeChange]:
@@ -755,7 +755,7 @@ async def _changed_fields(deps: Deps, assessment: Assessment, running: Sequence[
         changes = whole_changes(objects, hide)
         staying = {name.replace("/", " ", 1) for name in staying_objects(assessment.removals)}
         changes = (each for each in changes if each.how != "Removed" or each.object not in staying)
-        return list(changes if fates is None else fates.shown_in(changes))
+        return list(changes if outcomes is None else outcomes.shown_in(changes))
 
     return await asyncio.to_thread(compared)
 

@@ -1,7 +1,7 @@
 """Finds out whether a deployment keeps or replaces the values that a chart generates, such as a random password.
 
 Many charts keep such a value by reading the live Secret with Helm's ``lookup``. So the deployment is "rehearsed": the
-chart is rendered with made-up copies of the live Secrets. The result for each value is called its fate; see
+chart is rendered with made-up copies of the live Secrets. The result for each value is called its outcome; see
 ``policy/plans/values/rehearsal.py``. All functions that read raise PortError.
 """
 
@@ -23,7 +23,7 @@ from lockflight.policy.plans.hooks import is_hook, with_helm_hooks
 from lockflight.policy.plans.model import PlannedComponent, Ref, Revision
 from lockflight.policy.plans.removals import hook_runs, is_scratch
 from lockflight.policy.plans.values.generated import Generated, Keys, generated_by, merged, secrets_in, values_of
-from lockflight.policy.plans.values.rehearsal import Fates, Rehearsal
+from lockflight.policy.plans.values.rehearsal import GeneratedOutcomes, Rehearsal
 from lockflight.policy.plans.values.stand_ins import restore_secrets
 from lockflight.policy.targets.drift.facts import ref_of
 from lockflight.ports.charts import ChartError
@@ -52,7 +52,7 @@ async def read_generated(deps: Deps, target: str, revisions: Iterable[Revision])
     return Generated.of([((await _recorded(deps, target, r)).values(), each) for r, each in keys.items()], target)
 
 
-async def find_fates(deps: Deps, planned: Planned, revisions: Sequence[Revision]) -> Fates | None:
+async def find_outcomes(deps: Deps, planned: Planned, revisions: Sequence[Revision]) -> GeneratedOutcomes | None:
     """What the plan does with generated values; None if that does not depend on live Secrets."""
     target, components = planned.plan.namespace, planned.plan.components
     numbers = {each.name: revision_for_charts(tuple(revisions), each.helm_release) for each in components}
@@ -79,7 +79,7 @@ async def find_fates(deps: Deps, planned: Planned, revisions: Sequence[Revision]
         target=target, planned=secrets, planned_again=again, running=running, live=live, generated=generated
     )
     if not rehearsal.random and not rehearsal.guarded:
-        return Fates()
+        return GeneratedOutcomes()
     with_secrets = {each: numbers[each.name] for each in components if pairs[each.name][0]}
     # A rollback may restore the revisions of other components, which renders nothing.
     with_secrets = {each: number for each, number in with_secrets.items() if each.name in planned.charts}
@@ -111,21 +111,21 @@ async def render_in_place(
 
 async def _rehearse(
     deps: Deps, planned: Planned, numbers: Mapping[PlannedComponent, int], rehearsal: Rehearsal
-) -> Fates:
+) -> GeneratedOutcomes:
     real = restore_secrets(list(rehearsal.planned.values()), planned.stand_ins)
     renderings, missed = await _render_twice(deps, planned, numbers, rehearsal)
-    fates = rehearsal.fates(renderings, real)
-    if not fates.lost:
-        return fates
+    outcomes = rehearsal.outcomes(renderings, real)
+    if not outcomes.lost:
+        return outcomes
     # The chart may take a value from a Secret that somebody else has made, and generate one only if that is missing.
     target = rehearsal.target
     refs = [ref_of({"apiVersion": "v1", "kind": "Secret", "metadata": each}, target) for each in missed]
     others = await _read_live(deps, target, refs[:_MAX_OTHER_SECRETS])
     if others.keys() <= rehearsal.live.keys():
-        return fates
+        return outcomes
     rehearsal = replace(rehearsal, live={**others, **rehearsal.live})
     renderings, _ = await _render_twice(deps, planned, numbers, rehearsal)
-    return fates if renderings is None else rehearsal.fates(renderings, real)
+    return outcomes if renderings is None else rehearsal.outcomes(renderings, real)
 
 
 async def _render_twice(

@@ -26,7 +26,7 @@ from lockflight.policy.plans.removals import ANY_OBJECT, InPlace, LiveData, ToAp
 from lockflight.policy.targets.deployers.handover import revisions_in_effect
 from lockflight.policy.targets.drift.facts import ref_of
 from lockflight.ports.errors import PortError, RefusedError
-from lockflight.workflow.plans.generated import find_fates, keys_of_revision
+from lockflight.workflow.plans.generated import find_outcomes, keys_of_revision
 from lockflight.workflow.runtime.caches import Planned, RemovalCheck
 from lockflight.workflow.runtime.deps import Deps
 
@@ -72,14 +72,14 @@ async def find_removals(  # noqa: PLR0913
             has_engine=not options.helm_program,
             stateless=options.stateless_kinds,
         )
-        fates = await find_fates(deps, planned, revisions) if action is Action.DEPLOY else None
-        lost = {} if fates is None or has_begun else fates.lost
+        outcomes = await find_outcomes(deps, planned, revisions) if action is Action.DEPLOY else None
+        lost = {} if outcomes is None or has_begun else outcomes.lost
         live = await _read_live(deps, transition, {each.helm_release for each in in_place})
         removals = transition.removals(replace(live, lost=lost))
     except PortError as error:
         message = f"it is not known whether the release deletes data in {target}: {error}"
         return PlanProblem(reasons.CANNOT_EVALUATE, message) if action is Action.DEPLOY else ()
-    depends_on_live = transition.suspects or transition.drops_custom_resources or fates is not None
+    depends_on_live = transition.suspects or transition.drops_custom_resources or outcomes is not None
     until = now + _CACHE_FOR if depends_on_live else None
     planned.removal_checks[action] = RemovalCheck(in_place, removals, until, has_begun)
     return removals

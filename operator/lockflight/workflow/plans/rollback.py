@@ -16,7 +16,7 @@ from lockflight.api.common import Manifest
 from lockflight.api.deployer import tool_in
 from lockflight.api.environment import Environment
 from lockflight.api.release import WITHHELD, ChartComponent, Release
-from lockflight.api.rollbacks import RollbackWay, SecretsFate
+from lockflight.api.rollbacks import RollbackWay, SecretsOutcome
 from lockflight.policy.common.digests import canonical_digest
 from lockflight.policy.plans.adoption import withholds_secrets
 from lockflight.policy.plans.approved_objects import Objects
@@ -139,7 +139,7 @@ class _Planner:
             return await self._assemble(components, (), None)
         tool = tool_in(self._effective.spec.deployer, self._environment.cluster)
         cause = why_revisions_return(order, self._release, (each.way for each in differing), tool)
-        cause = cause or (SecretsFate.UNKNOWN if any(each.is_unknown for each in differing) else None)
+        cause = cause or (SecretsOutcome.UNKNOWN if any(each.is_unknown for each in differing) else None)
         if cause is not None:
             return await self._assemble(components, (), cause)
         if self._began_as is not None:
@@ -149,14 +149,14 @@ class _Planner:
             return keeping
         is_unavailable = keeping.reason in CHART_UNAVAILABLE
         return await self._assemble(
-            components, (), SecretsFate.CHART_UNAVAILABLE if is_unavailable else SecretsFate.RENDER_FAILED
+            components, (), SecretsOutcome.CHART_UNAVAILABLE if is_unavailable else SecretsOutcome.RENDER_FAILED
         )
 
     async def _continue(
         self, components: Sequence[_Component], differing: Sequence[_Component], began_as: RollbackWay
     ) -> Planned | PlanProblem:
         """Plan a rollback that has begun in the same way as before, even if the registry has changed since."""
-        cause = began_as.secrets if began_as.drops_secrets else SecretsFate.RENDER_FAILED
+        cause = began_as.secrets if began_as.drops_secrets else SecretsOutcome.RENDER_FAILED
         restoring = await self._assemble(components, (), cause)
         if isinstance(restoring, Planned) and restoring.plan.digest == self._order.begun_with:
             return restoring
@@ -294,7 +294,7 @@ class _Planner:
         )
 
     async def _assemble(
-        self, components: Sequence[_Component], keeping: Sequence[_Component], cause: SecretsFate | None
+        self, components: Sequence[_Component], keeping: Sequence[_Component], cause: SecretsOutcome | None
     ) -> Planned | PlanProblem:
         """The plan that renders ``keeping`` and whatever has no revision, and restores the rest.
 
@@ -341,7 +341,7 @@ class _Planner:
         rendered: Iterable[str],
         components: Sequence[_Component],
         kept: Collection[str],
-        cause: SecretsFate | None,
+        cause: SecretsOutcome | None,
     ) -> RollbackWay:
         """Describe how the rollback is done. Secret values that no longer run come back, for the earlier chart."""
         changed = [name for each in components for name in each.changed] if cause is not None else []
@@ -361,11 +361,11 @@ class _Planner:
             outdated = outdated_hook_secrets(objects, running, self._target) if is_kept or each.way.is_done else ()
             gone += (name for name in outdated if is_kept or name in began_as.returning)
             has_hooks |= is_kept and any(map(runs_in_rollback, objects))
-        way = rollback_way(rendered, cause or (SecretsFate.KEPT if has_secrets else None), [*changed, *gone])
+        way = rollback_way(rendered, cause or (SecretsOutcome.KEPT if has_secrets else None), [*changed, *gone])
         skips_hooks = began_as.skips_hooks or (has_hooks and self._deps.options.helm_program)
         return way.with_fields(skips_hooks=True) if skips_hooks else way
 
-    async def _part(self, each: _Component, rendered: Planned, cause: SecretsFate | None) -> PlannedPart:
+    async def _part(self, each: _Component, rendered: Planned, cause: SecretsOutcome | None) -> PlannedPart:
         name = each.part.name
         if each.stored is not None and name not in rendered.charts:
             cluster = await planning.cluster_scope(self._deps, self._environment, self._target)
@@ -385,7 +385,7 @@ class _Planner:
         data = tuple(use for use in rendered.plan.data if use.component == name)
         return PlannedPart(component, footprint, rendered.approved[name], data)
 
-    def _secrets_digest(self, components: Sequence[_Component], cause: SecretsFate | None) -> str:
+    def _secrets_digest(self, components: Sequence[_Component], cause: SecretsOutcome | None) -> str:
         """Return the digest of the secret values that will run after the rollback."""
         restored = [each.stored for each in components if each.stored is not None]
         origins = restored if cause is not None or not self._running else list(self._running.values())

@@ -15,7 +15,7 @@ from lockflight.policy.plans.model import HelmStatus, PlanProblem
 from lockflight.policy.plans.values.generated import _LEFT_BEHIND
 from lockflight.ports.errors import RefusedError
 from lockflight.ports.helm import HelmJob, Rendered, RenderError
-from lockflight.workflow.plans.generated import find_fates
+from lockflight.workflow.plans.generated import find_outcomes
 from lockflight.workflow.plans.removals import find_removals, read_claims, read_uninstallation
 from tests.unit.policy.builders import environment, promotion
 from tests.unit.workflow.target import KEEP, NAMESPACE, Object, Target, manifest, with_status
@@ -166,8 +166,8 @@ class Generating(Target):
         return Rendered((secret(annotations=self.annotations, password=password),), missed_secrets=missed)
 
     async def lost(self, **options: Any) -> Any:
-        fates = await find_fates(self.deps, await self.planned(**options), self.revisions)
-        return fates and dict(fates.lost)
+        outcomes = await find_outcomes(self.deps, await self.planned(**options), self.revisions)
+        return outcomes and dict(outcomes.lost)
 
 
 LOST = {"Secret/db": {"password"}}
@@ -284,7 +284,7 @@ async def test_a_generated_password_that_was_left_behind_is_not_overwritten() ->
 async def test_secrets_without_generated_values_are_not_read() -> None:
     target = Target(secret(user="app"))
     target.stores(secret(user="other"))
-    assert await find_fates(target.deps, await target.planned(), target.revisions) is None
+    assert await find_outcomes(target.deps, await target.planned(), target.revisions) is None
     assert target.cluster.requests == []
 
 

@@ -2,7 +2,7 @@
 
 Charts keep such a value by reading the live Secret with Helm's ``lookup``. So the chart is rendered twice with
 "stand-ins", made-up Secrets with the same keys. They have none of the real values: nobody has approved the chart yet,
-and it could leak one. The result for each value is its "fate".
+and it could leak one. The result for each value is its "outcome".
 """
 
 import hashlib
@@ -34,7 +34,7 @@ Place = tuple[str, str]
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
-class Fates:
+class GeneratedOutcomes:
     """What a deployment does with the generated values in the live Secrets."""
 
     lost: Keys = field(default_factory=dict)
@@ -91,7 +91,7 @@ class Rehearsal:
         """What ``lookup`` is to find. Planned values are used where possible, because a chart may parse them."""
         return [self._stand_in(name, live) for name, live in sorted(self.live.items())]
 
-    def fates(self, renderings: tuple[Objects, Objects] | None, real: Iterable[Manifest]) -> Fates:
+    def outcomes(self, renderings: tuple[Objects, Objects] | None, real: Iterable[Manifest]) -> GeneratedOutcomes:
         """``renderings``: what the deployment applies if it finds ``stand_ins``; None if that is not known, in which
         case each key that the plan has is assumed to stay.
 
@@ -99,7 +99,7 @@ class Rehearsal:
         """
         if renderings is None:
             gone = ((name, key) for name, key in self.guarded if key not in values_of(self.planned.get(name, {})))
-            return Fates(lost=by_secret(gone))
+            return GeneratedOutcomes(lost=by_secret(gone))
         first, second = (secrets_in(each, self.target) for each in renderings)
         applied = [value for obj in first.values() for value in values_of(obj).values()]
         given = [value for obj in real for value in values_of(obj).values()]
@@ -120,7 +120,7 @@ class Rehearsal:
             return not _is_in(stand_in, applied) and not _is_in(values_of(self.live[name])[key], given)
 
         lost = {place for place in self.guarded if is_lost(*place)}
-        return Fates(lost=by_secret(lost), renewed=renewed, kept=self.random - differing - lost)
+        return GeneratedOutcomes(lost=by_secret(lost), renewed=renewed, kept=self.random - differing - lost)
 
     def _stand_in(self, name: str, live: Manifest) -> Manifest:
         planned = self.planned.get(name, {})

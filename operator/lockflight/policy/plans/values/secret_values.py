@@ -12,7 +12,7 @@ from typing import Any
 
 from lockflight.api.configuration import MAX_NAMED_VALUES, MAX_POINTER
 from lockflight.api.release import WITHHELD
-from lockflight.api.rollbacks import PATH_DIGEST_LENGTH, RollbackWay, SecretsFate
+from lockflight.api.rollbacks import PATH_DIGEST_LENGTH, RollbackWay, SecretsOutcome
 from lockflight.policy.common.digests import canonical_digest
 from lockflight.policy.plans.approved_objects import Objects
 from lockflight.policy.plans.hooks import is_hook, name_of, runs_in_rollback
@@ -118,12 +118,12 @@ def outdated_hook_secrets(earlier: Objects, running: Objects, target: str) -> li
     )
 
 
-def rollback_way(rendered: Iterable[str], fate: SecretsFate | None, returning: Iterable[str]) -> RollbackWay:
+def rollback_way(rendered: Iterable[str], outcome: SecretsOutcome | None, returning: Iterable[str]) -> RollbackWay:
     """The way of a rollback, within the limits of a status."""
     names = list(dict.fromkeys(returning))
     return RollbackWay(
         rendered=tuple(rendered),
-        secrets=fate,
+        secrets=outcome,
         returning=tuple(name[:MAX_POINTER] for name in names[:MAX_NAMED_VALUES]),
         count=len(names) or None,
     )

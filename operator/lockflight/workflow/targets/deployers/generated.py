@@ -19,7 +19,7 @@ from lockflight.policy.plans.values.generated import (
     values_of,
 )
 from lockflight.policy.targets.drift.facts import ref_of
-from lockflight.workflow.plans.generated import find_fates
+from lockflight.workflow.plans.generated import find_outcomes
 from lockflight.workflow.targets.deployers.live_metadata import edit_metadata
 from lockflight.workflow.targets.deployers.run import PlannedRun, Run
 
@@ -42,8 +42,8 @@ async def leave_keys(
 
 async def renewed_values(run: PlannedRun, objects: Objects) -> Sequence[KeptValue]:
     """For a rollback that renders its chart again: the live values that the chart would generate anew."""
-    fates = await find_fates(run.deps, run.planned, run.revisions)
-    renewed = fates.renewed if fates is not None else frozenset()
+    outcomes = await find_outcomes(run.deps, run.planned, run.revisions)
+    renewed = outcomes.renewed if outcomes is not None else frozenset()
     names = {name for name, _ in renewed}
     secrets = {ref_of(obj, run.namespace): obj for n, obj in secrets_in(objects, run.namespace).items() if n in names}
     live = (await run.deps.target.live(run.namespace, [*secrets], pods=False)).objects if secrets else {}
