@@ -350,15 +350,23 @@ def _signed(fake):
     files["manifest.json.sig"] = key.sign(files["manifest.json"])
     head_of = first("policy.audit:head_of", "policy.audit.chain:head_of")
     heads = {stack: head_of(chain[-1].spec) for stack, chain in chains.items()}
-    content = first("policy.checkpoints:body", "policy.audit.chain:checkpoint_content", "policy.audit.checkpoints:checkpoint_content")(heads, ROOT, now)
-    signature = key.sign(first("policy.checkpoints:canonical", "policy.audit.chain:signed_bytes", "policy.audit.checkpoints:signed_bytes")(content))
+    content = first(
+        "policy.checkpoints:body",
+        "policy.audit.chain:checkpoint_content",
+        "policy.audit.checkpoints:checkpoint_content",
+    )(heads, ROOT, now)
+    signature = key.sign(
+        first(
+            "policy.checkpoints:canonical", "policy.audit.chain:signed_bytes", "policy.audit.checkpoints:signed_bytes"
+        )(content)
+    )
     return {
         "pack": {
             name: (base64.b64encode(text) if name.endswith(".sig") else text).decode() for name, text in files.items()
         },
-        "checkpoint": first("policy.checkpoints:text", "policy.audit.chain:checkpoint_text", "policy.audit.checkpoints:checkpoint_text")(
-            content, signature
-        ).decode(),
+        "checkpoint": first(
+            "policy.checkpoints:text", "policy.audit.chain:checkpoint_text", "policy.audit.checkpoints:checkpoint_text"
+        )(content, signature).decode(),
         "key": key.public_key().public_bytes(Encoding.PEM, PublicFormat.SubjectPublicKeyInfo).decode(),
     }
 

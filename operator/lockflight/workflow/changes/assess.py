@@ -21,7 +21,7 @@ from lockflight.api.replacing import ImmutableChange
 from lockflight.api.rollbacks import RollbackWay, worst_way
 from lockflight.api.standardchange import StandardChange
 from lockflight.policy.approvals.decisions import pattern_approvals
-from lockflight.policy.changes import risk as policy
+from lockflight.policy.changes import activities
 from lockflight.policy.changes.adverse_events import standard_objection
 from lockflight.policy.changes.risk import (
     Risk,
@@ -831,7 +831,7 @@ async def activity_targets(
     if promotion_input.effective is None:
         return ()
     stack = change.metadata.namespace
-    targets = policy.activity_inputs(change, activity, promotion_input, deps.store.applications(stack))
+    targets = activities.activity_inputs(change, activity, promotion_input, deps.store.applications(stack))
     environment = asking.environment
     return tuple(
         with_objects(s, changes_with_debts=changes_with_debts(deps.store, stack, environment, application_of(s)))

@@ -10,7 +10,7 @@ from lockflight.api.common import RiskLevel, RoleCount, Tier
 from lockflight.policy.approvals.decisions import change_approvals
 from lockflight.policy.approvals.persons import BUILT_IN
 from lockflight.policy.approvals.rights import ASSUMED_RIGHTS
-from lockflight.policy.changes import risk as policy
+from lockflight.policy.changes import activities
 from lockflight.policy.changes.lifecycle import change_state, reachable_phases
 from lockflight.policy.changes.schedule_conflicts import schedule_conflicts
 from lockflight.policy.common.request import Request
@@ -47,7 +47,7 @@ def exercise(name: str = "chg-1", *, start: float = -1, end: float = 3, **spec: 
 
 def plan(made: ChangeRequest, **rules: object) -> ChangePlan:
     assert made.spec.activity is not None
-    return policy.activity_plan(made, made.spec.activity, PRODUCTION, rules)
+    return activities.activity_plan(made, made.spec.activity, PRODUCTION, rules)
 
 
 @pytest.mark.parametrize(
@@ -73,18 +73,18 @@ def test_the_plan_includes_the_rules_but_not_the_title() -> None:
 
 @pytest.mark.parametrize("tier", Tier, ids=str)
 def test_the_risk_in_production_is_at_least_medium(tier: Tier) -> None:
-    assert policy.activity_risk(tier).level is (RiskLevel.MEDIUM if tier is Tier.PRODUCTION else RiskLevel.LOW)
+    assert activities.activity_risk(tier).level is (RiskLevel.MEDIUM if tier is Tier.PRODUCTION else RiskLevel.LOW)
 
 
 def test_an_activity_without_applications_affects_the_whole_stack() -> None:
     made = exercise()
     assert made.spec.activity is not None
     around = asking(Request.of(promotion()))
-    found = policy.activity_inputs(made, made.spec.activity, around, ["payments", "ledger", "payments"])
+    found = activities.activity_inputs(made, made.spec.activity, around, ["payments", "ledger", "payments"])
     assert [s.release.spec.application for s in found if s.release] == ["ledger", "payments"]
     named = exercise(activity=EXERCISE | {"applications": ["fx"]})
     assert named.spec.activity is not None
-    (only,) = policy.activity_inputs(named, named.spec.activity, around, ["payments"])
+    (only,) = activities.activity_inputs(named, named.spec.activity, around, ["payments"])
     assert only.release is not None
     assert only.release.spec.application == "fx"
     assert only.objects.changes == (named,)
@@ -95,9 +95,9 @@ def test_an_activity_without_applications_affects_the_whole_stack() -> None:
 )
 def test_an_activity_begins_when_it_is_authorized(verdict: Verdict, phase: ChangePhase) -> None:
     made = exercise()
-    assert policy.mark_activity_begun(made, made.status, verdict).phase is phase
+    assert activities.mark_activity_begun(made, made.status, verdict).phase is phase
     release = change()
-    assert policy.mark_activity_begun(release, release.status, verdict).phase is P.SCHEDULED
+    assert activities.mark_activity_begun(release, release.status, verdict).phase is P.SCHEDULED
 
 
 def lived(before: ChangePhase, made: ChangeRequest) -> ChangePhase:
@@ -169,6 +169,6 @@ def test_an_activity_conflicts_with_changes_of_the_same_applications(
 def test_an_activity_has_no_risk_without_change_control() -> None:
     made = exercise()
     assert made.spec.activity is not None
-    uat = policy.activity_plan(made, made.spec.activity, merge_baseline(FIVE[3], None, FIVE), {})
+    uat = activities.activity_plan(made, made.spec.activity, merge_baseline(FIVE[3], None, FIVE), {})
     assert uat.risk is None
     assert plan(made).risk is not None

@@ -17,6 +17,7 @@ from lockflight.policy.approvals.counting import Authority
 from lockflight.policy.approvals.decisions import change_approvals
 from lockflight.policy.approvals.persons import BUILT_IN
 from lockflight.policy.changes import emergency as rules
+from lockflight.policy.changes import emergency_debts, temporary_access
 from lockflight.policy.changes.debts import acceptance
 from lockflight.policy.common.verdicts import NamedVerdict, SkippedGate, denied, not_applicable, passed, waiting
 from lockflight.policy.gates import GATES, evaluate_all, evaluate_as_approved, may_read_secrets
@@ -123,12 +124,12 @@ def scheduled(start, end):
     ],
 )
 def test_access_lasts_from_the_approval_for_its_duration_within_the_schedule(made, until, changes_at):
-    assert [each.until for each in rules.active_grants([made], "production", NOW, persons=BUILT_IN)] == (
+    assert [each.until for each in temporary_access.active_grants([made], "production", NOW, persons=BUILT_IN)] == (
         [until] if until else []
     )
-    assert rules.grants_access(made, "production", NOW) is (until is not None)
-    assert rules.next_access_change([made], "production", NOW) == changes_at
-    assert not rules.grants_access(made, "uat", NOW)
+    assert temporary_access.grants_access(made, "production", NOW) is (until is not None)
+    assert temporary_access.next_access_change([made], "production", NOW) == changes_at
+    assert not temporary_access.grants_access(made, "uat", NOW)
 
 
 @pytest.mark.parametrize(
@@ -146,7 +147,7 @@ def test_access_lasts_from_the_approval_for_its_duration_within_the_schedule(mad
 )
 def test_approvers_grant_nothing_to_themselves_or_their_groups(kind, name, entry, is_granted):
     made = asking([{"kind": kind, "name": name}], approvals=(entry,))
-    assert bool(rules.active_grants([made], "production", NOW, persons=BUILT_IN)) is is_granted
+    assert bool(temporary_access.active_grants([made], "production", NOW, persons=BUILT_IN)) is is_granted
 
 
 def debt(gate, **given):
@@ -155,20 +156,26 @@ def debt(gate, **given):
 
 def test_a_use_owes_what_it_skipped_a_ratification_and_a_review():
     skipped = replace(passed(), skipped_gates=(SkippedGate("Order", "not passed", "uat"),))
-    owed = rules.new_debts("production", TERMS, [NamedVerdict(reasons.ORDER, skipped)], NOW)
+    owed = emergency_debts.new_debts("production", TERMS, [NamedVerdict(reasons.ORDER, skipped)], NOW)
     assert [(each.gate, each.upstream, each.due_by, each.approvals) for each in owed] == [
         ("Order", "uat", NOW + hours(48), None),
         ("Ratification", None, NOW + hours(24), needs(cab=2)),
         ("Review", None, NOW + hours(48), None),
     ]
-    assert rules.metrics_debt(with_status(emergency(), debts=owed[1:]), "production", "", ago(1)).due_by == ago(-47)
+    assert emergency_debts.metrics_debt(
+        with_status(emergency(), debts=owed[1:]), "production", "", ago(1)
+    ).due_by == ago(-47)
 
 
 def test_an_unauthorized_change_owes_one_review():
     found = with_spec(emergency(), unauthorized=Unauthorized(application="payments"))
-    assert rules.unauthorized_change_debts(found, [TERMS], NOW) == (debt("Review", since=ago(48), due_by=NOW),)
-    assert rules.unauthorized_change_debts(with_status(found, debts=(debt("Review"),)), [], NOW) == (debt("Review"),)
-    assert rules.unauthorized_change_debts(emergency(), [TERMS], NOW) == ()
+    assert emergency_debts.unauthorized_change_debts(found, [TERMS], NOW) == (
+        debt("Review", since=ago(48), due_by=NOW),
+    )
+    assert emergency_debts.unauthorized_change_debts(with_status(found, debts=(debt("Review"),)), [], NOW) == (
+        debt("Review"),
+    )
+    assert emergency_debts.unauthorized_change_debts(emergency(), [TERMS], NOW) == ()
 
 
 @pytest.mark.parametrize(
@@ -177,14 +184,14 @@ def test_an_unauthorized_change_owes_one_review():
 )
 def test_another_use_reopens_all_settled_debts_but_the_ratification(gate, settled_by, is_new):
     old, new = debt(gate, settled_by=settled_by), debt(gate, due_by=NOW)
-    assert rules.add_debts([old], [new]) == (new if is_new else old,)
+    assert emergency_debts.add_debts([old], [new]) == (new if is_new else old,)
 
 
 def test_another_use_adds_its_images_and_commits_to_an_open_debt():
     old, new = (
         debt("Evidence", images=(i,), replaced_commits=(c * 40,)) for i, c in ((IMAGE, "a"), (OTHER_IMAGE, "b"))
     )
-    (both,) = rules.add_debts([old], [new])
+    (both,) = emergency_debts.add_debts([old], [new])
     assert (set(both.images), both.replaced_commits) == ({IMAGE, OTHER_IMAGE}, ("a" * 40, "b" * 40))
 
 
@@ -210,7 +217,7 @@ LEGACY = with_status(used(ERIN, approval("eve", "ecab"), ALICE, counted=None), r
     ],
 )
 def test_the_approvers_of_an_emergency_are_those_who_counted_for_a_start(made, approvers):
-    assert rules.emergency_approvers(made) == approvers
+    assert emergency_debts.emergency_approvers(made) == approvers
 
 
 def ballot_of(made, required=()):
@@ -227,15 +234,19 @@ def ballot_of(made, required=()):
     ],
 )
 def test_a_second_start_uses_up_no_ratifier_unless_it_has_to(made, counted):
-    assert rules.count_without_ratifiers(made, ballot_of(made, needs(cab=1)), EVERYBODY, NOW).counted == counted
+    assert (
+        emergency_debts.count_without_ratifiers(made, ballot_of(made, needs(cab=1)), EVERYBODY, NOW).counted == counted
+    )
 
 
 def settles(owed, *entries, review=(), terms=(TERMS,), passed_gates=None, last_ticket=None):
     made = with_status(used(ERIN, *entries, review=review), debts=(owed,))
     made = with_tickets(made, last_ticket) if last_ticket else made
-    ratified = rules.ratification_state(made, terms, ballot_of(made), EVERYBODY, release=None)
+    ratified = emergency_debts.ratification_state(made, terms, ballot_of(made), EVERYBODY, release=None)
     return (
-        rules.settle_debts(made, terms, None, ratified, passed_gates or {}, NOW, persons=BUILT_IN)[0].settled_by
+        emergency_debts.settle_debts(made, terms, None, ratified, passed_gates or {}, NOW, persons=BUILT_IN)[
+            0
+        ].settled_by
         is not None
     )
 
@@ -280,7 +291,7 @@ def test_what_settles_a_debt(owed, entries, given, is_settled):
 
 def test_a_settled_debt_stays_as_it_was_settled():
     made = with_status(used(ERIN, review=(reviewed(),)), debts=(debt("Review", settled_by="first"),))
-    assert rules.settle_debts(made, [TERMS], None, None, {}, NOW, persons=BUILT_IN) == made.status.debts
+    assert emergency_debts.settle_debts(made, [TERMS], None, None, {}, NOW, persons=BUILT_IN) == made.status.debts
 
 
 def newer(gate="Soak", outcome="Passed", reason=reasons.PASSED, deployed=ONE_HOUR_AGO, **status):
@@ -321,7 +332,7 @@ SMOKE = VerificationStatus(name="smoke", state="Passed")
     ],
 )
 def test_a_newer_release_settles_only_what_it_has_really_passed(owed, later, has_passed):
-    assert bool(rules.passed_since(owed, later)) is has_passed
+    assert bool(emergency_debts.passed_since(owed, later)) is has_passed
 
 
 @pytest.mark.parametrize(
@@ -337,8 +348,8 @@ def test_a_newer_release_settles_only_what_it_has_really_passed(owed, later, has
 )
 def test_a_release_is_replaced_by_the_last_deployment_if_that_has_succeeded(last, replaces):
     own = promotion(phase=Phase.SUCCEEDED, deployed=ago(5))
-    assert (rules.replacing_promotion("payments-2.4.0", [own, last]) is last) is replaces
-    assert rules.replacing_promotion("payments-2.4.0", []) is None
+    assert (emergency_debts.replacing_promotion("payments-2.4.0", [own, last]) is last) is replaces
+    assert emergency_debts.replacing_promotion("payments-2.4.0", []) is None
 
 
 OWES = with_status(emergency(environments=["uat"], used_by=(use("a"),)), debts=(debt("Review"),))
@@ -360,12 +371,15 @@ FOUND = with_spec(OWES, unauthorized=Unauthorized(application="ledger"))
     ],
 )
 def test_debts_stay_with_the_application_where_the_change_was_used(made, target, its_application, owes):
-    assert rules.has_debts_for(made, *target, its_application) is owes
+    assert emergency_debts.has_debts_for(made, *target, its_application) is owes
 
 
 def test_a_debt_is_overdue_from_its_due_date_on():
     made = with_status(OWES, debts=(debt("Soak", due_by=NOW), debt("Review"), debt("Order", due_by=ago(-1))))
-    assert (rules.overdue_debts(made, NOW), rules.next_due_date(made, NOW)) == (made.status.debts[:1], ago(-1))
+    assert (emergency_debts.overdue_debts(made, NOW), emergency_debts.next_due_date(made, NOW)) == (
+        made.status.debts[:1],
+        ago(-1),
+    )
 
 
 @pytest.mark.parametrize(
@@ -520,21 +534,23 @@ def test_a_second_start_keeps_an_approval_that_was_relayed_for_the_first():
     ballot = replace(
         ballot_of(made, needs(cab=1)), void={}, authority=Authority(namespace="payments", relays={CONNECTOR})
     )
-    assert rules.count_without_ratifiers(made, ballot, EVERYBODY, NOW).counted == (0,)
+    assert emergency_debts.count_without_ratifiers(made, ballot, EVERYBODY, NOW).counted == (0,)
 
 
 def test_an_approver_of_the_emergency_is_told_that_their_ratification_does_not_count():
     made = used(ERIN, approval("erin"))
     assert [
         each.index
-        for each in rules.ratification_state(made, [TERMS], ballot_of(made), EVERYBODY, release=None).uncounted
+        for each in emergency_debts.ratification_state(
+            made, [TERMS], ballot_of(made), EVERYBODY, release=None
+        ).uncounted
     ] == [1]
 
 
 def test_a_debt_can_be_accepted_after_the_rules_for_emergencies_are_gone():
     debts = (debt("Soak"), debt("Ratification", approvals=needs(cab=1)))
     made = with_status(used(ERIN, review=(reviewed(accepts=["Soak"]),)), debts=debts)
-    assert rules.settle_debts(made, [], None, None, {}, NOW, persons=BUILT_IN)[0].settled_by
+    assert emergency_debts.settle_debts(made, [], None, None, {}, NOW, persons=BUILT_IN)[0].settled_by
 
 
 def test_a_bypass_of_unreviewed_commits_owes_their_reviews(monkeypatch):
