@@ -215,3 +215,14 @@ def test_the_chart_refuses_what_no_stack_may_get(entry: dict[str, Any], words: s
 def test_the_chart_refuses_the_answer_for_another_stack() -> None:
     with pytest.raises(ChartError, match="is for application edge, which the stack does not have"):
         template("lockflight-stack", printed("init", "shop", "--values") | needs())
+
+
+def test_the_rights_suffice_for_what_only_one_cluster_turns_on(tmp_path: Path) -> None:
+    (tmp_path / "chart/templates").mkdir(parents=True)
+    (tmp_path / "chart/Chart.yaml").write_text("{apiVersion: v2, name: edge, version: 1.0.0}")
+    reader = f"{{apiVersion: {RBAC}/v1, kind: ClusterRole, metadata: {{name: reader}}, rules: []}}"
+    (tmp_path / "chart/templates/role.yaml").write_text(f"{{{{ if .Values.reads }}}}\n{reader}\n{{{{ end }}}}")
+    spec = {"target": {"clusters": ["eu", "us"]}, "clusters": {"eu": {"values": {"reads": True}}}}
+    values = edge() | {"environments": [{"name": "uat", "tier": "UAT", "spec": spec}]}
+    found = printed("rights", str(tmp_path / "chart"), "--stack-values", saved(tmp_path / "edge.yaml", values))
+    assert needs_of(found, "uat")["clusterResources"] == [f"clusterroles.{RBAC}"]

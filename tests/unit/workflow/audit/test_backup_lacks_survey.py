@@ -44,6 +44,8 @@ async def test_other_values_of_the_chart_are_listed(name: str, now: str | None, 
 
 
 WITH_VALUES = place("uat", valuesFrom=[{"kind": "ConfigMap", "name": "login", "key": "uat.yaml"}])
+ONLY_US = {"applications": {"payments": {"valuesFrom": [{"kind": "ConfigMap", "name": "login", "key": "us.yaml"}]}}}
+IN_A_CLUSTER = manifest("Environment", tier="UAT", target={"clusters": ["eu", "us"]}, clusters={"us": ONLY_US})
 SLACK = {"secretRef": {"name": "login"}}
 SERVICE_NOW = {"type": "ServiceNow", "url": "https://tickets.example", "secretRef": {"name": "login"}}
 
@@ -52,6 +54,7 @@ SERVICE_NOW = {"type": "ServiceNow", "url": "https://tickets.example", "secretRe
     ("obj", "key", "if_unreadable"),
     [
         (WITH_VALUES.dump(), "uat.yaml", "lockflight-stack"),
+        (IN_A_CLUSTER, "us.yaml", "lockflight-stack"),
         (manifest("Notifier", to={"slack": SLACK}), "url", "lockflight-stack"),
         (manifest("Notifier", to={"slack": SLACK | {"channel": "C0123456789"}}), "token", "lockflight-stack"),
         (manifest("Notifier", ROOT, to={"teams": SLACK}), "url", "notifications.secretNames"),
