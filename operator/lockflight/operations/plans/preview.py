@@ -374,7 +374,7 @@ class StackPreview:
             for standard, verdict in verdicts
             if assessed.application in standard.spec.pattern.applications
         )
-        return replace(shown, risk=assessed.risk, pattern=fits, misfits=() if fits else tuple(misfits))
+        return replace(shown, risk=assessed.risk, pattern=fits, misfits=() if fits else tuple(dict.fromkeys(misfits)))
 
 
 def _key(obj: Release | Environment) -> tuple[str, str]:
