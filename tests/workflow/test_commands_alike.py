@@ -255,3 +255,13 @@ async def test_a_repeated_sign_off_fails_if_another_deployment_waits_for_it(comp
 async def test_a_shorter_delegation_is_told_that_the_longer_one_lasts(company):
     await company.run("alice", "delegate to bob --role cab --reason Vacation --end 3w")
     assert "delegate revoke" in await company.run("alice", "delegate to bob --role cab --reason Vacation --end 1w")
+
+
+async def test_a_release_with_an_open_change_is_under_way_also_without_a_promotion(company):
+    await company.build("payments", "1.2.0")
+    for kind, name in written(company):
+        if kind == "Promotion" and name.startswith(RELEASE):
+            await company.run("jo", f"abort {name}", exit_code=None)
+    result, writes = in_script(company, "hold payments --reason Broken --yes")
+    assert (result.exit_code, writes) == (2, []), result.output
+    assert result.output.split("name one of them:")[1].split() == ["payments-1.2.0", RELEASE]

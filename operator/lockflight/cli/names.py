@@ -21,6 +21,7 @@ lazy from lockflight.api.environment import Environment
 lazy from lockflight.api.promotion import Phase, Promotion
 lazy from lockflight.api.release import Release
 lazy from lockflight.cli.options import confirm
+lazy from lockflight.operations.changes.raising import is_usable
 lazy from lockflight.operations.common.objects import get, list_all
 lazy from lockflight.operations.promotions.rollbacks import runs_there
 lazy from lockflight.operations.releases.builds import (
@@ -205,10 +206,11 @@ def _related(app: App, kind: Kind, releases: Sequence[Release]) -> list[Any]:
 
 
 def _open(app: App, objects: Sequence[Any]) -> list[Any]:
-    """Those that have not ended. Of releases, these are the highest version and all with an open promotion."""
+    """Those that have not ended. Of releases, the highest version and all with an open promotion or change."""
     if not objects or not isinstance(objects[0], Release):
         return [each for each in objects if not each.status.has_ended]
     under_way = {each.spec.release_ref.name for each in _open(app, list_present(app, Promotion, app.namespace))}
+    under_way |= {each.spec.release for each in list_all(app, ChangeRequest, app.namespace) if is_usable(each)}
     return [objects[0], *(each for each in objects[1:] if each.metadata.name in under_way)]
 
 
