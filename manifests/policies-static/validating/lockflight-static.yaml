@@ -28,7 +28,7 @@ spec:
   validations:
   - expression: 'false'
     messageExpression: |-
-      'sha256:df770a7c5a54083aecd735806cb279d9cdaf1cf3151a075adaa0ec4c06b13f3d '
+      'sha256:fa1b35c11c450a2ca622b18942fd009a5878310f64602a33b35bfbf129b356da '
       + object.metadata.?annotations.orValue({})[?'lockflight.dev/static-policies'].orValue('none')
     message: refused by lockflight-static
     reason: Forbidden

@@ -270,12 +270,14 @@ def _promoters() -> list[dict[str, Any]]:
             "stack": "request.?namespace.orValue('')",
             "environment": "object.spec.environmentRef.name",
             "restricted": f"variables.environment in {promoters}.split(' ')",
+            # A role of the company's own with all verbs on promotions is not the job on call.
+            "isOnCall": f"{may_in_stack(*RESPOND)} && !{may_in_stack(CANARY, 'promotions')}",
         },
         [
             Check(
                 "variables.operator || !variables.restricted || !(variables.creating || variables.confirming) || "
                 + has_permission("promote", "environments", "variables.environment", "variables.stack")
-                + f" || variables.creating && {GOES_BACK_OR_IS_URGENT} && {may_in_stack(*RESPOND)}",
+                + f" || variables.creating && {GOES_BACK_OR_IS_URGENT} && variables.isOnCall",
                 "'you cannot promote to ' + variables.environment + ': ask for the permission promote on '"
                 " + 'environments/' + variables.environment + ' in namespace ' + variables.stack",
                 "Forbidden",

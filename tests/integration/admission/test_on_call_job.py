@@ -15,8 +15,8 @@ from lockflight.devcluster.external import ClusterLike
 from .conftest import OLDER, SHIPPED, apply, await_policies, running_webhook
 from .world import MERGE_PATCH, ROOT, Caller, RefusedError, World, attempts, documents, entry
 
-NORA, DEVELOPER, APPROVER = "nora", "nils", "nadia"
-GROUPS = {NORA: ("night",), DEVELOPER: ("night", "developers", "ecab"), APPROVER: ("night", "ecab")}
+NORA, DEVELOPER, APPROVER, WILDCARD = "nora", "nils", "nadia", "wilma"
+GROUPS = {NORA: ("night",), DEVELOPER: ("night", "developers", "ecab"), APPROVER: ("night", "ecab"), WILDCARD: ()}
 BINDING = "lockflight-process-on-call"
 EMERGENCY = {"type": "Emergency", "incident": {"id": "INC-77", "severity": "Sev1", "openedAt": "2026-11-24T12:00:00Z"}}
 EXEMPT = {"changeTypes": ["Emergency"]}
@@ -163,3 +163,19 @@ def test_somebody_on_call_may_not(bank: World, action: str) -> None:
         act(bank)
     assert message in refused.value.message
     assert ("ask a developer" in refused.value.message) == (message in (PROMOTE, EDIT, CHANGE, HOLD, FREEZE))
+
+
+def test_a_wildcard_on_promotions_is_not_the_job_and_does_not_get_past_the_promoters(
+    bank: World, cluster: ClusterLike
+) -> None:
+    rules = [{"apiGroups": ["lockflight.dev"], "resources": ["promotions"], "verbs": ["*"]}]
+    metadata = {"name": "own-developers", "namespace": bank.namespace}
+    role = {"apiVersion": "rbac.authorization.k8s.io/v1", "kind": "Role", "metadata": metadata, "rules": rules}
+    apply(cluster, yaml.safe_dump(role))
+    cluster.kubectl("-n", bank.namespace, "create", "rolebinding", "own", "--role=own-developers", f"--user={WILDCARD}")
+    try:
+        any(_can(make("promotions", WILDCARD), bank) for _ in attempts("the binding is in force"))
+        with pytest.raises(RefusedError, match="you cannot promote to vault"):
+            bank.make("promotions", WILDCARD, action="Rollback", environmentRef=RESERVED)
+    finally:
+        cluster.kubectl("-n", bank.namespace, "delete", "rolebinding/own", "role/own-developers")

@@ -53,6 +53,10 @@ spec:
   - name: restricted
     expression: |-
       variables.environment in namespaceObject.metadata.?annotations[?'lockflight.dev/promoters'].orValue('').split(' ')
+  - name: isOnCall
+    expression: |-
+      authorizer.group('lockflight.dev').resource('promotions').namespace(request.?namespace.orValue('')).name('').check('respond').allowed()
+      && !authorizer.group('lockflight.dev').resource('promotions').namespace(request.?namespace.orValue('')).name('').check('lockflight-canary').allowed()
   validations:
   - expression: |-
       variables.operator
@@ -61,7 +65,7 @@ spec:
       || authorizer.group('lockflight.dev').resource('environments').namespace(variables.stack).name(variables.environment).check('promote').allowed()
       || variables.creating
         && (object.spec.?action.orValue('') == 'Rollback' || object.spec.?onCall.orValue(false))
-        && authorizer.group('lockflight.dev').resource('promotions').namespace(request.?namespace.orValue('')).name('').check('respond').allowed()
+        && variables.isOnCall
     messageExpression: |-
       'you cannot promote to ' + variables.environment + ': ask for the permission promote on '
       + 'environments/' + variables.environment + ' in namespace ' + variables.stack
