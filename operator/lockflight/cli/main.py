@@ -58,7 +58,11 @@ ENTRIES = {
     ),
     "change": _own("changes.change", "change", "Raise, edit, and review changes."),
     "wait": _own("changes.life_cycle", "wait", "Wait until a change may be carried out. Meant for pipelines."),
-    "diff": _own("changes.diff", "diff", "Show exactly what a change would modify, or preview files with -f."),
+    "diff": _own(
+        "changes.diff",
+        "diff",
+        "Show exactly what a change would modify, which is what gets approved, or preview files with -f.",
+    ),
     "approve": _own("approvals.decide", "approve", "Approve changes, or ratify emergencies."),
     "confirm": _own(
         "approvals.decide", "confirm_conditions", "Confirm that the conditions of a change's approvals are met."

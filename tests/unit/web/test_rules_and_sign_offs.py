@@ -202,7 +202,8 @@ async def test_an_approver_accepts_a_rejection_on_the_page_of_the_change(api: Ku
     change["status"]["requiredApprovals"] = [{"role": "cab", "count": 2}]
     assert "Accept the rejection" not in await text(await opened("carol"), CHANGE)
     browser = await opened("alice")
-    assert f'name="acceptsLossOf" value="{name}"' in await (await browser.get(BASE + CHANGE)).text()
+    page = await (await browser.get(BASE + CHANGE)).text()
+    assert (f'name="acceptsLossOf" value="{name}"' in page, ">Approve</button>" in page) == (True, False)
     shown = change["status"]["planDigest"], change["metadata"]["generation"]
     await decide(browser, CHANGE, "cab", "Approved", *shown, acceptsLossOf=name)
     assert api.get("ChangeRequest", "payments", "chg-1042")["status"]["approvals"][-1]["acceptsLossOf"] == [name]

@@ -124,7 +124,9 @@ async def test_a_rollback_three_days_after_the_train(company, line):
 async def test_why_suggests_the_change_whose_name_was_misspelled(company):
     await company.emergency("incident-42", "payments-1.1.0", "HelmRollback")
     printed = await company.run("jo", "why incidnet-42", exit_code=3)
-    assert "has no promotion, release, or change incidnet-42: if you mean change incident-42, run" in printed
+    assert (
+        "has no promotion, release, change, or application incidnet-42: if you mean change incident-42, run" in printed
+    )
 
 
 async def test_a_candidate_that_lacks_the_hotfix_is_told_so_and_its_rebuild_keeps_the_train(company):
