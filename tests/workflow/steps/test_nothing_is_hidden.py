@@ -1,8 +1,11 @@
 """``why`` names every cause at once, asks for nothing in vain, and ``plan`` promises no date that it contradicts."""
 
+from datetime import timedelta
+
 import pytest
 
 from tests.comparing import compare_targets
+from tests.fakes.helm import FakeHelm
 from tests.workflow.bank import BOARD
 from tests.workflow.fleet import RAISE, Fleet, small_fleet
 from tests.workflow.world import ROOT
@@ -153,6 +156,8 @@ async def test_new_values_first_need_the_approval_of_their_edit(tmp_path):
     headline, _, _, *others = await why(fleet, "chg-1")
     assert "approve the edit of Environment production" in headline
     assert [each.split(":")[0] for each in others] == ["  then", "  then"]
+    await fleet.run(BOARD[0], "rule reject lfenv/production --role cab --comment 'Too many'")
+    assert (await why(fleet, "chg-1"))[0].count("again, or else cancel change chg-1") == 1
 
 
 async def test_a_standard_change_is_not_given_up_because_of_drift(tmp_path):
@@ -194,3 +199,44 @@ async def test_nobody_promotes_a_requirement_that_a_late_fix_has_replaced(fleet)
     await fleet.run(BOARD[0], "approve ledger-2.0.0-production --role cab")
     assert "ledger-1.1.0 would fit, but ledger-2.0.0 has taken its place" in (await why(fleet, "api-1.1.0"))[2]
     assert (await why(fleet, "ledger-1.1.0"))[0].endswith("go on with ledger-2.0.0 instead")
+
+
+async def test_an_uninstall_by_hand_does_not_cost_the_change_its_approvals(fleet):
+    await FakeHelm.uninstall(fleet.helm, "shop-web-production", "web-app", timedelta(minutes=1))
+    await fleet.advance(minutes=6)
+    await compare_targets(fleet.process.deps)
+    await fleet.until("2027-02-23")
+    lines = await why(fleet, "web-1.1.0")
+    assert lines[1].endswith("drift revert --env production web")
+    assert "change edit" not in "".join(lines)
+
+
+async def test_the_waiting_extension_of_a_pattern_comes_before_a_normal_change(tmp_path):
+    fleet = await small_fleet(tmp_path)
+    await fleet.build("web", "1.0.1", values={"app": {"greeting": "1.0.0", "image": {"tag": "1.0.1"}}})
+    await fleet.run("jo", "change new --release web-1.0.1 --env production --standard patch-upgrade")
+    await fleet.run("quinn", "sign-off web-1.0.1-system-test --role qa")
+    await fleet.run("bea", "sign-off web-1.0.1-uat --role business")
+    await fleet.edit_rule("StandardChange", "patch-upgrade", validUntil="2027-02-01")
+    await fleet.approve_rules()
+    await fleet.until("2027-02-02", 12)
+    await fleet.edit_rule("StandardChange", "patch-upgrade", validUntil="2028-02-01")
+    await fleet.advance(minutes=1)
+    lines = await why(fleet, "web-1.0.1")
+    assert "approve StandardChange patch-upgrade" in lines[0]
+    assert "--normal" not in "".join(lines)
+
+
+async def test_a_group_goes_on_with_a_fix_that_requires_another_member(tmp_path):
+    fleet = await small_fleet(tmp_path)
+    needs_ledger = [{"application": "ledger", "version": ">=1.1"}]
+    await fleet.build("ledger", "1.1.0")
+    await fleet.build("api", "1.1.0", requires=needs_ledger)
+    await fleet.run("jo", f"{RAISE} --together")
+    await fleet.run("quinn", "sign-off ledger-1.1.0-system-test --role qa")
+    await fleet.run("quinn", "sign-off api-1.1.0-system-test --role qa --reject --comment Rounding")
+    await fleet.advance(minutes=5)
+    await fleet.build("api", "1.1.1", requires=needs_ledger)
+    lines = await why(fleet, "ledger-1.1.0")
+    assert "QA to sign off api-1.1.1" in lines[0]
+    assert "release create" not in "".join(lines)

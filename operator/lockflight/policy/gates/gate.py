@@ -85,6 +85,8 @@ class Bearing(Enum):
     """Only a promotion finds it out, and every later one of the release would be rejected for it, too."""
     HIDES_WHAT_RUNS = auto()
     """The plan is compared with what somebody has changed by hand, so it may differ more than it will."""
+    DEPENDS_ON_WHAT_RUNS = auto()
+    """It may go away when drift is reverted, so its step waits for that."""
     NEEDS_REPAIR = auto()
     """Only a promotion finds it out, and every later one is rejected for it, too, until people remove the cause."""
     CANNOT_BE_MADE_UP = auto()

@@ -21,7 +21,7 @@ from lockflight.policy.changes.rollback_strategies import advised_strategy, refu
 from lockflight.policy.common.gate_steps import ask_again, edit_change, new_version, platform_repairs, team_repairs
 from lockflight.policy.common.verdicts import RECHECK_INTERVAL, Verdict, denied, not_applicable, passed, waiting
 from lockflight.policy.gates.assumed_change import assume_complete
-from lockflight.policy.gates.gate import Cause, Gate
+from lockflight.policy.gates.gate import Bearing, Cause, Gate
 from lockflight.policy.gates.unknown import no_change_yet, plan_missing, unless_for_another_release
 from lockflight.policy.gates.version import unaccepted_losses
 from lockflight.policy.history.helm import target_history
@@ -141,5 +141,6 @@ GATE: Final = Gate(
     refuses_beforehand=Cause.TARGET,
     may_open_during_tests=False,
     assume_done=assume_complete,
+    bearings={reasons.NO_ROLLBACK_TARGET: Bearing.DEPENDS_ON_WHAT_RUNS},
     asks_for=lambda spec: ("a rollback plan", "whoever requests the change") if spec.change_control else None,
 )

@@ -5,11 +5,14 @@ request that refers to it needs no approvals of its own. This gate gathers what 
 ``check_pattern`` compares that with the pattern.
 """
 
+from dataclasses import replace
 from datetime import datetime
 from typing import Final
 
 from lockflight.api import reasons
 from lockflight.api.common import ChangeType
+from lockflight.api.in_force import as_written
+from lockflight.api.standardchange import StandardChange
 from lockflight.policy.approvals.decisions import pattern_approvals
 from lockflight.policy.changes.adverse_events import standard_objection
 from lockflight.policy.changes.dead_end_steps import needs_normal_change
@@ -22,6 +25,7 @@ from lockflight.policy.plans.model import Plan
 from lockflight.policy.plans.pattern_fields import chart_effects
 from lockflight.policy.promotions.gate_input import GateInput
 from lockflight.policy.promotions.observed import if_read
+from lockflight.policy.rules.edits import has_open_edit
 
 
 def evaluate(inputs: GateInput, now: datetime) -> Verdict:
@@ -73,16 +77,17 @@ def _judge(inputs: GateInput, now: datetime) -> Verdict:
         chart_effects(running if isinstance(running, tuple) else (), inputs.observed.plan),
     )
     approvals = pattern_approvals(standard, control.standard.catalog, inputs.stack, inputs.effective)
-    return check_pattern(
-        change,
-        standard,
-        control.standard,
-        approvals.count(inputs.observed.rights),
-        inputs.objects.standard_uses,
-        target,
-        now,
-        asking=next(iter(inputs.request.own_uids), ""),
-    )
+    count, uses, rule = approvals.count(inputs.observed.rights), inputs.objects.standard_uses, control.standard
+
+    def judged(pattern: StandardChange) -> Verdict:
+        asking = next(iter(inputs.request.own_uids), "")
+        return check_pattern(change, pattern, rule, count, uses, target, now, asking=asking)
+
+    verdict = judged(standard)
+    if not verdict.open and has_open_edit(standard) and judged(as_written(standard)).open:
+        message = f"{verdict.message}; an edit of {standard.metadata.name} would cover it, and waits for approval"
+        return replace(verdict, message=message).behind(standard)
+    return verdict
 
 
 GATE: Final = Gate(

@@ -8,6 +8,7 @@ from datetime import datetime
 
 from lockflight.api.changerequest import ChangePhase, ChangeRequest
 from lockflight.api.consequences import ConsequenceKind
+from lockflight.api.health import InterruptionCause
 from lockflight.api.next_steps import DELIVERY_TEAM, NextStep, StepAction
 from lockflight.api.promotion import Action, Promotion
 from lockflight.api.release import Release
@@ -29,11 +30,13 @@ from lockflight.policy.changes.emergency_debts import (
     ratification_refused_by,
 )
 from lockflight.policy.changes.revisions import FAILURES, revisions_of
+from lockflight.policy.common.commands import create_release_command
 from lockflight.policy.common.steps import (
     step,
     under_way,
 )
 from lockflight.policy.history.helm import target_history
+from lockflight.policy.history.soak_time import current_interruption
 from lockflight.policy.promotions.progress import is_in_all_clusters
 from lockflight.policy.releases.failed_evidence import failed_evidence
 from lockflight.policy.releases.fixes.undone_text import (
@@ -44,7 +47,7 @@ from lockflight.policy.releases.fixes.undone_text import (
 )
 from lockflight.policy.releases.routes.automatic import ReleaseInStack
 from lockflight.policy.steps.deadlines import train_missed_by
-from lockflight.policy.steps.destinations import own_changes, unused_in
+from lockflight.policy.steps.destinations import own_changes, plans_what_runs, unused_in
 from lockflight.policy.steps.objects import Objects
 
 
@@ -102,11 +105,7 @@ def _was_forestalled(change: ChangeRequest, environment: str, in_stack: ReleaseI
         return False
     if any(use.promotion_uid == deployment_record.promotion_uid for use in change.status.used_by):
         return False
-    deployed = (
-        each.status.plan for each in in_stack.promotions if each.metadata.uid == deployment_record.promotion_uid
-    )
-    planned = [each.digest for each in change.status.plans if each.environment == environment]
-    return all(plan.digest == digest for plan in deployed if plan is not None for digest in planned)
+    return plans_what_runs(change, environment, in_stack)
 
 
 def _pauses(change: ChangeRequest) -> Iterator[NextStep]:
@@ -201,6 +200,22 @@ def _rollbacks_after_refusal(change: ChangeRequest, release: Release | None) -> 
             why=describe_refusal(person, can_roll_back=True),
             command=f"lockflight -n {stack} rollback {application} --env {name} --reason WHY --assessment RISK",
         )
+
+
+def after_crashes(change: ChangeRequest, release: Release) -> Iterator[NextStep]:
+    """Yield the way back from a release that keeps crashing where the change has deployed it."""
+    stack, name, application = release.metadata.namespace, release.metadata.name, release.spec.application
+    deployed = {use.promotion_uid for use in change.status.used_by if not use.rollback}
+    for record in (each for each in release.status.environments if each.running_since):
+        interruption = current_interruption(record) if record.promotion_uid in deployed else None
+        if interruption is None or interruption.cause is not InterruptionCause.CRASHING:
+            continue
+        what, command = f"release a fixed version of {application}", create_release_command(stack, application)
+        if not release.spec.irreversible():
+            what = f"roll back {name} in {record.name}, or {what}"
+            command = f"lockflight -n {stack} rollback {application} --env {record.name} --reason WHY --assessment RISK"
+        why = f"{name} keeps crashing in {record.name}; first find out whether the release is at fault"
+        yield step(StepAction.REPAIR, DELIVERY_TEAM, what, change, why=why, command=command)
 
 
 def rollbacks_to_repeat(change: ChangeRequest, release: Release, objects: Objects, now: datetime) -> Iterator[NextStep]:

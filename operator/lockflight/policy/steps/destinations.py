@@ -35,6 +35,14 @@ def own_changes(release: Release, changes: Iterable[ChangeRequest]) -> list[Chan
     return [each for each in changes if each.metadata.namespace == release.metadata.namespace]
 
 
+def plans_what_runs(change: ChangeRequest, environment: str, in_stack: ReleaseInStack) -> bool:
+    """Whether the change has no other plan for the environment than that with which the release was deployed there."""
+    uids = {each.promotion_uid for each in in_stack.release.status.environments if each.name == environment}
+    deployed = (each.status.plan for each in in_stack.promotions if each.metadata.uid in uids)
+    planned = [each.digest for each in change.status.plans if each.environment == environment]
+    return all(plan.digest == digest for plan in deployed if plan is not None for digest in planned)
+
+
 def open_deployment(in_stack: ReleaseInStack, environment: str | None) -> Promotion | None:
     """The promotion that deploys the release to the environment, and has not ended."""
     there = (each for each in in_stack.promotions if each.spec.environment_ref.name == environment)

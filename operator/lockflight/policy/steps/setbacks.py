@@ -110,7 +110,14 @@ class Setbacks:
         if asking := [found for change in in_stack.changes for found in self.asking_for_place(change, fix)]:
             return asking[:1]
         self._fixes.append(fix.metadata.name)
-        steps = [each for each in in_order(self.followed(self._steps_of(fix)), self._now) if not each.later]
+        # Through a group or a requirement, its steps can lead back to the release that it fixes.
+        failed = setback.instead_of
+        onward = [
+            each
+            for each in self._steps_of(fix)
+            if each.action in _OUTLAST_A_FIX or failed not in (each.instead_of, self._release_behind(each))
+        ]
+        steps = [each for each in in_order(self.followed(onward), self._now) if not each.later]
         self._fixes.pop()
         return steps if setback.action is StepAction.END else without_ends(steps)
 

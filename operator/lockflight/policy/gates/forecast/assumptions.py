@@ -7,6 +7,7 @@ from collections.abc import Callable
 from dataclasses import replace
 from datetime import datetime
 
+from lockflight.api import reasons
 from lockflight.api.changerequest import ChangeRequest
 from lockflight.api.common import ChangeType
 from lockflight.policy.calendar.windows import FOREVER
@@ -53,6 +54,10 @@ def with_normal_change(s: PartialInput) -> PartialInput | None:
     """Return the input with a normal change instead of a standard one beyond its pattern; None for other changes."""
     if (change := s.change) is None or not is_beyond_its_pattern(change, s.request.status.gates):
         return None
+    # It may yet fit, once the drift is reverted, or the edit of its pattern is approved.
+    for gate in s.request.status.gates:
+        if gate.reason == reasons.DRIFT_DETECTED or (gate.name == reasons.STANDARD_PATTERN and gate.behind_blockers):
+            return None
     if not can_become_normal(change):
         return without_change(s)
     return _with_edit(s, change, type=ChangeType.NORMAL, standard_change_ref=None)
