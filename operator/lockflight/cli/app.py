@@ -16,7 +16,7 @@ lazy from zoneinfo import available_timezones
 
 import click
 
-from lockflight.cli.commands import GlobalOption
+from lockflight.cli.commands import YES, GlobalOption
 from lockflight.cli.intent import check_intent
 from lockflight.operations.common.errors import CliError, ForbiddenError, NotFoundError
 from lockflight.writers.notes import note
@@ -242,7 +242,10 @@ def command_options[F: Callable[..., Any]](command: F) -> F:
             return command(*args, **kwargs)
 
         def run() -> Any:
-            given = kwargs if name in _QUICK else with_names_resolved(app, name, kwargs, only_reads=only_reads)
+            if name in _QUICK:
+                return command(*args, **kwargs)
+            yes = bool(kwargs.get("yes")) or YES in ctx.meta
+            given = with_names_resolved(app, name, kwargs, only_reads=only_reads, yes=yes, can_ask=app.terminal())
             return command(*args, **given)
 
         return app.run_in_stack(run, only_reads=only_reads)

@@ -13,16 +13,14 @@ from typing import Any, Final
 import click
 
 from lockflight.api.kinds import CHANGE_REQUEST, PROMOTION, RELEASE, Kind
-from lockflight.cli.app import App
-from lockflight.cli.commands import YES
 from lockflight.operations.common.errors import CliError, ForbiddenError, NotFoundError
 lazy from lockflight.api.changerequest import ChangePhase, ChangeRequest
 lazy from lockflight.api.environment import Environment
 lazy from lockflight.api.promotion import Phase, Promotion
 lazy from lockflight.api.release import Release
-lazy from lockflight.cli.options import confirm
 lazy from lockflight.operations.changes.raising import is_usable
 lazy from lockflight.operations.common.objects import get, list_all
+lazy from lockflight.operations.common.session import Session
 lazy from lockflight.operations.promotions.rollbacks import runs_there
 lazy from lockflight.operations.releases.builds import (
     application_of,
@@ -112,7 +110,9 @@ TAKES: Final[Mapping[str, Takes]] = {
 """By command. ``why`` and ``status`` call ``release_meant`` once they have found nothing else, to save a request."""
 
 
-def with_names_resolved(app: App, command: str, given: Mapping[str, Any], *, only_reads: bool) -> Mapping[str, Any]:
+def with_names_resolved(
+    app: Session, command: str, given: Mapping[str, Any], *, only_reads: bool, yes: bool, can_ask: bool
+) -> Mapping[str, Any]:
     """The parameters of a command, with the exact name of its object. Raises click.UsageError and CliError."""
     takes = _takes_with(command, given)
     if takes is None or not (value := given.get(takes.parameter)):
@@ -120,8 +120,7 @@ def with_names_resolved(app: App, command: str, given: Mapping[str, Any], *, onl
     if takes.kind is None:
         environment = None if only_reads else given.get("environment")
         return {**given, takes.parameter: _application_meant(app, value, environment)}
-    yes = bool(given.get("yes")) or YES in click.get_current_context().meta
-    resolve = partial(_meant, app, takes=takes, only_reads=only_reads, yes=yes)
+    resolve = partial(_meant, app, takes=takes, only_reads=only_reads, yes=yes, can_ask=can_ask)
     return {**given, takes.parameter: tuple(map(resolve, value)) if isinstance(value, tuple) else resolve(value)}
 
 
@@ -136,12 +135,12 @@ def _takes_with(command: str, given: Mapping[str, Any]) -> Takes | None:
     return TAKES.get(command)
 
 
-def release_meant(app: App, name: str) -> str:
+def release_meant(app: Session, name: str) -> str:
     """The current release, if ``name`` is an application; otherwise ``name``. Raises click.UsageError for several."""
-    return _meant(app, name, _RELEASE, only_reads=True, yes=False)
+    return _meant(app, name, _RELEASE, only_reads=True, yes=False, can_ask=False)
 
 
-def _meant(app: App, name: str, takes: Takes, *, only_reads: bool, yes: bool) -> str:
+def _meant(app: Session, name: str, takes: Takes, *, only_reads: bool, yes: bool, can_ask: bool) -> str:
     """A name that stands for nothing is returned as it is, because the command knows best what to say about it."""
     kind = takes.kind or RELEASE
     try:
@@ -163,19 +162,19 @@ def _meant(app: App, name: str, takes: Takes, *, only_reads: bool, yes: bool) ->
         msg = f"{name} can mean several {noun}s, so name one of them:{_describe_all(choices)}"
         raise click.UsageError(msg)
     meaning = f"{name} means {noun} {_describe(choices[0])}"
-    lacks_consent = takes.permits if yes else not app.terminal()
+    lacks_consent = takes.permits if yes else not can_ask
     if lacks_consent and not only_reads:
         or_yes = "" if takes.permits else ", or add --yes"
         msg = f"{meaning} now, but may mean another one later: give that name{or_yes}"
         raise click.UsageError(msg)
     app.note(meaning)
-    if not (only_reads or takes.asks or confirm(app, f"Go on with {choices[0].metadata.name}?", yes=yes)):
+    if not (only_reads or takes.asks or yes or click.confirm(f"Go on with {choices[0].metadata.name}?", err=True)):
         msg = "nothing was changed"
         raise CliError(msg)
     return str(choices[0].metadata.name)
 
 
-def _exists(app: App, kind: Kind, name: str) -> bool:
+def _exists(app: Session, kind: Kind, name: str) -> bool:
     try:
         app.api.get(kind, app.namespace, name)
     except NotFoundError:
@@ -183,7 +182,7 @@ def _exists(app: App, kind: Kind, name: str) -> bool:
     return True
 
 
-def _releases_named(app: App, name: str) -> list[Release]:
+def _releases_named(app: Session, name: str) -> list[Release]:
     """All releases of the application with this name, and the release with this name."""
     releases = releases_of_application(app, name)
     if name not in releases and _exists(app, RELEASE, name):
@@ -191,7 +190,7 @@ def _releases_named(app: App, name: str) -> list[Release]:
     return list(releases.values())
 
 
-def _related(app: App, kind: Kind, releases: Sequence[Release]) -> list[Any]:
+def _related(app: Session, kind: Kind, releases: Sequence[Release]) -> list[Any]:
     """The objects of this kind that belong to the releases, the latest first."""
     names = {each.metadata.name for each in releases}
     found: list[Any]
@@ -205,7 +204,7 @@ def _related(app: App, kind: Kind, releases: Sequence[Release]) -> list[Any]:
     return sorted(found, key=lambda each: str(each.metadata.creation_timestamp), reverse=True)
 
 
-def _open(app: App, objects: Sequence[Any]) -> list[Any]:
+def _open(app: Session, objects: Sequence[Any]) -> list[Any]:
     """Those that have not ended. Of releases, the highest version and all with an open promotion or change."""
     if not objects or not isinstance(objects[0], Release):
         return [each for each in objects if not each.status.has_ended]
@@ -226,7 +225,7 @@ def _describe_all(objects: Sequence[Release | Promotion | ChangeRequest]) -> str
     return "".join(f"\n  {text}" for text in (*map(_describe, objects[:_MAX_CHOICES]), *more))
 
 
-def _application_meant(app: App, name: str, environment: str | None) -> str:
+def _application_meant(app: Session, name: str, environment: str | None) -> str:
     """The application of the release with this name, which has to run in the ``environment``; otherwise ``name``."""
     application = application_of(app, name)
     if application is None or releases_of_application(app, name):

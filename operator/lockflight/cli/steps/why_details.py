@@ -48,7 +48,6 @@ from lockflight.operations.common.reading import (
 )
 from lockflight.operations.releases.builds import list_present, promotions_of
 from lockflight.policy.approvals.answers import quoted_objection
-from lockflight.policy.changes.bulk import bulk_targets
 from lockflight.policy.changes.debts import SETTLED_BY_REVIEW, acceptance, describe_debt, in_working_order, open_debts
 from lockflight.policy.common.commands import schedule_command
 from lockflight.policy.common.internal_errors import internal_error_of
@@ -60,6 +59,7 @@ from lockflight.policy.targets.health.text import health_lines
 from lockflight.writers.notes import note
 lazy from lockflight.cli.names import release_meant
 lazy from lockflight.operations.promotions.next_steps import Standstills, read_next_steps
+lazy from lockflight.policy.changes.bulk import bulk_targets
 lazy from lockflight.policy.steps.order import in_order
 
 _COLOURS = {Outcome.PASSED: "green", Outcome.NOT_APPLICABLE: None, Outcome.WAITING: "yellow", Outcome.DENIED: "red"}
