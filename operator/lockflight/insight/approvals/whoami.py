@@ -91,6 +91,9 @@ def permissions_to_check(review: Mapping[str, Any], roles: Collection[str]) -> t
 
 def duties_in(stack: str, identity: Identity, granted: Collection[Permission]) -> StackDuties:
     """What somebody may decide, given which of ``permissions_to_check`` the API server grants."""
+    if only_on_call := is_only_on_call(lambda *right: Permission(*right) in granted):
+        # They can submit nothing but emergencies, which the job names.
+        granted = [each for each in granted if each.verb != "submit"]
     by_name = sorted(
         each
         for each in granted
@@ -99,7 +102,6 @@ def duties_in(stack: str, identity: Identity, granted: Collection[Permission]) -
     may = tuple(each for each in by_name if each.verb in _USABLE_BY[identity.kind])
     if _ON_CALL in granted and not any(each in granted for each in _wildcards(_ON_CALL)):
         may += (_ON_CALL,)
-    only_on_call = is_only_on_call(lambda *right: Permission(*right) in granted)
     notes = []
     if unusable := [str(each) for each in by_name if each not in may]:
         needed = "a program" if identity.is_person else "a person"
