@@ -16,6 +16,7 @@ MAX_STAGES: Final = 96
 MAX_CHECKS: Final = 256
 MAX_REVISIONS: Final = 16
 MAX_FORMER_COVERS: Final = 8
+MAX_FORMER_TERMS: Final = 32
 MAX_FORMER_ENVIRONMENTS: Final = 128
 MAX_EDITED_FIELDS: Final = 16
 MAX_EDITED_TEXT: Final = 512
@@ -185,6 +186,14 @@ class FormerCoverage(Schema):
     )
 
 
+class FormerTerms(Schema):
+    """Whether the change was open and needed the CAB, before an edit changed that."""
+
+    until: Time = Field(description="When the operator saw the edit.")
+    needs_board: bool = Field(description="false for an emergency, and for a standard change without approvals.")
+    open_until: Time | None = Field(None, description="When it had ended, if it had.")
+
+
 class ChangeHistory(Schema):
     """What happened to the releases of this change before. It is for information: approvals are not bound to it."""
 
@@ -209,6 +218,9 @@ class ChangeHistory(Schema):
     more_revisions: int | None = Field(None, description="Number of earlier ones that revisions leaves out.")
     former_covers: Annotated[tuple[FormerCoverage, ...], Field(max_length=MAX_FORMER_COVERS)] | None = Field(
         None, description="Oldest first. The minutes of a meeting read what was covered on its day from here."
+    )
+    former_terms: Annotated[tuple[FormerTerms, ...], Field(max_length=MAX_FORMER_TERMS)] | None = Field(
+        None, description="Oldest first. The minutes of a meeting read from here whether it left the change undecided."
     )
     seen: SeenVersion | None = None
 

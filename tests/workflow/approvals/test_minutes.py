@@ -2,6 +2,9 @@
 
 import json
 import re
+from typing import Any
+
+import pytest
 
 from lockflight.api.environment import Environment
 from lockflight.policy.changes.unauthorized import UnauthorizedWrite
@@ -48,6 +51,40 @@ async def test_an_item_stays_deferred_in_the_minutes_after_it_was_decided_or_has
     assert deferred("2026-12-29") == ["chg-cards", "chg-lending"]
     assert deferred("2027-01-05") == ["chg-lending"]
     assert deferred("2027-01-12") == []
+
+
+PAST = {"start": "2026-12-22T10:00:00+01:00", "end": "2026-12-22T16:00:00+01:00"}
+INCIDENT = {"id": "INC-7", "severity": "Sev1", "openedAt": "2027-01-02T09:00:00Z"}
+
+
+@pytest.mark.parametrize(
+    ("schedule", "edit", "then", "later"),
+    [
+        (PAST, {"schedule": SCHEDULE}, [], ["chg-1"]),
+        (SCHEDULE, {"schedule": PAST}, ["chg-1"], []),
+        (SCHEDULE, {"type": "Emergency", "incident": INCIDENT}, ["chg-1"], []),
+        (SCHEDULE, {"cancel": {"reason": "No longer needed"}}, ["chg-1"], []),
+    ],
+    ids=["revived", "moved to the past", "made an emergency", "canceled"],
+)
+async def test_an_edit_does_not_change_the_deferred_items_of_earlier_days(
+    schedule: Any, edit: Any, then: list[str], later: list[str]
+) -> None:
+    bank = Bank()
+    await bank.settle()
+    await bank.approve_rules()
+    await bank.ask("chg-1", await bank.build("payments", "1.0.0"), schedule=schedule)
+
+    def deferred(day: str) -> Any:
+        return json.loads(bank.read("cab", "minutes", "--meeting", day, "-o", "json").stdout)["deferred"]
+
+    await bank.until("2027-01-03")
+    assert (deferred("2026-12-15"), deferred("2026-12-29")) == (["chg-1"], then)
+    await bank.edit("ChangeRequest", "chg-1", **edit)
+    assert deferred("2026-12-29") == then
+    await bank.settle()
+    await bank.until("2027-01-05", 15)
+    assert (deferred("2026-12-15"), deferred("2026-12-29"), deferred("2027-01-05")) == (["chg-1"], then, later)
 
 
 async def test_a_change_that_the_board_defers_is_a_deferred_item_with_its_state_in_words() -> None:

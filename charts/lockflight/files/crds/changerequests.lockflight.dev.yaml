@@ -2060,6 +2060,33 @@ spec:
                       type: object
                     maxItems: 8
                     type: array
+                  formerTerms:
+                    description: Oldest first. The minutes of a meeting read from
+                      here whether it left the change undecided.
+                    items:
+                      description: Whether the change was open and needed the CAB,
+                        before an edit changed that.
+                      properties:
+                        needsBoard:
+                          description: false for an emergency, and for a standard
+                            change without approvals.
+                          type: boolean
+                        openUntil:
+                          description: When it had ended, if it had.
+                          format: date-time
+                          pattern: ^[12][0-9]{3}-[0-9]{2}-[0-9]{2}T[0-9]{2}:[0-9]{2}:[0-9]{2}(\.[0-9]{1,9})?(Z|[+-](0[0-9]|1[0-4]):[0-5][0-9])$
+                          type: string
+                        until:
+                          description: When the operator saw the edit.
+                          format: date-time
+                          pattern: ^[12][0-9]{3}-[0-9]{2}-[0-9]{2}T[0-9]{2}:[0-9]{2}:[0-9]{2}(\.[0-9]{1,9})?(Z|[+-](0[0-9]|1[0-4]):[0-5][0-9])$
+                          type: string
+                      required:
+                      - until
+                      - needsBoard
+                      type: object
+                    maxItems: 32
+                    type: array
                   incomplete:
                     description: What could not be read, so that events may be missing.
                     maxLength: 512

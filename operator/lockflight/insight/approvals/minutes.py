@@ -13,7 +13,6 @@ from zoneinfo import ZoneInfo
 from lockflight.api.approval_conditions import ApprovalCondition
 from lockflight.api.change_records import Review
 from lockflight.api.changerequest import Approval, ChangePhase, ChangeRequest, ChangeRequestStatus
-from lockflight.api.common import ChangeType
 from lockflight.api.environment import Environment
 from lockflight.api.freezewindow import FreezeWindow
 from lockflight.api.models import Rule
@@ -29,8 +28,8 @@ from lockflight.policy.calendar.freezes import is_lifted
 from lockflight.policy.changes.account import account_of
 from lockflight.policy.changes.account.decisions import Act, Seen, decision_acts, times_of
 from lockflight.policy.changes.account.statements import Part, by_label
+from lockflight.policy.changes.former_terms import terms_at
 from lockflight.policy.changes.revisions import covers_at
-from lockflight.policy.releases.groups import ended_at
 from lockflight.policy.rules.edits import rejection_of
 
 _STATES: Final = {
@@ -126,9 +125,8 @@ def deferred(items: Agenda, now: datetime) -> dict[str, tuple[ChangeRequest, lis
 
 def _was_open(change: ChangeRequest, instant: datetime) -> bool:
     """Whether the change had neither begun nor ended at ``instant``."""
-    schedule = change.spec.schedule
-    limits = [ended_at(change), schedule.end if schedule else None, *(use.at for use in change.status.used_by)]
-    return change.spec.unauthorized is None and all(each is None or instant < each for each in limits)
+    end = terms_at(change, instant).open_until
+    return change.spec.unauthorized is None and (end is None or instant < end)
 
 
 def _is_deferral(change: ChangeRequest, act: Act, instant: datetime, of_day: Sequence[Act]) -> bool:
@@ -143,9 +141,7 @@ def _is_deferral(change: ChangeRequest, act: Act, instant: datetime, of_day: Seq
 def _waited_for_board(change: ChangeRequest, instant: datetime) -> bool:
     """Whether the change then lacked approvals or a condition's confirmation. Emergencies wait for no meeting."""
     status = change.status
-    if change.spec.type is ChangeType.EMERGENCY or (
-        change.spec.type is ChangeType.STANDARD and not status.roles_required
-    ):
+    if not terms_at(change, instant).needs_board:
         return False
     seen = {each.index for each in status.observed if each.at <= instant}
     conditions = (each for each in status.approval_conditions or () if each.index in seen)

@@ -37,6 +37,7 @@ from lockflight.policy.changes.background.surroundings import (
     train_holds,
 )
 from lockflight.policy.changes.bound_rules import BoundSettings, bound_settings, open_targets
+from lockflight.policy.changes.former_terms import with_former_terms
 from lockflight.policy.changes.revisions import with_former_covers, with_revisions
 from lockflight.policy.changes.status import with_unseen_crashes
 from lockflight.policy.releases.lasting_record import rejection_subject, rejects_other_build
@@ -83,7 +84,8 @@ async def with_past(deps: Deps, change: ChangeRequest, status: ChangeRequestStat
     history = _past(deps, change, releases, related).history(planned, recorded, current, deps.clock.now())
     history = history.with_fields(incomplete=problem, candidate=terms)
     history = with_revisions(history, planned, _settings(deps, planned), deps.clock.now())
-    return with_former_covers(change, status.with_fields(history=history))
+    status = with_former_covers(change, status.with_fields(history=history))
+    return with_former_terms(change, status, deps.clock.now())
 
 
 def _settings(deps: Deps, change: ChangeRequest) -> Iterator[BoundSettings]:
