@@ -8,9 +8,11 @@ from pathlib import Path
 
 import pytest
 
+from lockflight.api.auditrecord import AuditAction
 from lockflight.insight.approvals import brief
 from tests.workflow import hubs
 from tests.workflow import test_provenance as provenance
+from tests.workflow.audit.test_unreadable_facts import damage
 from tests.workflow.custody import QUARTER, Audited, brought, exceptions, with_own
 from tests.workflow.promotions.test_waves import regions
 from tests.workflow.reviews import URL
@@ -83,6 +85,20 @@ async def test_a_force_push_is_a_gap_although_a_hotfix_ran(bank: Audited) -> Non
 
     report = await bank.report()
     assert (report["exitCode"], exceptions(report)[0][0]) == (1, "Gap")
+
+
+async def test_the_deployment_after_a_damaged_start_has_a_gap(bank: Audited) -> None:
+    for version in ("1.1.0", "1.2.0", "1.3.0"):
+        bank.repository.change()
+        await bank.ship(version)
+    record = await damage(bank.world, AuditAction.APPLIED, lambda spec: spec["facts"].update(action="Teleport"), 1)
+
+    result = await bank.command("audit", "custody", QUARTER, "-o", "json")
+    report = json.loads(result.stdout)
+    assert [each["version"] for each in report["deployments"]] == ["1.0.0", "1.2.0", "1.3.0"]
+    (gap,) = [each for each in report["exceptions"] if each["kind"] == "Gap"]
+    assert f"what ran before, because the records of the start {record} are damaged" in gap["details"]
+    assert (result.exit_code, gap["version"]) == (1, "1.2.0")
 
 
 async def test_a_commit_counts_once_although_two_environments_get_it(bank: Audited) -> None:
