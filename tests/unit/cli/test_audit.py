@@ -301,6 +301,24 @@ def test_a_rollback_after_a_damaged_start_does_not_say_from_which_version() -> N
     assert rollback["fate"]["state"] == "Runs"
 
 
+@pytest.mark.parametrize(
+    ("is_missing", "place", "fates"),
+    [
+        (True, -3, ["Replaced", "Unknown"]),
+        (False, -3, ["Replaced", "Unknown"]),
+        (False, -1, ["Replaced", "Replaced", "Unknown"]),
+        (True, -6, ["Unknown", "Runs"]),
+    ],
+    ids=["missing start", "unparsable start", "unparsable last record", "before a later deployment"],
+)
+def test_after_a_lost_record_it_is_not_known_what_runs(is_missing: bool, place: int, fates: list[str]) -> None:
+    records = manifests([*ENTRIES, *deployed("2.4.1"), *deployed("2.5.0"), *deployed("2.6.0")])
+    lost = records.pop(place)
+    api = FakeApi(*records, *([] if is_missing else [{**lost, "spec": {**lost["spec"], "action": "Teleported"}}]))
+    told = data(run(api, "audit", "population", "--from", "2026-11-01", "--to", "2026-11-30", "-o", "json"))
+    assert (told["complete"], [row["fate"]["state"] for row in told["changes"][1:]]) == (False, fates)
+
+
 def test_a_promotion_whose_end_is_damaged_is_not_shown_as_under_way() -> None:
     *_, before, damaged = listed(*deployed("2.4.1"), *deployed("2.5.0", "", {"phase": "Fine"}))
     assert (before["fate"]["state"], damaged["outcome"], damaged["fate"]["state"]) == ("Unknown",) * 3

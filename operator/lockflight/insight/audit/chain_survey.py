@@ -8,7 +8,7 @@ from collections.abc import Container, Iterable, Sequence
 from datetime import datetime
 from typing import NamedTuple, Self
 
-from lockflight.api.auditrecord import AuditAction, AuditRecord, record_name
+from lockflight.api.auditrecord import AuditAction, AuditRecord, AuditRecordSpec, record_name
 from lockflight.policy.audit.archive import start_of
 from lockflight.policy.audit.chain import ChainVerifier, Finding, Flaw, Head, genesis
 from lockflight.policy.audit.events import Event
@@ -58,6 +58,7 @@ class ChainSurvey:
         """Those that ``sealed`` does not cover."""
         self.losses: tuple[AcceptedGaps, ...] = ()
         """The accepted ones. That is only true of records that end with those in the cluster."""
+        self._before_gaps: list[AuditRecordSpec] = []
         self._links: list[AuditRecord] = []
         self._verifier = ChainVerifier(stack, holds, partial=not complete)
         self._comparison = ChainComparison(tier=tier)
@@ -97,6 +98,8 @@ class ChainSurvey:
 
     def add(self, record: AuditRecord) -> None:
         """Take in the next record."""
+        if self.last is not None and record.spec.sequence > self.last.spec.sequence + 1:
+            self._before_gaps.append(self.last.spec)
         self.count, self.first, self.last = self.count + 1, self.first or record, record
         self._verifier.add(record)
         self.losses = losses_after(record.spec, self.losses)
@@ -119,6 +122,16 @@ class ChainSurvey:
         elif uses_helm(spec) and spec.sequence > (self.sealed.up_to if self.sealed else 0):
             namespace = Event.of(spec).namespace
             self.helm_actions.append(HelmAction(spec.sequence, record.metadata.name, spec.instant, namespace))
+
+    def missing(self, unreadable: Container[str]) -> list[AuditRecordSpec]:
+        """Return a stand-in for the first record of each gap, with its stack, its number, and its earliest time.
+
+        A record that cannot be parsed leaves a gap, too. At the chain's end, only its name in ``unreadable`` tells.
+        """
+        before = list(self._before_gaps)
+        if self.last is not None and record_name(self.stack, self.last.spec.sequence + 1) in unreadable:
+            before.append(self.last.spec)
+        return [each.with_fields(sequence=each.sequence + 1, facts={}) for each in before]
 
     def flaws(self) -> tuple[Finding, ...]:
         """The flaws of the chain itself, even if its beginning is only in the archive."""

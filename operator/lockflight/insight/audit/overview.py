@@ -8,7 +8,7 @@ from dataclasses import dataclass
 from datetime import datetime
 from zoneinfo import ZoneInfo
 
-from lockflight.api.auditrecord import AuditRecord
+from lockflight.api.auditrecord import AuditRecord, AuditRecordSpec
 from lockflight.api.common import ChangeType
 from lockflight.insight.approvals.ratifications import Ratifications
 from lockflight.insight.audit.chain_survey import ChainSurvey
@@ -35,6 +35,8 @@ class Completeness:
     """What was compared, as rows below ``COMPARISON_HEADERS``."""
     is_partial: bool = False
     """Whether a part of the period is not verified yet, even if there are no findings."""
+    missing: Sequence[AuditRecordSpec] = ()
+    """See ``Period.missing``."""
 
     @property
     def is_proven(self) -> bool:
@@ -83,7 +85,8 @@ def audit_overview(  # noqa: PLR0913
 ) -> Document:
     """The overview of [start, end) for all stacks whose records are given, and for what all stacks share."""
     of_stacks, company_wide = list(records), shared.records if shared else ()
-    changes, ratifications = recorded_changes(of_stacks, start, end, tier), Ratifications([*of_stacks, *company_wide])
+    changes = recorded_changes(of_stacks, start, end, tier, completeness.missing)
+    ratifications = Ratifications([*of_stacks, *company_wide])
     exceptions = find_exceptions(Scope(start, end, tier), changes, of_stacks, company_wide, ratifications)
     stacks = sorted({record.spec.stack for record in of_stacks})
     named = ", ".join(stacks) if len(stacks) <= _MAX_NAMED_STACKS else f"{len(stacks)}, see Completeness"

@@ -366,11 +366,18 @@ class RecordedChange:
 
 
 def recorded_changes(
-    records: Iterable[AuditRecord], start: datetime, end: datetime, tier: str | None = None
+    records: Iterable[AuditRecord],
+    start: datetime,
+    end: datetime,
+    tier: str | None = None,
+    missing: Sequence[AuditRecordSpec] = (),
 ) -> tuple[RecordedChange, ...]:
-    """All changes in [start, end), in chronological order. With ``tier``, those of that tier or of an unknown one."""
+    """All changes in [start, end), in chronological order. With ``tier``, those of that tier or of an unknown one.
+
+    What ran before one of the ``missing`` records is not known to run after it.
+    """
     ordered = sorted(records, key=lambda r: (_happened_at(r), r.spec.stack, r.spec.sequence))
-    context = _Context(ordered)
+    context = _Context(ordered, missing)
     tickets = _Tickets(ordered)
     rows = (tickets.added_to(row) for r in ordered if start <= _happened_at(r) < end for row in context.rows(r))
     return tuple(_joined(row for row in rows if tier is None or row.tier in (None, tier)))
@@ -498,7 +505,7 @@ class RecordedTiers:
 class _Context:
     """Turns a record into rows, with what other records say about the same objects."""
 
-    def __init__(self, records: Sequence[AuditRecord]) -> None:
+    def __init__(self, records: Sequence[AuditRecord], missing: Sequence[AuditRecordSpec] = ()) -> None:
         self._tiers = RecordedTiers(records)
         self._ends: dict[tuple[str, str], AuditRecord] = {}
         self._reviews: dict[tuple[str, str], AuditRecord] = {}
@@ -508,7 +515,7 @@ class _Context:
         self._targets: set[tuple[str, str, str]] = set()
         self._uses: dict[str, Use] = {}
         """By the UID of the promotion, as the last record of its change has them."""
-        self._outcomes = SealedOutcomes(records)
+        self._outcomes = SealedOutcomes(records, missing)
         for record in records:
             spec = record.spec
             change_key = spec.stack, spec.subject.uid

@@ -60,7 +60,7 @@ class AuditReport:
     @classmethod
     def of(cls, scope: view.Scope, period: view.Period, shared: SharedRecords) -> Self:
         """Build the report from the records that were checked for this scope."""
-        changes = recorded_changes(period.records, scope.begin, scope.end, scope.tier)
+        changes = recorded_changes(period.records, scope.begin, scope.end, scope.tier, period.missing)
         return cls(scope, period, shared, changes, Ratifications([*period.records, *shared.records]))
 
     @property
@@ -252,7 +252,9 @@ def overview_document(
     """The summary of a period for auditors. Without a tier, it is about all."""
     said, comparisons = view.assurance(recorded, begin, finish, zone), list(view.comparison_rows(recorded))
     is_partial = recorded.verified_up_to != finish
-    complete = Completeness(said.explanation, recorded.findings, said.headline, comparisons, is_partial)
+    complete = Completeness(
+        said.explanation, recorded.findings, said.headline, comparisons, is_partial, recorded.missing
+    )
     return audit_overview(recorded.records, begin, finish, complete, zone, tier, shared)
 
 

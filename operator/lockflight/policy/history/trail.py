@@ -128,9 +128,11 @@ class SealedOutcomes:
 
     Only the targets that are asked for are read. A promotion with a damaged record (see ``readable_part``) may have
     changed any target that the rest of its start allows. What ran there is unknown from then until the next deployment.
+    The same goes for every target of its stack after one of the ``missing`` records (see ``ChainSurvey.missing``).
     """
 
-    def __init__(self, records: Iterable[AuditRecord]) -> None:
+    def __init__(self, records: Iterable[AuditRecord], missing: Sequence[AuditRecordSpec] = ()) -> None:
+        self._missing = missing
         self._starts = defaultdict[tuple[str, ...], list[AuditRecord]](list)
         """By stack, application, environment, and cluster."""
         self._of_promotion = defaultdict[str, list[AuditRecordSpec]](list)
@@ -154,15 +156,22 @@ class SealedOutcomes:
         """What became of what it brought. None for a removal, and if what has followed leaves doubt."""
         spec, outcome = start.spec, self._outcome(start)
         since = self._damaged_since(start)
-        if since is None or (outcome is not None and _has_ended_before(outcome, since)):
+        if since is None or (outcome is not None and self._has_ended_before(start, outcome, since)):
             return outcome
         own = Applied.of(spec)
         if own.action is Action.REMOVE:
             return None
         return Outcome(own.environment, own.release, own.version or own.release, State.UNKNOWN, since.instant)
 
+    def _has_ended_before(self, start: AuditRecord, outcome: Outcome, damaged: AuditRecordSpec) -> bool:
+        """Whether a damaged record cannot have changed the outcome, because its cause had started before."""
+        if outcome.runs or outcome.cause is None:
+            return False
+        causes = (each.spec for each in self._starts[_place(start.spec)] if each.spec.subject.uid == outcome.cause.uid)
+        return any(each.sequence < damaged.sequence for each in causes)
+
     def _damaged_since(self, start: AuditRecord) -> AuditRecordSpec | None:
-        """The first start with damaged records that may have changed its target, beginning with itself."""
+        """The first damaged start or missing record that may have changed its target, beginning with itself."""
         later = (each for each in self._damaged_at(start) if each.sequence >= start.spec.sequence)
         return min(later, key=lambda each: each.sequence, default=None)
 
@@ -172,7 +181,8 @@ class SealedOutcomes:
         return next((each for each in self._damaged_at(start) if first <= each.sequence < end), None)
 
     def _damaged_at(self, start: AuditRecord) -> list[AuditRecordSpec]:
-        return [each.record for each in self._damaged if _may_be_at(each, Applied.of(start.spec))]
+        damaged = [each.record for each in self._damaged if _may_be_at(each, Applied.of(start.spec))]
+        return damaged + [each for each in self._missing if each.stack == start.spec.stack]
 
     def _outcome(self, start: AuditRecord) -> Outcome | None:
         history, uid = self._history(start), start.spec.subject.uid
@@ -262,17 +272,6 @@ def _may_be_at(damaged: Applied, start: Applied) -> bool:
         or "environment" not in damaged.damaged,
     }
     return damaged.record.stack == start.record.stack and all(is_same[n] or n in damaged.damaged for n in is_same)
-
-
-def _has_ended_before(outcome: Outcome, damaged: AuditRecordSpec) -> bool:
-    """Whether a damaged start cannot have changed it: it was over by then, or it took itself back."""
-    if (
-        outcome.runs
-        or outcome.cause is None
-        or damaged.subject.uid in (outcome.cause.uid, outcome.deployment and outcome.deployment.uid)
-    ):
-        return False
-    return outcome.at < damaged.instant or outcome.cause is outcome.deployment
 
 
 def _may_have_changed(deployment: Deployment) -> bool:
