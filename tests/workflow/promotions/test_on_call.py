@@ -63,3 +63,26 @@ async def test_a_developer_can_verify_it_again_after_the_emergency(tmp_path: Pat
     said = await company.run("jo", "verify rerun night -o json")
     again = await company.status("Promotion", json.loads(said)["metadata"]["name"])
     assert again["phase"] == "AwaitingSignOff"
+
+
+async def test_their_freeze_lets_an_emergency_be_tested_that_can_only_be_approved_afterward(tmp_path: Path) -> None:
+    company = await live(tmp_path)
+    company.cluster.configs["Secret", "payments", "db", "values.yaml"] = b"password: hunter-two"
+    raw = company.cluster.raw("Environment", "payments", "production")
+    raw["metadata"].setdefault("annotations", {})["lockflight.dev/editors"] = "petra"
+    await company.write({**raw, "spec": {**raw["spec"], "valuesFrom": [{"kind": "Secret", "name": "db"}]}})
+    await company.settle()
+    company.decide("Environment", "payments", "production", *BOARD)
+    await company.run("jo", "freeze now --reason INC-77 --exempt Emergency")
+    await company.build("payments", "1.0.1")
+    other = await company.build("payments", "1.1.0")
+    await company.run("jo", EMERGENCY)
+    await company.advance(minutes=1)
+    assert (await company.running("system-test"), await company.running("production")) == (
+        {"app": "1.0.1"},
+        {"app": "1.0.0"},
+    )
+    await company.run("erin", "approve inc-77 --role ecab --yes")
+    await company.advance(minutes=1)
+    assert await company.running("production") == {"app": "1.0.1"}
+    assert not (await company.status("Release", other)).get("environments")

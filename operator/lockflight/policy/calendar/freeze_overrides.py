@@ -9,10 +9,11 @@ from collections.abc import Sequence
 from dataclasses import dataclass, replace
 from datetime import datetime
 
+from lockflight.api import reasons
 from lockflight.api.auditrecord import AuditAction, AuditSubject
 from lockflight.api.authorization import Authorization
 from lockflight.api.changerequest import ChangeRequest
-from lockflight.api.common import ChangeType, RoleCount, Tier
+from lockflight.api.common import ChangeType, RoleCount, Tier, find
 from lockflight.api.freezewindow import FreezeWindow, OnRunning, versions_in_force
 from lockflight.api.in_force import as_approved, has_edit
 from lockflight.api.obstacles import BlockingFreeze
@@ -120,9 +121,20 @@ def exempts_test_of_emergency(s: PartialInput, freeze: FreezeWindow) -> bool:
         return False
     if s.effective is None or s.effective.spec.tier is Tier.PRODUCTION or s.request.action is not Action.DEPLOY:
         return False
-    approved = (production for _, production, is_approved in emergencies_ahead(s) if is_approved)
+    approved = (
+        production
+        for change, production, is_approved in emergencies_ahead(s)
+        if is_approved or (s.effective.spec.tier.rank < Tier.UAT.rank and _needs_tests_first(s, change, production))
+    )
     all_terms = filter(None, (emergency_terms(each.spec.change_control) for each in approved))
     return any(not may_skip_environment(terms, s.effective) for terms in all_terms)
+
+
+def _needs_tests_first(s: PartialInput, emergency: ChangeRequest, production: EffectiveEnvironment) -> bool:
+    """Whether nobody can approve the emergency yet, because its plan needs Secrets, which are read after its tests."""
+    approved = find(emergency.status.conditions, reasons.APPROVED)
+    has_secrets = s.release is not None and bool(production.spec.secrets(s.release.spec.application))
+    return has_secrets and approved is not None and approved.reason == reasons.NO_PLAN
 
 
 def override_approvals(change: ChangeRequest, freeze: FreezeWindow) -> tuple[RoleCount, ...]:
