@@ -28,7 +28,7 @@ spec:
   validations:
   - expression: 'false'
     messageExpression: |-
-      'sha256:fa1b35c11c450a2ca622b18942fd009a5878310f64602a33b35bfbf129b356da '
+      'sha256:6837eb7cb5571977204ea18600b6656176fe42718129df802ac12d949992cece '
       + object.metadata.?annotations.orValue({})[?'lockflight.dev/static-policies'].orValue('none')
     message: refused by lockflight-static
     reason: Forbidden

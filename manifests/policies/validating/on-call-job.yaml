@@ -65,11 +65,11 @@ spec:
       && variables.becomes.metadata.?finalizers == variables.was.metadata.?finalizers
       && (
         variables.annotations.all(k,
-          k in ['lockflight.dev/editors', 'lockflight.dev/last-edit', 'kubectl.kubernetes.io/last-applied-configuration']
+          k in ['lockflight.dev/editors', 'lockflight.dev/last-edit', 'kubectl.kubernetes.io/last-applied-configuration', 'lockflight.dev/check-configuration']
           || variables.known[?k] == optional.of(variables.annotations[k])
         )
         && variables.known.all(k,
-          k in ['lockflight.dev/editors', 'lockflight.dev/last-edit', 'kubectl.kubernetes.io/last-applied-configuration']
+          k in ['lockflight.dev/editors', 'lockflight.dev/last-edit', 'kubectl.kubernetes.io/last-applied-configuration', 'lockflight.dev/check-configuration']
           || k in variables.annotations
         )
       )

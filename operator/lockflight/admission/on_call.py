@@ -28,6 +28,7 @@ from lockflight.admission.manifest import (
 )
 from lockflight.api.changerequest import UNAUTHORIZED_FIELDS
 from lockflight.api.common import EDITORS_ANNOTATION, LAST_EDIT_ANNOTATION, TIER_LABEL
+from lockflight.api.configuration import CHECK_CONFIGURATION_ANNOTATION
 from lockflight.api.routine import ON_CALL_POLICY, RESTARTED_BY_ANNOTATION, STARTED_BY_ANNOTATION
 from lockflight.policy.approvals.rights import BEYOND_ON_CALL, RESPOND
 
@@ -103,6 +104,8 @@ _JOB = Match(
     condition=f"{USER} != {literal(OPERATOR)} && {may_in_stack(*RESPOND)}",
 )
 _STAMPS = (EDITORS_ANNOTATION, LAST_EDIT_ANNOTATION, "kubectl.kubernetes.io/last-applied-configuration")
+_MAY_CHANGE = (*_STAMPS, CHECK_CONFIGURATION_ANNOTATION)
+"""With the last one, a command only asks the operator whether the values of a deployed release have changed."""
 _JOB_VARIABLES = {
     "free": " || ".join(may_in_stack(*each) for each in BEYOND_ON_CALL),
     "resource": "request.resource.resource",
@@ -115,7 +118,7 @@ _JOB_VARIABLES = {
     "keepsMetadata": (
         "variables.becomes.metadata.?labels == variables.was.metadata.?labels && "
         "variables.becomes.metadata.?finalizers == variables.was.metadata.?finalizers && "
-        + equal_except("variables.known", "variables.annotations", *_STAMPS)
+        + equal_except("variables.known", "variables.annotations", *_MAY_CHANGE)
     ),
     "emergency": (
         "[variables.was, variables.becomes].all(o, o.spec.?type.orValue('') == 'Emergency' && "

@@ -8,6 +8,7 @@ import pytest
 import yaml
 from click.testing import CliRunner
 
+from lockflight.api.configuration import CHECK_CONFIGURATION_ANNOTATION
 from lockflight.cli.main import cli
 from lockflight.devcluster.access import Person
 from lockflight.devcluster.external import ClusterLike
@@ -85,6 +86,9 @@ def freeze_all_stacks(world: World) -> None:
 
 ALLOWED: dict[str, Act] = {
     "abort": patch("promotions", {"spec": {"abort": True}}),
+    "ask whether values have changed": patch(
+        "promotions", {"metadata": {"annotations": {CHECK_CONFIGURATION_ANNOTATION: "1"}}}
+    ),
     "roll back": make("promotions", action="Rollback"),
     "roll back where only some promote": make("promotions", action="Rollback", environmentRef=RESERVED),
     "raise an emergency": make("changerequests", **EMERGENCY),
