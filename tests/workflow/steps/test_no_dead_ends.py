@@ -244,7 +244,9 @@ async def test_a_pipeline_may_be_faster_than_the_approval_of_its_pattern(fake):
     await fake.settle()
     new = "change new --env production --standard patch --release payments-1.0.1"
     assert "! nothing starts under this change in production for now" in await warned(fake, new)
-    assert "already exists" in await refused(fake, new)
+    before = len(fake.cluster.all_raw())
+    assert (await jo(fake, new)).startswith("payments-1.0.1-production: ")
+    assert len(fake.cluster.all_raw()) == before
     assert "! it will wait under change" in await warned(fake, "promote payments-1.0.1 --env production")
     await catalog.approve(fake, "alice", "bob")
     await fake.settle()
