@@ -81,7 +81,7 @@ class Vote:
 
     choice: str
     role: str = ""
-    """Empty: the person's only role that counts."""
+    """The role in which the person decides. If empty, it is the only one of their roles that counts here."""
     comment: str = ""
     condition: str = ""
     confirms: Sequence[int] = ()
@@ -139,7 +139,7 @@ class Assessment:
     outcome: ReviewOutcome
     summary: str
     role: str = ""
-    """Empty: the person's only role that counts."""
+    """The role in which the person reviews. If empty, it is the only one of their roles that counts here."""
     accepts: Sequence[str] = ()
     drift: str | None = None
     """For an unauthorized change: the digest of the drift that was shown."""
@@ -227,7 +227,7 @@ class Decider:
             raise CliError(msg, advice="ratify it without --condition, or defer it until that is met")
         own = to_decide.own_decision(self.name)
         if vote.choice == DEFERRED and own is not None and own.choice == DEFERRED and not _is_answered(to_decide, own):
-            # A person has few entries per generation, and needs one to approve.
+            # The API server limits a person's entries per generation, and an approval still needs one.
             msg = f"nothing was recorded, because your deferral still stands: {own.comment}"
             raise CliError(msg)
         if vote.takes_back:
@@ -248,10 +248,10 @@ class Decider:
         return self._role(to_decide, Vote(APPROVED, confirms=indexes, on_behalf_of=on_behalf_of))
 
     def check_review(self, to_decide: ToDecide, assessment: Assessment, *, is_script: bool = False) -> Assessment:
-        """The assessment with its role. Raises CliError if it would not count, and InputError.
+        """Return the assessment with its role filled in. Raises CliError if it would not count, and InputError.
 
-        A script that calls a setback Successful is only warned: the operator closes the change with its true outcome.
-        So is one that leaves out the impact on security, which the change record then says.
+        A script is only warned if it calls a failed change Successful, since the operator closes the change with its
+        true outcome, or if it leaves out the impact on security, which the change record then says.
         """
         require_valid(assessment.errors)
         role, change = self.check(to_decide, Vote(APPROVED, assessment.role)).role, change_of(to_decide)
@@ -344,9 +344,9 @@ class Decider:
         )
 
     def _roles_to_withdraw(self, to_decide: ToDecide, vote: Vote) -> list[str]:
-        """The role of the withdrawal, or those that it may mean.
+        """Return the roles in which the person has a decision to withdraw; only the vote's role, if it names one.
 
-        Raises CliError if the person has never decided in that role, because the withdrawal would then stop nothing.
+        Raises CliError if there is none, because the withdrawal would then stop nothing.
         """
         if rejected := [role for role in roles_to_take_back(to_decide, self.name) if vote.role in ("", role)]:
             return rejected
@@ -401,7 +401,7 @@ class Decider:
         return held[0]
 
     def _check_person(self, to_decide: ToDecide, vote: Vote, verb: str, role: str) -> None:
-        """Raises ForbiddenError if the role is of no use to this person."""
+        """Raises ForbiddenError if the person may not use the role, for example as an administrator or developer."""
         if self._may(CANARY, APPROVAL_ROLES, CANARY) or self._may(verb, CANARY, CANARY):
             msg = "you are an administrator, and wildcards grant no role"
             raise ForbiddenError(msg, advice=f"the role {role} has to be granted by name")
@@ -430,7 +430,7 @@ class Decider:
 
 
 def _candidates(to_decide: ToDecide, vote: Vote) -> list[list[str]]:
-    """The roles that a vote may mean, in groups, the best first. Raises CliError."""
+    """Return groups of roles that a vote may mean. The first group in which the person has a role is used."""
     if vote.role:
         return [[vote.role]]
     if vote.confirms:

@@ -69,7 +69,7 @@ class ToDecide:
     field: str
     release: Release | None = None
     environments: Sequence[Environment] = ()
-    """Those of its stack and the baselines, as far as the person may read them."""
+    """The environments of the subject's stack and the baselines, as far as the person may read them."""
     persons: Persons | None = None
     """Who is behind which name; None if that cannot be read."""
 
@@ -98,8 +98,11 @@ class ToDecide:
         return self.policy.is_versioned and choice != APPROVED
 
     def digest_for(self, choice: str, shown: str | None) -> str | None:
-        """The digest that a decision is recorded with: the current one. A "no" keeps that of a rule in force if it was
-        ``shown``, and has none if this generation has no plan yet."""
+        """Return the digest to record with a decision, which is usually that of the current plan or rule.
+
+        A "no" to the version of a rule that is in force keeps the digest that was ``shown``. Any other "no" has no
+        digest while the operator has not processed this generation.
+        """
         subject = self.subject
         if not self.is_no(choice):
             return self.digest
@@ -182,7 +185,7 @@ class ToDecide:
         return [merge_baseline(each, baseline_for_tier(baselines, each.spec.tier), stack) for each in named]
 
     def last_index(self, user: str, role: str | None = None) -> int | None:
-        """Where the last entry is that somebody made in their own name."""
+        """Return the index of the last entry that the user made in their own name, and not as a deputy."""
         own = (
             index
             for index, entry in enumerate(self.entries)
@@ -213,7 +216,7 @@ def review_warning(change: ChangeRequest, user: str) -> str | None:
 
 
 def lacked_approval(change: ChangeRequest) -> bool:
-    """Whether its review stands in for what was not decided beforehand."""
+    """Whether the change is an emergency or unauthorized, so that its review replaces the usual approval."""
     return change.spec.type is ChangeType.EMERGENCY or change.spec.unauthorized is not None
 
 

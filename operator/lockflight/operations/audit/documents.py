@@ -231,7 +231,7 @@ class Sources:
     def _not_in_cluster[T: Source](
         self, model: type[T], name: str, files: PrunedFiles, records: Sequence[AuditRecord] | None
     ) -> CliError:
-        """Why there is no report about an object. It names the archive only if that can have it."""
+        """Return the error for a missing release or change. It suggests the archive only if the object may be there."""
         word = "release" if model is Release else "change"
         advice = f"run {self._app.command(f'report {word} {name} {WITH_ARCHIVE}')}"
         if self._archive is None and any((model.__name__, name) in names_in(entry) for entry in files.entries()):
@@ -252,7 +252,7 @@ class Sources:
         try:
             get(self._app, model, name)
         except NotFoundError as error:
-            # It names the similar ones. Its advice is for those who do not know what the archive has.
+            # The error lists similar names. Its advice to try the archive is dropped, as the archive lacks it.
             return NotFoundError(error.problem)
         return CliError(f"{word} {name} has just been created: try again")
 
@@ -342,12 +342,12 @@ class Sources:
             self._gaps = self._gaps if stack else files.gaps
             return files
         files = PrunedFiles(stack or self._stack, records or (), self._archive)
-        # The documents read the entries, too, and could not say what is wrong with them.
+        # Parse all entries now, so that an unreadable one raises CliError here, and not while a document is built.
         sum(1 for _ in files.entries())
         return files
 
     def _around(self, files: PrunedFiles, m: Material, name: str | None) -> list[Pruned]:
-        """The archived objects of a release, and of those of its application that were active while it was."""
+        """Return the archived objects of a release, and of the application's other releases of the same time."""
         own = _named(files, name) if name else []
         release = next((each for each in with_archived(Release, m.releases, own) if each.metadata.name == name), None)
         if release is None:
@@ -380,6 +380,7 @@ class Sources:
         return with_archived(Promotion, in_cluster, list(files.objects(was_active)))
 
     def _completed(self, m: Material, records: Sequence[AuditRecord] | None, archived: Sequence[Pruned]) -> Material:
+        """Add the records and the archived objects to the material that was read from the cluster."""
         own_changes = [each for each in m.changes if each.metadata.namespace == self._stack]
         # A promotion can be in the archive while its release stays.
         named = {each.spec.release_ref.name for each in archived if isinstance(each, Promotion)}
@@ -411,7 +412,7 @@ def _holding(files: PrunedFiles, objects: set[Named]) -> list[Pruned]:
 
 
 def _in_environment(records: Iterable[AuditRecord], name: str, start: datetime | None, end: datetime) -> set[Named]:
-    """The changes of an environment, its promotions in a period, and the deployments around these."""
+    """Return the names of an environment's changes, its promotions in a period, and the deployments around it."""
     needed: list[AuditRecord] = []
     before, after = defaultdict[object, list[AuditRecord]](list), defaultdict[object, list[AuditRecord]](list)
     for record in records:
@@ -431,7 +432,7 @@ def _in_environment(records: Iterable[AuditRecord], name: str, start: datetime |
 
 
 def _extent(change: ChangeRequest) -> object:
-    """What decides which records a change needs."""
+    """Return the fields that decide which records a change needs, to notice that others have to be read."""
     return change.metadata.creation_timestamp, change.spec.release, change.spec.releases
 
 

@@ -299,9 +299,9 @@ def _signed_documents(
 
 
 MISSING_DOCUMENTS = "Signed documents are missing"
-"""Begins the lines of a report that say why."""
+"""Begins each line of a pack's report that says why signed documents are missing."""
 MISSING_OBJECTS = "Objects are missing"
-"""The same for releases, promotions, and changes."""
+"""Begins each line that says why releases, promotions, or changes are missing."""
 
 _ABOUT_CUSTODY = """\
 To check commits and signatures again, run `lockflight audit verify-pack PACK --git CLONE --trust KEY`.

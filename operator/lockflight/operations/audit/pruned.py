@@ -165,9 +165,10 @@ def _files_in_archive(app: Session, stack: str, archive: Archive, since: datetim
 
 
 def copied_change(archive: Archive, stack: str, name: str) -> tuple[ChangeRequest, list[Pruned], datetime] | None:
-    """The latest change of this name among the copies, the objects in them, and when the last one was made.
+    """Return a deleted change from its archived copies, with all objects in them, and the time of the last copy.
 
-    An earlier copy may have promotions that were deleted before a later one. Raises CliError.
+    If several changes have had the name, it is the latest. All its copies are read, because an earlier one may have
+    promotions that were deleted since. Raises CliError.
     """
 
     async def read() -> list[tuple[ArchivedObjects, datetime]]:

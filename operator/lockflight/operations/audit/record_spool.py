@@ -18,7 +18,7 @@ from lockflight.memory.spool import Spool
 from lockflight.operations.common.errors import CliError
 
 _PARSED_BYTES: Final = MIB
-"""Of the JSON of the records that stay parsed."""
+"""Records stay parsed in memory until their JSON adds up to this size."""
 _RECENT: Final = 16
 
 
@@ -68,7 +68,7 @@ class _Subject(NamedTuple):
 
 
 _subject = lru_cache(256)(_Subject)
-"""The records of a promotion are close to each other, and share one."""
+"""Builds a subject, or reuses a recent one: neighboring records are often about the same promotion."""
 
 
 class _ShelvedSpec:

@@ -205,10 +205,10 @@ def _checked_period(  # noqa: PLR0913
     archive: Archive | None,
     earlier: _Comparisons | None,
 ) -> view.Period:
-    """The records of the named stacks, checked, and up to when they are complete for [begin, finish).
+    """Check the records of the named stacks, and find up to when they are complete for [begin, finish).
 
-    What is newer than the operator's last comparison is not verified, and no fault either. The shorter period then has
-    to pass the whole check by itself.
+    Records that are newer than the operator's last comparison with Helm are neither verified nor faulty. The period
+    counts as verified up to that comparison if this shorter period passes the whole check by itself.
     """
     selected = {stack: trail.chains.get(stack, []) for stack in names}
     # Nothing is known of the time after a stack was compared.

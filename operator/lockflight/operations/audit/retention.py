@@ -48,8 +48,9 @@ def read_stack_for_retention(app: Session) -> Stack:
 def restore_release(app: Session, archive: Archive, name: str) -> list[tuple[Manifest, str]]:
     """Create an archived release again, after the missing ones that it is based on. Raises CliError.
 
-    Returns each with ``created`` or ``unchanged``. Only the spec comes from here. The operator takes the deployment
-    records from the file that the audit trail names, and the images from that or from the one in the annotation.
+    Returns each release with ``created`` or ``unchanged``. Only the spec is written. The operator restores the
+    deployment records from the archived file that the audit trail names, and the images from that file or from the file
+    that the annotation names.
     """
     with suppress(NotFoundError):
         return [(app.api.get(RELEASE, app.namespace, name), "unchanged")]

@@ -15,10 +15,10 @@ from lockflight.ports.errors import PortError, UnreachableError
 from lockflight.ports.signatures import ArtifactSignatures
 
 MAX_BYTES: Final = 256 * MIB
-"""Of all documents together: half of what ``audit verify-pack`` reads."""
+"""The limit for all documents of a pack together: half of what ``audit verify-pack`` reads."""
 
 OpenRegistries = Callable[[Collection[str]], ArtifactSignatures]
-"""Gets the hosts that may be asked."""
+"""Opens a client for registries, given the hosts that it may ask."""
 
 
 @dataclass(frozen=True, slots=True)

@@ -127,7 +127,7 @@ class Trail:
     chains: dict[str, list[AuditRecord]]
     """By stack, in order: the first record, and those that were needed. Many are on a ``RecordSpool``."""
     unreadable: list[Finding]
-    """With an archive, also its differences from the cluster."""
+    """The records that cannot be read or are missing, and the differences between archive and cluster."""
     surveys: Mapping[str, ChainSurvey] = field(default_factory=dict)
     """By stack, if they were asked for."""
 
@@ -146,20 +146,17 @@ def read_trail(  # noqa: PLR0913
     until: datetime | None = None,
     withheld: set[str] | None = None,
 ) -> Trail:
-    """Read the records of every stack, page by page, and keep what is needed. Raises CliError.
+    """Read the records of every stack, page by page, and keep those that ``choice`` selects. Raises CliError.
 
-    With ``only``, those of these stacks and of the operator; ``root`` among them stands for all, because its bulk
-    changes are deployed there. The API server selects them by their label, unless ``trusts_labels`` is False.
-
-    With ``-n``, unreadable records are those of that stack and of the operator. With an ``archive``, it also reads
-    records that are only there, and finds differences from the cluster.
-
-    ``survey`` makes one for a stack, which gets all its records. Without it, ``subjects`` can name the UIDs of the only
-    releases, promotions, and changes whose records have to be read. The archive need only be read from ``since`` to
-    ``until``. Gaps in that part are among the findings of the survey, or else among the unreadable records.
-
-    ``withheld`` is for reports on one stack, whose people may have only its own folders of the archive. They get the
-    operator's records from the cluster alone. If that leaves some out, the operator's namespace is added to this set.
+    - ``only`` limits the reading to these stacks and the operator. If it has ``root``, all stacks are read, because
+      bulk changes are deployed there. The API server selects by label, unless ``trusts_labels`` is False.
+    - With ``-n``, unreadable records are only reported for that stack and the operator.
+    - ``archive`` adds the records that are only there, from ``since`` to ``until``, and is compared with the cluster.
+      Gaps are among the findings of the survey, or else among the unreadable records.
+    - ``survey`` creates, for each stack, the object that verifies all records of its chain. Without it, ``subjects``
+      can name the UIDs of the only releases, promotions, and changes whose records are needed.
+    - ``withheld`` is for people who may read only their stack's folders of the archive. They get the operator's records
+      from the cluster alone. If that leaves some out, the operator's namespace is added to this set.
     """
     record_spool, unreadable = RecordSpool(), list[Finding]()
     # A pack has all records, whatever they say.
@@ -385,9 +382,9 @@ def stacks(app: Session, chains: dict[str, list[AuditRecord]]) -> Sequence[str]:
 def wait_for_records(app: Session, root: str, compared: Sequence[tuple[ChainSurvey, Observed]]) -> None:
     """Wait briefly for the records of deployments and decisions that have none yet. Raises CliError.
 
-    The operator records a decision a moment later, and a deployment can have begun since the records were read. Like
-    the operator's own comparison, this believes a difference that it sees twice. No time in an object excuses one,
-    because people can influence those.
+    The operator records a decision a moment later, and a deployment can have begun since the records were read. So a
+    missing record only counts if it is still missing afterward. A recent timestamp in an object is no excuse, because
+    people can influence timestamps.
     """
     for seconds, awaited in _LOOKS_FOR_RECORDS:
         incomplete = {
@@ -461,7 +458,7 @@ def observe_lazily(
 
 
 def _may_concern(since: datetime, ignored: Container[str], promotion: Manifest) -> bool:
-    """Whether something may have happened to it since then. A sign-off can be rejected or withdrawn after its end."""
+    """Whether the promotion may have changed after ``since``. A sign-off can be rejected even after its end."""
     if promotion["metadata"].get("uid") in ignored:
         return False
     if any(at(each, "decision") != "Approved" for each in at(promotion, "status", "signOffs") or ()):

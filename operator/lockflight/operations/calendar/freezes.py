@@ -91,9 +91,9 @@ def same_freeze(app: Session, spec: FreezeWindowSpec) -> FreezeWindow | None:
 
 
 def _meaning(freeze: FreezeWindow, now: datetime) -> Hashable | None:
-    """What a freeze does from now on, however that is written.
+    """Return what a freeze does from now on, in a form that is equal for freezes with the same effect and reason.
 
-    None if it is over or invalid. Also None for the hold of a train or a drop, which stop nothing that needs no train.
+    None if the freeze is over or invalid, or is a train's hold or drop, which only stop the releases on that train.
     """
     spec, span = freeze.spec, _next_span(freeze, now)
     if span is None or spec.train is not None:
@@ -187,7 +187,7 @@ def hold_release(app: Session, name: str, reason: str | None) -> tuple[Manifest,
     manifest, hold = app.api.get(RELEASE, app.namespace, name), None if reason is None else {"reason": reason}
     earlier = (manifest.get("status") or {}).get("earlierHold")
     if hold is None and earlier and manifest["metadata"].get("generation") == 1 and not manifest["spec"].get("hold"):
-        # Only an edit ends the hold of a deleted release, so the release makes it its own first.
+        # A hold inherited from a deleted release only ends by an edit, so it is first written into the spec.
         manifest = edit_by_name(app, RELEASE, manifest, {"hold": earlier})
     if manifest["spec"].get("hold") == hold:
         return manifest, False

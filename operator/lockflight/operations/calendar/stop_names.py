@@ -161,7 +161,7 @@ def _names_for(app: Session, freeze: FreezeWindow) -> set[KnownName]:
 
 
 def _named(kind: NameKind, name: str, known: Collection[KnownName], future: Sequence[str]) -> KnownName:
-    """What has that name. A train comes with its day."""
+    """Return the known environment, application, or train with this name. Raises InputError if there is none."""
     if kind is not NameKind.TRAIN and name in future:
         return KnownName(kind=kind, name=name)
     _refuse(list(unknown_names(kind, [name], known)), known, "")

@@ -42,7 +42,7 @@ class Emergency:
     reason: str | None = None
     security: str = NOT_ASSESSED
     freezes: Sequence[str] = ()
-    """Those to override."""
+    """The names of the freezes to override."""
     name: str | None = None
     earlier_secrets: bool = False
 
@@ -84,9 +84,9 @@ def environments_to_pass(app: Session, request: Emergency) -> tuple[str, ...]:
 
 
 def promote_for_tests(app: Session, release: str, environments: Sequence[str]) -> list[tuple[Manifest, str]]:
-    """Ask for the promotions on an emergency's way: none comes by itself where a higher version has been.
+    """Promote an emergency's release to the test environments, which is not automatic after a higher version.
 
-    They pass the usual gates. One that is refused leaves the emergency as it is, because somebody else may create it.
+    These promotions pass the usual gates. A refusal is only noted, because somebody else may create the promotion.
     """
     promotions = []
     for environment in environments:
@@ -145,9 +145,9 @@ def _refuse_dead_end(dry_run: DryRun, name: str, spec: ChangeRequestSpec) -> Non
 
 
 def free_change_name(app: Session, incident: str, release: str, environment: str, action: Action) -> str:
-    """The usual name of the change, numbered if the incident has had one for this release that is over.
+    """Return the change's usual name, with a number if an earlier change of that name was used or has ended.
 
-    That of an open one stays, so that a second attempt raises no second change.
+    The name of an open change is returned as it is, so that a second attempt raises no second change.
     """
     changes = list_all(app, ChangeRequest, app.namespace)
     over = (c for c in changes if c.spec.cancel or c.status.used_by or c.status.has_ended)

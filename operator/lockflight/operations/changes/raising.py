@@ -41,7 +41,7 @@ from lockflight.policy.common.placeholders import placeholder_error
 from lockflight.policy.gates.in_advance.refusals import exceeded_by_plan, only_waits
 
 BY_PEOPLE: Final = (Strategy.MANUAL, Strategy.RESTORE, Strategy.ROLL_FORWARD)
-"""The strategies that need steps."""
+"""The rollback strategies that people carry out, so that the plan has to list steps."""
 _SUBJECT: Final = ("type", "releaseRef", "releases", "activity", "environments", "standardChangeRef", "removal")
 """The fields that say what a change is for."""
 
@@ -264,7 +264,7 @@ def end_inherited_holds(app: Session, change: ChangeRequest) -> Manifest:
 
 
 def _require_no_own_approval(app: Session, change: ChangeRequest, action: str) -> None:
-    """Whoever writes a submission is one of the change's authors from then on."""
+    """Raise CliError if the user has approved the change: a submission would make them an author, and void that."""
     if any(app.api.whoami().user in (entry.by, entry.on_behalf_of) for entry in approvals_at_stake(change)):
         msg = f"you have approved change {change.metadata.name}, and that would no longer count if you {action}"
         raise CliError(msg, advice=f"ask its author to {action}")

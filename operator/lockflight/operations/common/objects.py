@@ -47,7 +47,7 @@ _IF_TOO_MANY = {
     "scope": "name larger work items, such as epics, or give --scope-since with --from-git",
     "components": "split the application, or make one chart of several",
 }
-"""By the name of a list: what to do instead."""
+"""The advice for a list that is too long, by the name of its field."""
 _ADVICE = {
     "^[a-z0-9]([-a-z0-9": "{} is not a valid name: use lower-case letters, digits, and -, such as mobile-api",
     "^sha256:": "{} is not a digest: write sha256: and 64 hexadecimal digits",
@@ -146,7 +146,7 @@ def listing_once() -> Iterator[None]:
 
 
 def selectable(app: Session, selector: str) -> str | None:
-    """Return a selector that only saves work, or None if this API knows no selectors but ``key=value``."""
+    """Return the selector, or None if this API only knows ``key=value``. Callers must cope with unfiltered lists."""
     return selector if isinstance(app.api, StreamingApi) else None
 
 

@@ -19,7 +19,7 @@ def may(app: Session, verb: str, resource: str, name: str = "") -> bool | None:
 
 
 def is_on_call(app: Session) -> bool:
-    """Whether the person has the job on call in the stack, and not just a wildcard."""
+    """Whether the person is on call in the stack. A wildcard does not count; the made-up verb CANARY reveals one."""
     return bool(may(app, *RESPOND)) and not may(app, CANARY, PROMOTION.plural)
 
 

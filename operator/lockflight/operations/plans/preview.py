@@ -58,9 +58,9 @@ from lockflight.workflow.plans.rendering import redact
 from lockflight.workflow.releases.reconcile import resolve_charts
 
 _NO_ACCESS: Final = (reasons.REGISTRY_REFUSED, reasons.REGISTRY_UNREACHABLE, reasons.CACHE_FULL)
-"""Why the user has got no chart, which says nothing about the operator."""
+"""The reasons why the user could not pull a chart. The operator may still be able to."""
 _NEEDS_OTHER_FILES: Final = (reasons.IMAGE_NOT_TESTED_UPSTREAM, reasons.BASE_MISSING)
-"""Why a promotion waits, although no test or approval would end that."""
+"""The reasons for waiting that no test or approval ends, so that a preview reports them as refusals."""
 _MADE_UP_DIGEST: Final = re.compile("@sha256:0{32}[0-9a-f]{32}")
 
 
@@ -84,7 +84,7 @@ class _Case:
     effective: EffectiveEnvironment
     is_new: bool
     assessed: Assessment | PlanProblem | None
-    """None if its charts are missing, or if it runs there and gets the same values as before."""
+    """The plan, or why there is none. None if charts are missing, or if the release runs there with the same values."""
 
     @property
     def clusters(self) -> Sequence[Assessment]:
@@ -296,7 +296,7 @@ class StackPreview:
                     yield row
 
     def _with_digests(self, plan: Plan) -> Plan:
-        """With made-up digests for the images that only the user cannot resolve, so that no gate objects to that."""
+        """Return the plan with made-up digests for images that the user cannot resolve, so that no gate objects."""
         unknown = self._gaps.images & plan.unresolved_images.keys()
         pinned = {image: f"{image}@sha256:{'0' * 32}{canonical_digest(image)[-32:]}" for image in unknown}
         components = (replace(c, images=tuple(pinned.get(each, each) for each in c.images)) for c in plan.components)

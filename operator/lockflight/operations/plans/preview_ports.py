@@ -45,7 +45,7 @@ class Gaps:
     sources: set[tuple[str, str]] = field(default_factory=set)
     """The kind and the name of each entry of ``valuesFrom`` that was not read."""
     images: set[str] = field(default_factory=set)
-    """Those whose registry has not said what their tag stands for."""
+    """The images whose tag could not be resolved to a digest."""
     lookups: set[str] = field(default_factory=set)
     """The target namespaces in which a chart may call ``lookup``."""
     updates: dict[str, set[str]] = field(default_factory=dict)
@@ -62,9 +62,9 @@ class Inputs:
 
     helm: OwnHelm
     config_maps: Mapping[tuple[str, str], Manifest]
-    """Those in the files, by namespace and name."""
+    """The ConfigMaps in the user's files, by namespace and name."""
     read_config_map: Callable[[str, str], Manifest]
-    """The same from the cluster. Raises CliError."""
+    """Reads a ConfigMap from the cluster, by namespace and name. Raises CliError."""
     example_values: bytes
     """The values that take the place of each Secret."""
 
@@ -92,7 +92,7 @@ def _deps(objects: StackObjects, inputs: Inputs, gaps: Gaps, helm: Any, images: 
 
 
 class _Refusing:
-    """Refuses each request that it has no method for. The planner is used to that from deployers with few rights."""
+    """A port that refuses each request without a method here. The planner treats that like a missing permission."""
 
     def __getattr__(self, name: str) -> Any:
         async def refuse(*_args: object, **_options: object) -> None:
@@ -172,7 +172,7 @@ class _Helm(_Refusing):
 
 
 class _OneRendering(_Helm):
-    """A Helm for what runs, which was rendered only once, either as an installation or as an upgrade."""
+    """A Helm that renders each running release only once, with the number of the revision that runs."""
 
     def __init__(self, helm: OwnHelm) -> None:
         super().__init__(helm)

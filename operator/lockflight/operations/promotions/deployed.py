@@ -122,7 +122,7 @@ def why_test_again(promotion: Promotion, peers: Sequence[Promotion]) -> str | No
 def _has_lost_sign_off(promotion: Promotion, release: Release) -> bool:
     """Whether the sign-off that ended this promotion was taken back, or somebody has rejected the release since.
 
-    That of an earlier one does not matter.
+    A withdrawn sign-off of an earlier promotion does not count.
     """
     own = environment, signed_off_at = promotion.spec.environment_ref.name, promotion.status.finished_at
     if any(each.environment == environment and each.voids(signed_off_at) for each in release.status.rejections or ()):

@@ -54,11 +54,11 @@ class DryRunResult:
     usable: tuple[str, ...] = ()
     """The changes that it would find, and under which it may start."""
     spent: Mapping[str, NamedVerdict] = field(default_factory=dict)
-    """Those under which it would not, as they and their patterns are now, and why."""
+    """The changes under which the promotion would not start now, each with the verdict that says why."""
 
     @property
     def change_to_name(self) -> str | None:
-        """The only usable change, if the operator would take spent ones into account, too."""
+        """The only usable change, if there are spent ones, too. Naming it keeps the operator from choosing those."""
         return self.usable[0] if self.spent and len(self.usable) == 1 else None
 
 
@@ -181,7 +181,7 @@ class DryRun:
 
     @property
     def has_one_way(self) -> bool:
-        """Whether no environment of the stack leaves a choice among those before it."""
+        """Whether the way to production is fixed: no environment accepts any one of several upstream environments."""
         rules = self._objects.effective_environments.values() if self._objects else ()
         return all(each.spec.require is not Require.ANY for each in rules)
 

@@ -36,9 +36,9 @@ def read_next_steps(app: Session, obj: Release | Promotion | ChangeRequest, root
 
 
 class Standstills:
-    """The steps without which a release gets no further.
+    """Finds the steps that people have to take before a release can get any further.
 
-    For a command that polls, the stack is read again when something has moved, and otherwise now and then.
+    For a command that polls, the stack is read again when the release has progressed, and otherwise every 15 seconds.
     """
 
     def __init__(self, app: Session) -> None:

@@ -180,7 +180,7 @@ def _existing_promotion(  # noqa: PLR0913
     removal: RemovalOptions | None,
     change: str | None = None,
 ) -> Promotion | str | None:
-    """The promotion that does, or has done, what is asked for. If one has to be repeated, why."""
+    """Return the promotion that does, or has done, this; a reason as text if it has to be repeated; or None."""
     application = release.spec.application
     same_request = [
         p

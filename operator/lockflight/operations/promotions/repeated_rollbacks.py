@@ -131,7 +131,7 @@ def describe_order(app: Session, target: Environment, application: str, rollback
     history, further = history_of(app, target, application), None
     with suppress(CliError):
         earlier = earlier_releases(app, target, runs_there(app, target, application))
-        # Until it is applied, its own release is among them.
+        # Until the rollback is applied, the release that it returns to is among the earlier ones.
         names, own = [each.metadata.name for each in earlier], rollback.spec.release_ref.name
         further = next(iter(earlier[names.index(own) + 1 :] if own in names else earlier), None)
     return _order(rollback, application, history, further)

@@ -176,7 +176,7 @@ def runs_there(app: Session, target: Environment, application: str | None) -> Ta
     builds = read_builds(app, app.namespace, Scope(application), [target])
     promotions = [p for p in builds.promotions if p.spec.environment_ref.name == name]
     releases = {release.metadata.name: release for release in builds.releases}
-    # If clusters differ, the release that came last is the one to go back from, unless half a rollback has brought it.
+    # If clusters differ, go back from the latest release, unless an unfinished rollback has brought that one.
     rollbacks = (p for p in promotions if p.spec.action is Action.ROLLBACK)
     halfway = {p.metadata.uid for p in rollbacks if not is_in_all_clusters(p.status)}
     found = sorted(
@@ -268,7 +268,7 @@ def earlier_releases(app: Session, target: Environment, running: TargetStatus) -
         last is not None and last.spec.action is Action.DEPLOY and last.spec.release_ref.name != running.release
     )
     others = [each for each in history.verified_releases() if is_half_replaced or each.metadata.name != running.release]
-    # Only the few higher versions need the whole question.
+    # Only a release with a higher version needs the costly check of ``way_back``.
     highest = version_order(running.version)
     return [
         release

@@ -34,9 +34,9 @@ _MAX_LABEL: Final = 63
 _MAX_LOOKUPS: Final = 50
 """If more releases are missing, whole lists are cheaper than a request for each."""
 _PAST_LISTS: Final = WeakKeyDictionary[object, dict[Hashable, tuple[set[tuple[str, str]], Sequence[Any]]]]()
-"""By the API of a command or a request: each list of past objects, and what was present when it was last used.
+"""A cache for each API client: the lists of past objects, each with the keys of the objects present back then.
 
-The past only grows when something leaves the present, so it is not read again until then.
+A list of past objects only grows when an object stops being present, so it is not read again until then.
 """
 
 
@@ -147,7 +147,7 @@ def _with_past_builds(app: Session, namespace: str | None, builds: Builds, appli
 def _with_past[B: (Release, Promotion)](
     app: Session, model: type[B], namespace: str | None, present: Sequence[B], applications: Collection[str]
 ) -> Sequence[B]:
-    # What is no label, such as a mistyped name, has no past, and would spoil the selector.
+    # A name that is no valid label value, such as a mistyped one, would make the selector invalid.
     names = sorted(each for each in applications if re.fullmatch(LABEL, each) and len(each) <= _MAX_LABEL)
     if not names or not isinstance(app.api, StreamingApi):
         return present

@@ -183,7 +183,7 @@ def _raised_together(member: Member, environment: str) -> list[ChangeRequest]:
 
 
 def _extend_lists(member: Member, environment: str, group: Sequence[str]) -> None:
-    """Write the whole group into the earlier changes. One list is enough to wait, so none loses an approval for it."""
+    """Write the whole group into the earlier changes, except approved ones, whose approvals an edit would void."""
     for shown in _raised_together(member, environment):
         current = get(member.app, ChangeRequest, shown.metadata.name)
         if current.is_open and not current.status.approvals and not set(group) <= set(current.spec.together or ()):
@@ -309,7 +309,7 @@ def _rollback(
             return f"{each.message}: that is on this list"
         return str(each)
 
-    # Consequences are no topics: a script must not end well without having rolled back.
+    # Consequences are warnings, not topics: a topic would deselect the item, and a script would skip the rollback.
     of_values = (ConsequenceKind.VALUES_RETURN, ConsequenceKind.SECRETS_RETURN)
     values = (each.message for each in consequences if each.kind in of_values)
     return replace(

@@ -30,7 +30,7 @@ from lockflight.policy.approvals.rights import APPROVAL_ROLES, is_only_on_call
 from lockflight.policy.common.digests import canonical_digest
 
 Answers = Mapping[str, str]
-"""By the name of the question."""
+"""A person's answers, by the name of the question."""
 
 _CHANGED: Final = "it has changed since the list was shown: look again"
 _GONE: Final = "it is not on the list anymore: look again"
@@ -66,11 +66,11 @@ class Item:
     topics: tuple[str, ...] = ()
     """What needs discussing. Such an item has to be chosen by hand."""
     basis: tuple[object, ...] = ()
-    """What else the person relies on, as JSON."""
+    """Further facts, as JSON, that must not change between showing the item and acting on it."""
     page: tuple[str, ...] = ()
     """The path of the page that shows more."""
     warnings: tuple[str, ...] = ()
-    """What the person should know first, although it is chosen."""
+    """What the person should know first. Unlike topics, warnings leave the item chosen by default."""
     rights: tuple[tuple[str, str], ...] = ()
     """The verbs and resources that ``act`` needs besides that of its step."""
     promotes_to: str = ""
@@ -124,7 +124,7 @@ class Member:
         return sorted(own, key=lambda each: str(each.metadata.creation_timestamp or ""))
 
     def item(self, text: str, name: str | None = None, page: tuple[str, ...] = ()) -> Item:
-        """An item about this release that cannot be done, to be completed with ``replace``."""
+        """Return an item about this release without an action. Callers add one with ``replace``."""
         stack, application = self.objects.stack, self.release.spec.application
         return Item(
             stack=stack,
@@ -162,7 +162,7 @@ class Step:
     is_for_empty_train: bool = False
     """Whether it also concerns stacks that have no release on the train yet."""
     usual_right: tuple[str, str] | None = None
-    """What most of its items need, too, so that no button offers it without."""
+    """A second right that most items need. Pages show the step's button only to people who have it."""
 
     @property
     def is_for_calendar(self) -> bool:

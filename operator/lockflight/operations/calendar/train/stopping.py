@@ -51,7 +51,7 @@ def to_drop(train: Train, _answers: Answers) -> Iterator[Item]:
 
 
 def _dependents(member: Member, waiting: Sequence[Member]) -> list[str]:
-    """The releases on the train that require it, and do not accept what production runs instead."""
+    """Return the waiting releases that require the member's application, in a version that production lacks."""
     store, stack, application = member.objects.store, member.app.namespace, member.release.spec.application
     others = [
         each
@@ -65,7 +65,7 @@ def _dependents(member: Member, waiting: Sequence[Member]) -> list[str]:
 
 
 def _changes_that_wait_for(member: Member) -> list[tuple[ChangeRequest, frozenset[str]]]:
-    """The unused changes that have to be edited for their releases to go without it, each with its group."""
+    """Return the unused changes of others that wait for the member in ``spec.together``, each with its group."""
     store, stack = member.objects.store, member.app.namespace
     names = _names_of(member)
     changes = [each for each in store.list(ChangeRequest, stack) if each.is_open and can_wait_for_others(each)]
@@ -86,7 +86,7 @@ def _changes_that_wait_for(member: Member) -> list[tuple[ChangeRequest, frozense
 
 
 def _takes_the_place(change: ChangeRequest, names: frozenset[str]) -> bool:
-    """Whether it is for one of these releases, or for a late fix of one, even if that is not approved yet."""
+    """Whether the change is for one of these releases, or for a late fix of one, even an unapproved fix."""
     replaces = change.spec.replaces
     return change.spec.release in names or (replaces is not None and replaces.release in names)
 
@@ -147,7 +147,7 @@ def _drop(member: Member, dependents: Sequence[str], is_reviewer: Callable[[str]
             # A change that has ended or was canceled meanwhile waits for nobody.
             if current.is_open:
                 left = {current.spec.release, *(current.spec.together or group)} - names
-                # Only an approval that the person has not seen stops this edit, since it keeps that other edit.
+                # With the current spec, another's edit is no conflict. An unseen approval still is.
                 edit_change(app, shown.with_fields(spec=current.spec), {"together": sorted(left)})
         return "dropped; it is offered for the next train"
 
@@ -212,7 +212,7 @@ def _move(whole: Train, view: TrainView, to: datetime, reason: str) -> Item:
         return replace(item, text=view.unapproved or f"train {train.name} is moved to that time", is_done=True)
     if wall_time_to_instant(to, view.zone) <= app.now():
         return replace(item, text=f"{to:%Y-%m-%d %H:%M} has passed in {view.zone.key}: choose a later time")
-    # Otherwise they would move along: later releases would board, and UAT would close again.
+    # Dates that have passed are pinned. If they moved along, later releases would board, and UAT would close again.
     passed = {"cutOff": train.cut_off, "candidate": train.candidate}
     kept = {key: wall_clock(time.astimezone(view.zone)) for key, time in passed.items() if time <= app.now()}
 
@@ -253,7 +253,7 @@ def _move(whole: Train, view: TrainView, to: datetime, reason: str) -> Item:
     times = f"from {train.production.astimezone(view.zone):%a %Y-%m-%d %H:%M} to {to:%a %Y-%m-%d %H:%M}"
     text = f"move train {train.name} {times} ({view.zone.key}), for all stacks that follow this calendar"
     scheduled = _left_out_by_schedule([each for each in whole.members if each.view is view], preview)
-    # These are no topics: a script that postpones the train must not end well without having moved it.
+    # Conflicts are warnings, not topics: a topic would deselect the item, and a script would skip the move.
     conflicts = (*preview.conflicts, *scheduled)
     warnings = (*filter(None, [view.unapproved]), *conflicts)
     basis = calendar.metadata.uid, calendar.metadata.generation, *conflicts
