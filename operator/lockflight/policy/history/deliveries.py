@@ -23,6 +23,7 @@ from lockflight.policy.history.sources import origin_of, started
 from lockflight.policy.history.trail import ABOUT_DEPLOYMENTS, after_record
 
 _LINKS: Final = (AuditAction.ARCHIVED, AuditAction.IMPORTED)
+"""The actions of the records that connect the trail in the cluster with its earlier part in the archive."""
 _OF_PROMOTIONS: Final = (*ABOUT_DEPLOYMENTS, AuditAction.MEASURED)
 DELIVERY_ACTIONS: Final = (*_OF_PROMOTIONS, *_LINKS)
 """The actions of the audit records that the figures need."""
@@ -68,7 +69,7 @@ class DeliveryRecords:
 
     @property
     def archived_before(self) -> datetime | None:
-        """Since when it has the records, if earlier ones are only in the archive."""
+        """The time of the first record that was added, if earlier ones are only in the archive; otherwise None."""
         first = self._first
         return first[1] if self._has_link and first and unaccepted(Gap(1, first[0] - 1), self.losses) else None
 
@@ -114,9 +115,9 @@ class DeliveryRecords:
         changes: Iterable[ChangeRequest],
         environments: Collection[str] | None = None,
     ) -> DeliveryHistory:
-        """What was recorded, and these objects of the stack where the records do not tell.
+        """Return the recorded deployments, completed from the stack's objects where the records do not tell.
 
-        With ``environments``, it leaves out the releases that were never promoted to them.
+        With ``environments``, releases that were never promoted to those are left out.
         """
         promotions, recorded = tuple(promotions), tuple(self._deployments.values())
         by_name = {each.metadata.name: each for each in releases}

@@ -90,7 +90,7 @@ def rollbacks(history: DeliveryHistory, environments: Collection[str]) -> list[D
 
 
 def per_deployment(count: int, deployments: int) -> float | None:
-    """A share between 0 and 1, although rollbacks can outnumber the deployments of a period. None without any."""
+    """Return ``count`` per deployment, at most 1, as rollbacks can outnumber deployments. None without deployments."""
     return min(count / deployments, 1) if deployments else None
 
 
@@ -113,7 +113,7 @@ def _rolled_back_under_change(history: DeliveryHistory, started: Sequence[Deploy
 
 
 def _was_backed_out(each: Deployment) -> bool:
-    """Whether it has taken back what it did in the cluster in which it stopped."""
+    """Whether a failed deployment has undone its changes in the cluster in which it stopped."""
     if each.remediation not in ("Rollback", "Uninstall") or each.finished_at is None:
         return False
     if each.left:

@@ -35,12 +35,12 @@ class Deployment(NamedTuple):
     release: str
     started_at: datetime
     uid: str = ""
-    """Of its promotion."""
+    """The UID of its promotion."""
     environment: str = ""
     application: str = ""
     version: str = ""
     digest: str = ""
-    """Of the release."""
+    """The digest of the release."""
     origin: Origin = Origin()
     action: Action = Action.DEPLOY
     rolls_back: bool = False
@@ -122,5 +122,5 @@ class Deployment(NamedTuple):
         return self.change_type is ChangeType.EMERGENCY and not self.is_covered
 
     def ran_within(self, second: datetime) -> bool:
-        """Whether it started in that second, and made all its changes in it."""
+        """Whether the deployment started in ``second``, and made all its changes within that second."""
         return self.started_at == second == (self.finished_at or self.deployed_at)

@@ -1,6 +1,7 @@
 """Extends a target's history with the revisions in Helm's storage: which one runs, and which were verified.
 
-Rollbacks need this to find the revision to return to, and whether an irreversible release has come since.
+Rollbacks need this to find the revision to return to, and whether an irreversible release has come since. A "build" is
+a release's content with its resolved images, whatever the release's name. ``s`` is the gates' input.
 """
 
 from collections.abc import Collection, Iterable, Iterator, Mapping, Sequence
@@ -41,7 +42,7 @@ class HelmHistory(History):
     """Empty if nothing is installed, or for somebody who does not read Helm's storage."""
     _: KW_ONLY
     shown: TargetStatus | None = None
-    """What the Environment shows. It counts where there are no revisions."""
+    """The target's entry in the Environment's status. It is the fallback if Helm's storage has no revisions."""
 
     @cached_property
     def known(self) -> Sequence[Deployment]:
@@ -58,7 +59,7 @@ class HelmHistory(History):
         return self
 
     def build_of(self, what: Deployment | Revision) -> BuildId:
-        """The content and the images that it has deployed."""
+        """Return the build that a deployment or a revision has deployed."""
         if isinstance(what, Revision):
             return self.releases.build_id(what.release_digest, what.version)
         return self.releases.build_id(what.digest, what.version or what.release)
@@ -143,7 +144,7 @@ class HelmHistory(History):
         alike = (each for each in self.deployments if short_digest(each.digest) == build.digest)
         own = [each for each in alike if self.build_of(each) == build]
         verified = [each.arrived_at for each in own if each.verified_at]
-        # Whatever permits a rollback has to date it, too. So a release that was created again does.
+        # A release that was deleted and created again permits a rollback by its earlier records, so their times count.
         again = (
             each
             for each in self.releases.values()
@@ -176,7 +177,7 @@ class HelmHistory(History):
         ]
 
     def applied_after(self, revisions: Iterable[Revision]) -> Iterator[Revision]:
-        """The revisions that Lockflight has made after these, and all of other Helm releases."""
+        """Yield Lockflight's revisions that are newer than ``revisions``, or are of a Helm release not among them."""
         numbers = {each.helm_release: each.revision for each in revisions}
         return (
             each for each in self.revisions if each.release_digest and each.revision > numbers.get(each.helm_release, 0)
@@ -192,7 +193,7 @@ class HelmHistory(History):
         return next((each.release for each in self._records_of(revision) if each.reversible is False), None)
 
     def is_forgotten(self, revision: Revision) -> bool:
-        """Whether its release was deleted, and the audit trail does not say whether that can be rolled back."""
+        """Whether the revision's release was deleted, and the audit trail does not say if it can be rolled back."""
         if self._release_of(revision) is not None:
             return False
         answers = {each.reversible for each in self._records_of(revision)}
@@ -217,7 +218,7 @@ class HelmHistory(History):
                 found[version_of(revision)] = True
             elif revision.promotion_uid not in self.promotions.by_uid and self.is_forgotten(revision):
                 found[version_of(revision)] = False
-        # One that got no further than an external step has no revision.
+        # An irreversible deployment that got no further than an external step has left no revision.
         last = self.last_change() if self.promotions.irreversible else None
         is_irreversible = last is not None and last.spec.action is Action.DEPLOY and last.status.irreversible
         if last is not None and is_irreversible and (release := self.releases.get(last.spec.release_ref.name)):

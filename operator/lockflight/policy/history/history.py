@@ -56,7 +56,7 @@ class History:
 
     @cached_property
     def known(self) -> Sequence[Deployment]:
-        """What promotions and records tell, the earliest first."""
+        """The deployments that promotions and the audit trail tell of, the earliest first."""
         return self.sealed or started(self.promotions, self.releases, self.recorded, self.changes)
 
     @cached_property
@@ -69,14 +69,14 @@ class History:
 
     @cached_property
     def positions(self) -> Mapping[str, int]:
-        """By UID: where each of the ``known`` ones is."""
+        """The index of each deployment in ``known``, by the UID of its promotion."""
         return {each.uid: index for index, each in enumerate(self.known)}
 
     # What became of each deployment.
 
     @cached_property
     def outcomes(self) -> tuple[Outcome, ...]:
-        """One for each time that a release has come, the earliest first."""
+        """The outcome of each arrival of a release in the target, the earliest first."""
         deployment_records = {
             name: each for name, release in self.releases.items() for each in self.deployment_records(release)
         }
@@ -99,17 +99,17 @@ class History:
         return dict(found)
 
     def undone_by(self, promotion: Promotion) -> tuple[Outcome, ...]:
-        """What a rollback or a removal has taken back, each release once. The last one ran until then."""
+        """Return the outcome of each release that a rollback or a removal took back. The last is the one that ran."""
         ended = (each for each in self.outcomes if each.cause and each.cause.uid == promotion.metadata.uid)
         return tuple({each.release: each for each in ended if each.is_taken_back}.values())
 
     # What ran before.
 
     def before(self, promotion: Promotion) -> Deployment | None:
-        """The last verified deployment before a promotion that has started; None for the first, or after a removal.
+        """Return the last verified deployment before a started promotion; None for the first, or after a removal.
 
-        A deleted removal leaves no trace. So what a deleted promotion has brought counts only if this one found
-        something installed.
+        A removal whose promotion was deleted leaves no trace. So a deployment whose own promotion was deleted counts
+        only if ``promotion`` found a Helm release installed.
         """
         status, last = promotion.status, None
         components = (*status.components, *(each for wave in status.waves for each in wave.components))
@@ -122,7 +122,7 @@ class History:
         return last
 
     def since_verified(self, promotion: Promotion) -> Sequence[Deployment]:
-        """All from the last verified one ``before`` a promotion or, without one, from the promotion itself."""
+        """Return the deployments from the last verified one before ``promotion`` on, or else from ``promotion`` on."""
         whole = self._with(promotion)
         uid = first.uid if (first := whole.before(promotion)) else promotion.metadata.uid
         return [*dropwhile(lambda each: each.uid != uid, whole.known)]
@@ -144,7 +144,7 @@ class History:
                 yield each.started_at, (each.backed_out_at if each.summary else None) or replaced_at
 
     def _until(self, promotion: Promotion) -> Iterable[Deployment]:
-        """What came before it."""
+        """Return the deployments before ``promotion``; none if it has not started."""
         uid = promotion.metadata.uid
         return (
             takewhile(lambda e: e.uid != uid, self._with(promotion).deployments) if promotion.status.execution else ()
@@ -210,7 +210,7 @@ class History:
         periods, since = [], stored.running_since if stored else None
         uncounted = self._uncounted(stored)
         if stored is not None and since is None and any(each.started_at == stored.replaced_at for each in uncounted):
-            # What has replaced it may still back out.
+            # The deployment that replaced the release may still back out, and then the release runs again.
             since = stored.replaced_at
         for each in uncounted:
             ran = since is not None
@@ -234,7 +234,8 @@ class History:
         later = [each for each in deployments if each.started_at >= counted_until]
         if stored.deployed_at != counted_until:
             return later
-        # It arrived in that very second, in which older operators may have started others (ADR 0389).
+        # The release arrived in that very second, in which older operators may have started other promotions (ADR
+        # 0389).
         own = [each for each in deployments if (each.digest, each.deployed_at) == (stored.digest, counted_until)]
         counted = own if stored.running_since is None else () if own else later
         uids = {each.uid for each in counted if each.ran_within(counted_until)}

@@ -32,9 +32,10 @@ def fix_base(environment: Environment, application: str) -> TargetStatus | Faile
 
 
 def base_older_than(version: str, release: Release, releases: Mapping[str, Release]) -> Release | None:
-    """The release itself or that of its bases, direct or not, with older code than ``version``; None without one.
+    """Return the release, or the first release that it is based on, if its code is older than ``version``.
 
-    A Config release has the code of its base, so its number does not count.
+    None if the chain of bases reaches ``version`` itself, or ends before. A Config release has the code of its base, so
+    its own number does not count.
     """
     limit = version_order(without_config(version))
     for each in (release, *bases_of(release, releases)):
@@ -112,6 +113,7 @@ def _has_moved_on(environment: Environment, failed: FailedMigration) -> bool:
 
 
 def _is_past(environment: Environment, row: TargetStatus, failed: FailedMigration) -> bool:
+    """Whether what runs in one cluster, according to ``row``, shows that it has got past the failed migration."""
     running, own = version_order(row.version), version_order(failed.version)
     if running > own:
         return row.deployed_at >= failed.at
@@ -123,7 +125,7 @@ def _is_past(environment: Environment, row: TargetStatus, failed: FailedMigratio
 
 
 def _settles(each: Deployment, failed: FailedMigration) -> bool:
-    """Whether it has completely deployed something since, or the same release at any time."""
+    """Whether a deployment ends the failed migration: it completed after it, or the same release has succeeded."""
     if each.action is Action.REMOVE or each.uid == failed.promotion_uid:
         return False
     is_deployment = each.promotion is not None and each.action is Action.DEPLOY

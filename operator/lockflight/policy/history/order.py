@@ -42,7 +42,7 @@ def _by_revisions(by_start: Sequence[Promotion]) -> Iterator[Promotion]:
 
 
 def _ran_within(promotion: Promotion, second: datetime) -> bool:
-    """Whether it started in that second, and made all its changes in it."""
+    """Whether the promotion started in ``second``, and made all its changes within that second."""
     status = promotion.status
     return execution_start(promotion) == second == (status.finished_at or status.deployed_at)
 
@@ -55,7 +55,10 @@ def revision_found(promotion: Promotion, component: ComponentStatus) -> int:
 
 
 def _follows_another(promotion: Promotion, pending: Sequence[Promotion], last: Mapping[str, Promotion]) -> bool:
-    """Whether it found a Helm release as one of the ``pending`` ones leaves it, and not as the ``last`` one did."""
+    """Whether another ``pending`` promotion has to be sorted first, having left a revision that this one found.
+
+    ``last`` has the promotion sorted last for each Helm release. If that one left the revision, no other is needed.
+    """
     others = [each for each in pending if each is not promotion]
     return bool(others) and any(
         _has_left(other, promotion, found)

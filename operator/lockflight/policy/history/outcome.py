@@ -42,7 +42,7 @@ class State(StrEnum):
 
     @property
     def is_on_request(self) -> bool:
-        """Whether a rollback or a removal has brought it about."""
+        """Whether the state results from a rollback or a removal, as opposed to a deployment or its back-out."""
         return self is State.ROLLED_BACK or self.is_removed
 
 
@@ -57,9 +57,9 @@ class Outcome:
     at: datetime
     """Since when it is in that state."""
     deployment: Deployment | None = field(default=None, repr=False)
-    """What has brought it. None if a back-out returned to it, or if only the environment's status tells."""
+    """The deployment of the release. None if a back-out returned to it, or only the environment's status tells."""
     cause: Deployment | None = field(default=None, repr=False)
-    """What has rolled it back, removed it, or replaced it. None if its promotion was deleted."""
+    """The deployment that rolled back, removed, or replaced the release. None if its promotion was deleted."""
     successor: str | None = None
     """The version that came after it, if that is known."""
     clusters: tuple[str, ...] = ()

@@ -23,8 +23,8 @@ type _Target = tuple[str, str, str]
 class Outcomes:
     """What became of the deployments among some objects, which may be of several stacks. Other kinds are ignored.
 
-    Promotions are enough. Releases add the versions, releases and environments what deleted promotions have left, and
-    changes the reasons for rollbacks that had a change of their own.
+    Promotions are enough. Releases add the versions. Releases and Environments add the deployments whose promotions
+    were deleted. ChangeRequests add the reasons for rollbacks that had a change of their own.
     """
 
     def __init__(self, objects: Iterable[object] = ()) -> None:
@@ -80,7 +80,7 @@ class Outcomes:
         return self._histories[target]
 
     def _change(self, stack: str, name: str) -> ChangeRequest | None:
-        """A bulk change is named with its namespace."""
+        """Return the change that a promotion names. A bulk change is named as ``namespace/name``."""
         namespace, _, name = name.rpartition("/")
         return self._changes.get((namespace or stack, name))
 

@@ -1,8 +1,10 @@
 """Decides whether a release has passed the upstream environments, and keeps the record of that up to date.
 
-The "proof" is the release's ``DeploymentRecord`` for an environment, in ``status.environments``. It says when the
-release was deployed, verified, and signed off there, and outlasts the promotion. A result stops counting if a sign-off
-is withdrawn or rejected, or if required evidence fails.
+The "proof" (``row`` in the code) is the release's ``DeploymentRecord`` for an environment, in ``status.environments``.
+It says when the release was deployed, verified, and signed off there, and outlasts the promotion. A result stops
+counting if a sign-off is withdrawn or rejected, or if required evidence fails.
+
+The ``check_`` functions give the gates their verdicts, and ``updated_deployment_records`` computes the proofs.
 """
 
 from collections.abc import Collection, Iterator, Mapping, Sequence
@@ -478,9 +480,10 @@ def updated_deployment_records(  # noqa: PLR0913
 def _rolled_back_at(
     release: Release, row: DeploymentRecord, stored: DeploymentRecord | None, history: History, now: datetime
 ) -> datetime | None:
-    """When it was first seen that a rollback has replaced its last deployment.
+    """Return when the operator first saw that a rollback had replaced the release; None if none has.
 
-    That is not the time of the rollback, so that an upgrade of the operator sets no existing build in motion.
+    This is not the time of the rollback. Builds made after this time may be promoted automatically, and an upgrade of
+    the operator must not cause that for builds that already exist.
     """
     if row.running_since is not None:
         return None
@@ -602,7 +605,7 @@ def _with_withdrawal(
 
 
 def _with_watch(deployment_record: DeploymentRecord, promotion: Promotion) -> DeploymentRecord:
-    """The proof with the result of its promotion's watch period. One that has no result leaves an earlier failure."""
+    """Return the proof with the result of the promotion's watch period. Without a result, an earlier failure stays."""
     status = promotion.status
     is_deployment = promotion.spec.action is Action.DEPLOY and status.verified_at is not None
     if promotion.metadata.uid != deployment_record.promotion_uid or not is_deployment:

@@ -1,8 +1,9 @@
 """Replays the deployments of one target in their order, to find out what became of each.
 
 For example, 1.1 is deployed, then 1.2, then a rollback to 1.1: now 1.2 counts as rolled back, and 1.1 runs again. A
-"stay" is the time of one release in the target, from its arrival on. Deleted promotions leave gaps, which are filled
-from the statuses of the releases and of the environment.
+"stay" is the time of one release in the target, from its arrival on, and a "copy" is a stay in one cluster. What a
+deleted promotion did is "unseen", and is inferred from the statuses of the releases and of the environment. A "row" is
+an entry of the environment's ``status.targets``.
 """
 
 from collections import defaultdict
@@ -188,24 +189,24 @@ class Replay:
         environment = self._environment
         rows = [each for each in environment.status.targets if each.application == application] if environment else []
         if {row.promotion_uid for row in rows} & {each.uid for each in deployments if each.is_undone}:
-            # It has not seen the back-out yet.
+            # The environment's status still shows a deployment that has backed out, so it is out of date.
             return
         names = {each.promotion.metadata.name for each in deployments if each.promotion}
 
         def came_after(row: TargetStatus, at: datetime) -> bool:
-            """If its promotion is gone, that was the last of its second."""
+            """Whether the row's deployment came after ``at``. A deleted promotion counts as last in its second."""
             return row.deployed_at > at or (row.deployed_at == at and row.promotion not in names)
 
         for stay, cluster in list(self._running):
             since = stay.clusters[cluster].at
             shown = [row for row in rows if _overlap(cluster, cluster_of(row.namespace))]
-            # Both agree that it runs, but only the status may know that just a part of it does.
+            # Replay and status agree that the release runs, but only the status may know that just a part does.
             if any(stay.release in _versions_in(row) for row in shown):
                 is_mixed = _is_deleted(stay) and any(len(_versions_in(row)) > 1 for row in shown)
                 stay.is_partial |= is_mixed or any(row.state == PARTLY_REMOVED for row in shown)
                 if _is_deleted(stay) and environment is not None and environment.clusters:
                     self._limit_to_shown(stay, shown)
-            # Something has arrived after it, whose promotion is gone.
+            # The status shows a later release, whose promotion was deleted.
             elif later := next((row for row in shown if came_after(row, since)), None):
                 successor = _Stay(later.release, later.version)
                 self._replace_unseen([(stay, cluster)], successor, later.deployed_at, is_last=True)
@@ -237,22 +238,23 @@ class Replay:
                 self._arrive(stay, cluster, row.deployed_at)
 
     def _left_unseen(self, stay: _Stay, cluster: str) -> datetime | None:
-        """When its deployment record says that it was replaced, if none of the promotions began then."""
+        """Return when the release was replaced, according to its deployment record, if no known promotion did that."""
         deployment_record, own = self._deployment_records.get(stay.release), stay.deployment
         if deployment_record is None or (at := deployment_record.replaced_at) is None:
             return None
         if at < stay.clusters[cluster].at or (own is not None and at == own.untracked_since):
             return None
-        # What has brought it cannot have replaced it, even if both happened in one second.
+        # The deployment that brought the release cannot have replaced it, even if both happened in one second.
         others = [
             each for each in self._started_at.get(at, ()) if each is not own or deployment_record.deployed_at < at
         ]
         return None if others else at
 
     def _replace_unseen(self, copies: _Copies, successor: _Stay, at: datetime, *, is_last: bool) -> None:
-        """End what ran when a deleted promotion brought ``successor``.
+        """End the ``copies`` that ran when a deleted promotion brought ``successor``.
 
-        Whole releases between them may be gone, too. So it is only named if it is the last.
+        Releases between the two may have been deleted as well. So the successor's version is only noted if it is the
+        same release, or has not been replaced itself (``is_last``).
         """
         for stay, cluster in list(copies):
             is_named = is_last or stay.release == successor.release
@@ -280,7 +282,7 @@ class Replay:
         self._end([(stay, cluster)], _Since(state, at, successor=successor))
 
     def _is_under_test(self, name: str) -> bool:
-        """Whether it may be deployed over a higher version: only a new hotfix below production is."""
+        """Whether the release may replace a higher version without a rollback, as a new hotfix below production may."""
         if self._environment is not None and self._environment.spec.tier is Tier.PRODUCTION:
             return False
         release, deployment_record = self._releases.get(name), self._deployment_records.get(name)
@@ -347,6 +349,7 @@ def _is_higher(version: str, other: str) -> bool:
 
 
 def _is_deleted(stay: _Stay) -> bool:
+    """Whether the stay's promotion was deleted, so that only the release's deployment record tells of it."""
     return stay.deployment is not None and stay.deployment.deployment_record is not None
 
 
@@ -367,7 +370,7 @@ def _has_removed(end: _Since, row: TargetStatus) -> bool:
 
 
 def _is_lost(stay: _Stay, environment: Environment | None, application: str, cluster: str) -> bool:
-    """Whether nobody follows what the environment does not show: after a restore, or in a former cluster."""
+    """Whether a release that the environment does not show is no longer tracked, as after a restore."""
     own = stay.deployment
     if own is not None and own.untracked_since is not None:
         return True

@@ -51,7 +51,7 @@ def helm_lock_message(revision: Revision, namespace: str) -> str:
 
 
 def describe_helm_lock(revision: Revision, namespace: str) -> str:
-    """That message without advice."""
+    """Say which revision locks a Helm release, without the advice that ``helm_lock_message`` adds."""
     since = f" since {format_utc(revision.changed_at)}" if revision.changed_at else ""
     return (
         f"Helm release {revision.helm_release} in {namespace} is locked: its revision {revision.revision} is "

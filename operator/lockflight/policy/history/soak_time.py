@@ -20,7 +20,7 @@ _MAX_PAUSE: Final = timedelta(hours=1)
 
 
 def soaked_time(deployment_record: DeploymentRecord, now: datetime) -> timedelta:
-    """The soak of its longest run."""
+    """Return how long the release has soaked in its longest run, which may be the current one."""
     longest = parse_duration(deployment_record.longest_soak)
     if deployment_record.running_since is None:
         return longest
@@ -28,7 +28,7 @@ def soaked_time(deployment_record: DeploymentRecord, now: datetime) -> timedelta
 
 
 def soak_ends_at(deployment_record: DeploymentRecord, running_since: datetime, required: timedelta) -> datetime:
-    """When its current run has soaked, if no more time is lost than in the interruptions that have ended."""
+    """Return when the current run will have soaked for ``required``, allowing for interruptions that have ended."""
     end = running_since + required
     for each in deployment_record.interruptions or ():
         if each.until is not None and each.since < end:
@@ -81,7 +81,7 @@ def with_soak(
     health = [
         each for each in (environment and environment.status.health) or () if each.digest == deployment_record.digest
     ]
-    # While its health is reported, that knows better than the deployment record whether an interruption still lasts.
+    # The environment's health report, if there is one, knows better whether an interruption still lasts.
     stored = (each for each in deployment_record.interruptions or () if each.until is not None or not health)
     interruptions = merge_interruptions((*stored, *(each for row in health for each in interruptions_of(row))))
     soaks = (_counted(interruptions, each.since, each.until) for each in periods if each.until is not None)
@@ -95,10 +95,10 @@ def with_soak(
     # While it runs, the interruptions that still last are stored, too, because they pause its soak.
     if running_since is not None and environment is not None:
         kept += (each for row in _of_what_runs(health, environment) for each in interruptions_of(row))
-    # Those of earlier deployments are in the longest soak.
+    # Interruptions of earlier deployments are dropped: longest_soak already allows for them.
     kept = [each for each in kept if each.until is None or each.until > deployment_record.deployed_at]
 
-    # Its health is forgotten cluster by cluster when it is replaced.
+    # The health of a replaced release is forgotten cluster by cluster, so the stored start of its crashes is kept.
     crashes = (*map(crashing_since, health), deployment_record.crashing_since if running_since is None else None)
     return deployment_record.with_fields(
         running_since=running_since,

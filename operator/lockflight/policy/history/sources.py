@@ -1,7 +1,8 @@
 """Builds the ordered list of a target's deployments from three sources, each of which has gaps.
 
-A Promotion tells most, but can be deleted. The operator's summary of the audit trail keeps the last few, but people may
-not read it. The deployment record in a Release's status tells when that last arrived, while the Release exists.
+A Promotion tells most, but can be deleted. The operator's summary of the audit trail keeps the last few deployments,
+but only the operator can read it. The deployment record in a Release's status tells when that release last arrived, for
+as long as the Release exists.
 """
 
 from bisect import bisect_left, bisect_right
@@ -27,7 +28,7 @@ def started(
     summaries: Iterable[RecordedPromotion] = (),
     changes: Mapping[str, ChangeRequest] = frozendict(),
 ) -> list[Deployment]:
-    """What these promotions and summaries tell, the earliest first. Within a second, the audit trail decides."""
+    """Return the deployments of promotions and summaries, the earliest first. In a second, the audit trail decides."""
     in_order = in_start_order([each for each in promotions if each.status.execution is not None])
     recorded = {each.promotion_uid: each for each in summaries}
     promoted = [*map(_PromotionReader(in_order, releases, recorded, changes).read, in_order)] if in_order else []

@@ -57,7 +57,7 @@ def _is_unfinished_adoption(promotion: Promotion) -> bool:
 
 
 def has_withheld_secrets(revisions: Sequence[Revision], releases: Mapping[str, Release]) -> bool:
-    """Whether one of the revisions may have been adopted with secrets. No plan knows those, so none can mask them."""
+    """Whether a revision may have been adopted with secret values, which no plan knows, and so none can mask."""
     withholds = {short_digest(each.status.digest or ""): withholds_secrets(each) for each in releases.values()}
     running = (each.release_digest for each in running_revisions(revisions) if each.release_digest)
     runs_deleted_release = any(digest not in withholds for digest in running)

@@ -48,7 +48,7 @@ def revision_ledger(promotions: Iterable[Promotion], targets: Iterable[TargetSta
     plans: dict[str, dict[int, str]] = {}
     contents: dict[tuple[str, int], str] = {}
     uids, unrecorded = set(), set()
-    # The latest last: numbers are used again after a cluster was restored from a backup.
+    # Later promotions overwrite earlier ones, because Helm reuses numbers after a cluster is restored from a backup.
     in_order = in_start_order(tracked_promotions(promotions))
     for promotion in in_order:
         uids.add(promotion.metadata.uid)
@@ -69,7 +69,8 @@ def revision_ledger(promotions: Iterable[Promotion], targets: Iterable[TargetSta
                     contents.pop((component.helm_release, number), None)
             if component.contents is not None:
                 contents[component.helm_release, component.revision] = component.contents
-    # What a promotion would return to was verified when it began. So it stays known if its own promotion is deleted.
+    # A promotion's previous revision was verified, so it stays in the ledger even if the promotion that made it is
+    # gone.
     for component in (c for p in in_order if p.spec.action is not Action.REMOVE for c in p.status.components):
         if component.previous_revision:
             plans.setdefault(component.helm_release, {}).setdefault(component.previous_revision, "")
@@ -116,6 +117,10 @@ def without_foreign_labels(revisions: Iterable[Revision], ledger: RevisionLedger
 
 
 def _made_by_lockflight(revision: Revision, ledger: RevisionLedger, first: Mapping[tuple[str, str], int]) -> bool:
+    """Whether Lockflight made a revision that has its labels, which Helm also copies to revisions made by others.
+
+    ``first`` has the lowest revision number for each Helm release and promotion UID: only that one is no copy.
+    """
     own_revisions = ledger.revisions.get(revision.helm_release, {})
     if own_revisions.get(revision.revision) in ("", revision.promotion_uid):
         return True
@@ -180,8 +185,10 @@ class Baselines:
     foreign: tuple[Revision, ...] = ()
     """Newest revisions of promoted Helm releases that have no revision by Lockflight left."""
     older: tuple[tuple[Revision, int], ...] = ()
-    """Newest revisions that are older than the one promoted last, with the number of that one. This happens if the
-    cluster is restored from a backup."""
+    """Newest revisions with a lower number than the last promotion made, each with the promotion's number.
+
+    This happens if the cluster is restored from a backup.
+    """
 
 
 def baselines(
@@ -267,7 +274,7 @@ def _promoted_revisions(promotions: Sequence[Promotion], shown: TargetStatus | N
 
 
 def _without_outdated(promotions: Sequence[Promotion], shown: TargetStatus | None) -> Sequence[Promotion]:
-    """If the promotion of what runs was deleted, earlier ones do not tell its revisions: it may have begun with 1."""
+    """Drop the promotions before the running deployment if its own was deleted: Helm may have restarted at 1."""
     if shown is None or any(each.metadata.uid == shown.promotion_uid for each in promotions):
         return promotions
     return [each for each in promotions if execution_start(each) > shown.deployed_at]
