@@ -61,7 +61,7 @@ def _obstacle_in_release(s: PartialInput, target: str | None) -> str | None:
 
 
 def _obstacle_on_the_way(s: PartialInput, target: str | None) -> str | None:
-    """What would close gate RollbackPlan for the rollback."""
+    """Return why gate RollbackPlan would refuse a rollback to the release named ``target``; None if it would not."""
     release = s.objects.releases_by_name.get(target or "")
     history = target_history(
         with_objects(s, other_promotions=(*s.objects.other_promotions, s.request.actual_promotion))
@@ -87,7 +87,7 @@ def is_recorded(
     change: ChangeRequest | None,
     now: datetime,
 ) -> bool:
-    """Whether the release and the change would know the result of its watch period without the promotion."""
+    """Whether the release and the change have stored the watch period's result, and no longer need the promotion."""
     if change is not None and uses_with_setbacks(change, [promotion]) != change.status.used_by:
         return False
     if release is None or environment is None:

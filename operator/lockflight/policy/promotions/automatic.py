@@ -161,7 +161,10 @@ def rolled_back_at(release: Release, environment: str) -> datetime | None:
 
 
 def _was_gone(higher: Release, environment: str, build: Release) -> bool:
-    """Whether it was rolled back before ``build`` was made, as a mistyped version is. Then it does not count."""
+    """Whether ``higher`` was rolled back before ``build`` was made, as a mistyped version is.
+
+    It then blocks nothing.
+    """
     gone_at, built_at = rolled_back_at(higher, environment), build.metadata.creation_timestamp
     return gone_at is not None and built_at is not None and gone_at <= built_at
 

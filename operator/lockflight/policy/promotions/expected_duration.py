@@ -21,7 +21,7 @@ DEFAULT_TIMEOUT: Final = "10m"
 
 @dataclass(frozen=True, slots=True)
 class ExpectedDuration:
-    """An estimate; ``why`` explains it in messages."""
+    """An estimate, with an ``explanation`` for messages, such as "its canary takes 20m"."""
 
     duration: timedelta
     explanation: str

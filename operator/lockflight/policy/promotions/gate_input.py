@@ -92,7 +92,7 @@ class BuildId(NamedTuple):
     digest: str
     """The short one, as in the labels of Helm's storage."""
     images: frozenset[str] = frozenset()
-    """Those that it names by tag, with their digests. A deleted release has lost them."""
+    """The images that the release names by tag, with their digests. Empty if the release was deleted."""
 
 
 class ApplicationReleases(dict[str, Release]):
@@ -197,13 +197,13 @@ class EffectiveEnvironment:
     path_problems: tuple[str, ...] = ()
     """Those of the ``problems`` that are about the upstream environments."""
     new_tier_problems: tuple[str, ...] = ()
-    """Those of the ``path_problems`` that only environments cause which were created after this one was approved."""
+    """The ``path_problems`` that are caused only by environments created after this one was approved."""
     environment: Environment | None = field(default=None, compare=False, repr=False)
     """The Environment itself."""
     ordinary: tuple[Entry, Exit | None] | None = None
     """If ``spec`` has the rules for bought software: the entry and exit rules that those have replaced."""
     unlisted: tuple[str, ...] = ()
-    """If the baseline names the application as bought: the charts and images because of which a release is not."""
+    """If the baseline names the application as bought: the release's charts and images that the rule does not list."""
 
     @property
     def is_bought(self) -> bool:
@@ -241,7 +241,7 @@ class EffectiveEnvironment:
         return service_of(self.environment, subject).names
 
     def in_cluster(self, cluster: str) -> EffectiveEnvironment:
-        """The same with the values of one cluster selected. Until then, ``spec`` only gives out the common ones."""
+        """Return the environment with the values of one cluster. Until then, ``spec`` has only the common values."""
         spec = self.spec.in_cluster(cluster)
         return self if spec is self.spec else replace(self, spec=spec)
 
@@ -318,7 +318,7 @@ class RelatedObjects:
     upstream: Mapping[str, EffectiveEnvironment] = frozendict()
     """Those that lead here, directly or through others, by name."""
     destinations: tuple[Destination, ...] = ()
-    """Those with ``routes`` to which this one leads. In tier Production, at most this one itself."""
+    """The production environments with ``routes`` to which this one leads. In production, at most this one."""
     productions_ahead: tuple[EffectiveEnvironment, ...] = ()
     """If the release has an emergency: those of tier Production to which this one leads."""
 
@@ -367,7 +367,7 @@ class RelatedObjects:
     releases_by_name: Mapping[str, Release] = frozendict()
     """The releases of this application, by name."""
     given_up: frozenset[str] = frozenset()
-    """Of those that run in the target or have an open promotion there: the ones that people have given up."""
+    """The releases that people have given up, among those that run in the target or have an open promotion there."""
     companions: Companions | None = None
     """Before the deployment: the releases that belong together with this one."""
     other_promotions: tuple[Promotion, ...] = ()
@@ -430,14 +430,14 @@ class GateInput[
         for plan in (self.observed.plan, status.plan if status else None):
             parts = plan.components if isinstance(plan, Plan | PlanStatus) and not images else ()
             images += (image for part in parts for image in (*part.images, *(part.other_images or ())))
-        # What has begun under the ordinary rules, for an image in any of its clusters, also ends under them.
+        # A deployment that began under the ordinary rules, because of an image in any cluster, also ends under them.
         is_ordinary = self.removal or (status is not None and status.execution is not None and not status.bought)
         own = effective.as_ordinary() if is_ordinary else effective.for_release(release, images)
         object.__setattr__(self, "effective", own)
 
     @property
     def is_meant_as_bought(self) -> bool:
-        """Whether a release without a branch or a tag of ours is only kept from being bought by what is unlisted."""
+        """Whether the release would count as bought but for unlisted charts or images, and names no branch or tag."""
         source = self.release.spec.source if self.release is not None else None
         return (
             self.effective is not None

@@ -99,7 +99,7 @@ def gives_way(s: GateInput, now: datetime) -> Verdict | None:
     if is_ranked:
         own = rank_of(s, s.request, now)
         tests = [*(each for each in tests_for_changes(s, now) if rank_of(s, each[0], now) <= own), *tests]
-    # An approved release does not wait for the candidate whose place it gets by that approval.
+    # An approved release does not wait for the test of a lower release that it replaces on the same train.
     if is_approved(s, release.metadata.name):
         tests = [each for each in tests if not yields_to_approval(s, each[0])]
     for other, until in tests:
@@ -124,7 +124,7 @@ def place_kept(s: PartialInput, now: datetime) -> Promotion | None:
 
 
 def displaced_by_approval(s: PartialInput, now: datetime) -> str | None:
-    """The approved release that keeps its place in this environment only until ours is approved, too."""
+    """Return the approved release that holds this environment only until the requested release is approved, too."""
     kept = place_kept(s, now)
     names = [*(name for name, _ in tests_for_changes(s, now)), *([kept.spec.release_ref.name] if kept else ())]
     return next((name for name in names if yields_to_approval(s, name)), None)
@@ -166,7 +166,7 @@ def tests_for_changes(s: PartialInput, now: datetime) -> Iterator[tuple[str, dat
 
 
 def urgent_test(s: PartialInput, now: datetime) -> tuple[str, datetime | None] | None:
-    """The first of the ``tests_for_changes`` that is more urgent: by its rank, or because only it needs no train."""
+    """Return the first of ``tests_for_changes`` that outranks the request, or has its rank but alone needs no train."""
 
     def urgency(rank: Rank, release: Release) -> tuple[Rank, bool]:
         return rank, takes_train(release)

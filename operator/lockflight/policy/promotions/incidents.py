@@ -74,7 +74,11 @@ def needed_work(
 
 
 def _needs(one: Planned, other: Planned, runs: Release | None, *, is_unverified: bool) -> bool:
-    """Whether ``other``, which would replace ``runs``, removes an obstacle of ``one``."""
+    """Whether ``one`` needs ``other`` to go first. ``runs`` is the release of ``other``'s application that runs now.
+
+    That is so if ``other`` brings a version that ``one`` requires or is grouped with, if it replaces or removes a
+    release whose ``requires`` excludes ``one``, or if it removes an application that ``one`` takes over.
+    """
     own, theirs = one.release.spec, other.release.spec
     if theirs.application == own.application:
         return False
@@ -90,6 +94,7 @@ def _needs(one: Planned, other: Planned, runs: Release | None, *, is_unverified:
 
 
 def _accepts(release: Release, other: Planned) -> bool:
+    """Whether the ``requires`` of ``release`` still hold after ``other`` is deployed or removed."""
     spec = other.release.spec
     ranges = (each.version for each in release.spec.requires if each.application == spec.application)
     return all(not other.removes and in_version_range(spec.version, each) for each in ranges)

@@ -26,7 +26,7 @@ if TYPE_CHECKING:
     from lockflight.policy.targets.deployers.settings.judgment import SettingsJudgment
 
 NOT_READ = sentinel("NOT_READ")
-"""Nobody has looked. It stands wherever None or an empty value means that somebody has, and found nothing."""
+"""Marks a field that nobody has read. None or an empty value would mean that it was read, and nothing was found."""
 
 
 def if_read[T, U](value: T | NOT_READ, otherwise: U) -> T | U:
@@ -50,7 +50,7 @@ class RelatedApplication:
     tested_together_in: tuple[str, ...] = ()
     """Other environments in which it was verified together with the release being promoted."""
     rollback_ahead: Promotion | None = None
-    """For a rollback that would break it: its own, if that is moving, and so goes first."""
+    """If our rollback would break this application: its own rollback, if that is under way, and so goes first."""
     releases: Mapping[str, Release] = field(default_factory=dict, compare=False, repr=False)
     """All its releases, by name. Only for advice."""
     promotions: Sequence[Promotion] = field(default=(), compare=False, repr=False)

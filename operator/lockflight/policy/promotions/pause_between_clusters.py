@@ -73,9 +73,9 @@ def _end_of_own_pause(s: GateInput) -> datetime | None:
 
 
 def watch_before_next_cluster(s: GateInput) -> WatchStatus | None:
-    """The watch period that the next cluster depends on; None if there is none, or if it has passed.
+    """Return the watch period that the next cluster waits for; None if there is none, or if it has passed.
 
-    That of another promotion only counts while it runs. Unless it passes, its cluster is deployed to again.
+    The watch period of an earlier attempt only counts while it runs. Unless it passes, that cluster is deployed again.
     """
     if is_between_clusters(s.request):
         watch = s.request.status.watch

@@ -64,7 +64,7 @@ def _is_approved(change: ChangeRequest) -> bool:
 
 
 def is_abandoned(s: PartialInput, peer: Promotion, now: datetime) -> bool:
-    """Whether it has yet to deploy a release that was given up. An incident keeps its rank even then."""
+    """Whether ``peer`` is an unstarted deployment of a release that was given up, and that no incident needs."""
     is_unstarted = peer.spec.action is Action.DEPLOY and peer.status.execution is None
     return (
         is_unstarted and peer.spec.release_ref.name in s.objects.given_up and rank_of(s, peer, now) is not Rank.INCIDENT

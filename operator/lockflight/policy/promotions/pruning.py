@@ -110,7 +110,7 @@ def metadata_to_spare(live: Manifest) -> Mapping[str, Any] | None:
     if tool == DeployerType.FLUX and annotation(live, _FLUX_PRUNE) != "disabled":
         added[_FLUX_PRUNE] = "disabled"
     if annotation(live, _HELM_POLICY).strip().lower() != "keep":
-        # One that was kept before is never deleted.
+        # Only objects that lacked "keep" are marked as spared, so one that its chart keeps is never deleted.
         added[_HELM_POLICY] = "keep"
         added[SPARED] = ",".join(added)
     options = [option.strip() for option in annotation(live, _ARGO_CD_OPTIONS).split(",")]

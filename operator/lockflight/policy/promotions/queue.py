@@ -23,7 +23,10 @@ from lockflight.policy.targets.drift.manifest_comparison import Drift
 
 _OPEN: Final = (Outcome.PASSED, Outcome.NOT_APPLICABLE)
 CALENDAR_GATES: Final = (reasons.FREEZE, reasons.CHANGE_WINDOW)
-"""They say when nothing may begin: a paused canary stays, and a rollback passes those who wait for them."""
+"""The gates that forbid a start at certain times. While one is closed, a canary stays paused.
+
+A rollback overtakes the promotions that wait for them.
+"""
 _TIME_GATES: Final = (*CALENDAR_GATES, reasons.CONCURRENCY)
 """A promotion that waits only for these keeps its place in the queue."""
 _TIME_REASONS: Final = (reasons.TICKET_NOT_DUE, reasons.TICKET_READING_DUE)
@@ -57,10 +60,10 @@ def superseded_by(s: PartialInput) -> Promotion | None:
 
 
 def _leaves_us_our_place(s: PartialInput, peer: Promotion) -> bool:
-    """Whether a promotion that has not begun supersedes nothing yet.
+    """Whether ``peer``, although of a higher version, does not supersede the request before it has begun.
 
-    That goes for a release that was given up, for one that lacks the approval that ours has, and for an automatic
-    promotion of a lower rank, except in Integration, which takes every build.
+    That is so if its release was given up, if only the requested release is approved, or if ``peer`` is automatic and
+    of a lower rank. Ranks do not count in Integration, which takes every build.
     """
     if s.effective is None or peer.status.execution:
         return False
@@ -98,7 +101,7 @@ def approved_and_waiting(s: PartialInput, now: datetime) -> Promotion | None:
 
 
 def yields_to_approval(s: PartialInput, name: str) -> bool:
-    """Whether that release is an approved, lower candidate of the same train, whose place ours gets by its approval."""
+    """Whether release ``name`` is approved, but gives way once the requested, higher one of its train is approved."""
     own, other = s.release, s.objects.releases_by_name.get(name)
     if own is None or other is None or s.objects.route_changes or other.status.route is not None:
         return False
@@ -112,7 +115,7 @@ def _wanted_peers(s: PartialInput, now: datetime) -> Iterator[Promotion]:
 
 
 def removes_drift(s: PartialInput) -> bool:
-    """Whether it deploys the running release over its drift. That must run first, because drift blocks all others."""
+    """Whether the request redeploys the running release to undo drift. It goes first, as drift blocks all others."""
     return isinstance(s.observed.drift, Drift) and bool(s.observed.drift.digest) and redeploys_current_release(s)
 
 

@@ -128,7 +128,7 @@ def _reference(rule: MetricRule, query: str, subject: Subject) -> Reference | No
 
 
 def _undisturbed_until(subject: Subject, length: timedelta) -> datetime:
-    """The end of the last time of this length without a failed deployment, whose values would loosen the limits."""
+    """Return when the last period of ``length`` without a failed deployment ended. Its values would loosen limits."""
     until = subject.began_at
     for start, end in subject.failed_before:
         if end > until - length:
@@ -169,7 +169,7 @@ def due_at(analysis: Analysis) -> datetime:
 
 
 def expected_end(analysis: Analysis) -> datetime:
-    """When it ends if each further measurement has a value."""
+    """Return when the analysis ends if each further measurement has a value."""
     missing = analysis.count - analysis.healthy - analysis.unhealthy
     return due_at(analysis) + (missing - 1) * parse_duration(analysis.interval)
 
@@ -235,7 +235,7 @@ def with_answer(analysis: Analysis, values: Sequence[float], now: datetime) -> A
 
 
 def own_lookback(analysis: Analysis) -> timedelta | None:
-    """The lookback that keeps older samples than its start out of the next measurement; None if there can be none."""
+    """Return the lookback that hides samples from before the analysis from its next measurement; None if needless."""
     elapsed = analysis.next_at - (analysis.resumed_at or analysis.started_at)
     return elapsed if elapsed < LOOKBACK and reach_of(analysis.query).has_instant_selector else None
 

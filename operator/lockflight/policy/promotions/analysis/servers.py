@@ -76,7 +76,7 @@ class MetricsServer(Schema):
 
     @property
     def entry(self) -> Self:
-        """Without what is set for one request."""
+        """The server as the chart value defines it, without the fields that are set for one request."""
         return self.with_fields(namespace="", lookback=None)
 
     def asked_about(self, namespace: str) -> Self:
@@ -135,7 +135,10 @@ def longest_delay(servers: Iterable[MetricsServer], rules: Iterable[MetricRule],
 def mixed_clusters(
     servers: Sequence[MetricsServer], rule: MetricRule, stack: str, clusters: Iterable[str]
 ) -> Iterator[list[str]]:
-    """The groups of clusters that a rule cannot tell apart. The first is judged by the previous release in the rest."""
+    """Yield the groups of clusters whose metrics a rule cannot tell apart, because they share a server.
+
+    The new release in the first cluster would then be judged by the previous release, which still runs in the others.
+    """
     if "{cluster}" in rule.query or "{version}" in rule.query:
         return
     groups: dict[tuple[str, str | None, str | None], list[str]] = {}

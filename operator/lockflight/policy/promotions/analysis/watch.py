@@ -149,7 +149,7 @@ def cause_of_rollback(rollback: Promotion, peers: Iterable[Promotion]) -> Promot
 
 
 def is_inconclusive(watch: WatchStatus | None) -> bool:
-    """Whether a watch period has ended with missing values. So has one that was blind when a promotion ended it."""
+    """Whether a watch period has ended with missing values, also if a later promotion ended it while it got none."""
     if watch is None or watch.state is not AnalysisState.CANCELED:
         return watch is not None and watch.state is AnalysisState.INCONCLUSIVE
     return any(

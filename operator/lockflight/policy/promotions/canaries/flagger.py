@@ -118,8 +118,8 @@ def _gate(canary: Manifest, kind: str) -> str:
 def _may_start_again(canary: Manifest) -> bool:
     """Whether Flagger may restart a failed Canary that has confirm-rollout webhooks.
 
-    It notes a version only after those, or at its next run in phase Failed, and that run still takes the version for a
-    new one. The failure holds once a later run has left it as it is.
+    Flagger notes a version only after those webhooks, or at its next run in phase Failed, which still takes the version
+    for a new one. So the failure is only final once a later run has left the Canary failed.
     """
     if not flagger_webhooks(canary, _BEFORE_START):
         return False

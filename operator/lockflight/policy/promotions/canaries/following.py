@@ -139,10 +139,10 @@ def strongest(decisions: Sequence[Attestation]) -> Attestation | None:
 
 
 def allowed_images(promotion: Promotion, history: History, spec: EnvironmentSpec) -> frozenset[str] | None:
-    """The images of the plan of ``promotion``, of the last verified one before, and of all that started after that.
+    """Return the images that the pods of a canary may run; None if it is unknown which images ran before.
 
-    Also the environment's sidecars. If nothing was verified before, the images that ran before take the place of that
-    plan. None if they are unknown, too.
+    They are the environment's sidecars, and those in the plans of ``promotion``, of the last verified deployment before
+    it, and of all that started since. If nothing was verified before, the images noted at the start are used.
     """
     noted = [each.images_before for each in promotion.status.canaries or () if each.images_before is not None]
     if not noted and history.before(promotion) is None:
@@ -169,9 +169,9 @@ def foreign_images(
     since: datetime | None,
     registries: Sequence[str],
 ) -> Iterator[Difference]:
-    """Pods of the canaries among ``objects`` with other images than ``allowed``; with ``since``, only newer pods.
+    """Yield a difference for each pod of a canary whose image is neither ``allowed`` nor a copy in ``registries``.
 
-    Those count even if they have ended. Copies in ``registries`` are allowed, too.
+    With ``since``, only pods created after that time count, but also those that have ended.
     """
     for canary in filter(is_canary, objects):
         for pod, image in pod_images(canary, pods, ended=since is not None):
