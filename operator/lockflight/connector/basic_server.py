@@ -69,6 +69,7 @@ class BasicServer:
         return line
 
     async def _has(self, repository: Repository, head: str, commit: str) -> bool:
+        """Whether ``commit`` is ``head`` or one of its ancestors."""
         return head == commit or await self.first_parents(repository, commit, head) is not None
 
     async def keeps_changes(self, repository: Repository, base: str, head: str, result: str) -> bool:

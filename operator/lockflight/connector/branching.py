@@ -1,7 +1,10 @@
 """Decides why a release lacks commits of the release that runs: another branch, which is fine, or a force push.
 
 For example, a hotfix from ``release/1.2`` runs, and the next release comes from ``main``. That is only harmless if both
-branches parted at a reviewed commit, and not in the middle of a pull request.
+branches parted at a reviewed commit, and not in the middle of a pull request, whose reviewers saw only its end.
+
+Here, ``since`` is the commit that runs, ``dropped`` are the commits of its history that the new release lacks, and
+``base`` is a merge base of both. ``questions`` asks the Git server. A branch's own commits are its first parents.
 """
 
 from collections import defaultdict
@@ -27,7 +30,10 @@ async def is_branching(
     since: str,
     dropped: Mapping[str, Commit],
 ) -> bool:
-    """Whether ``dropped``, the commits of ``since`` that the release lacks, are on another branch. Raises PortError."""
+    """Whether the dropped commits are merely on another branch where reviews count. Raises PortError.
+
+    ``reading`` is what the server has said about the new release, and ``others`` about the application's other ones.
+    """
     server, repository, counted = questions.server, questions.repository, questions.request.branches
     for branch in branches_of(reading):
         released = {each.revision for each in others if each.revision in dropped and branch in branches_of(each)}
@@ -48,7 +54,11 @@ async def is_branching(
 
 
 async def _is_whole(questions: Questions, base: str, since: str, dropped: Mapping[str, Commit]) -> bool:
-    """Whether the merge base is no state from the middle of a pull request, which nobody has reviewed."""
+    """Whether ``base`` is a finished state of a branch, and not an unreviewed one from the middle of a pull request.
+
+    There are three such cases: ``base`` is an own commit of the running branch, that branch has merged a pull request
+    whose head is ``base``, or ``base`` is the result of a pull request into a branch where reviews count.
+    """
     server, repository = questions.server, questions.repository
     line = first_parent_line(since, parents_in(dropped))[0]
     end = next(iter(dropped[line[-1]].parents), None)
@@ -83,7 +93,12 @@ async def _is_in_rebase(questions: Questions, base: str, dropped: Mapping[str, C
 async def _is_in_merged_branch(
     questions: Questions, base: str, line: Sequence[str], dropped: Mapping[str, Commit]
 ) -> bool:
-    """Whether a pull request has brought it, and only a pushed merge has made it one of the first parents ``line``."""
+    """Whether ``base`` is an inner commit of a pull request that only looks like an own commit of the running branch.
+
+    ``line`` has the first parents of the running commit. A merge that somebody pushes can swap the parents, and so lead
+    that line through a feature branch. The first loop looks for a pull request that brought ``base`` without ending
+    there, and the second for a merge on the line that the server did not make.
+    """
     server, repository = questions.server, questions.repository
     descendants, is_brought = {base}, False
     for sha in reversed(walk(line[0], parents_in(dropped))[0]):

@@ -1,7 +1,8 @@
 """Finds out how each commit in a range came to its branch: by which pull request, or by a direct push.
 
 Each answer is a ``Merge``, which is stored in the release's status for gate Evidence to judge. The server is only asked
-about commits that may be merges. The "history" is what earlier releases of the application have already stored.
+about commits that may be merges, not about those that a pull request has "brought" along. The "history" is what earlier
+releases have stored, the "revision" is the release's commit, and a "line" is a chain of first parents.
 """
 
 from collections import defaultdict
@@ -83,7 +84,7 @@ class Questions:
 
 
 class CommitReader:
-    """Reads one range."""
+    """Reads one range of commits, from the revision back to the commit that runs."""
 
     def __init__(
         self,
@@ -97,7 +98,7 @@ class CommitReader:
         self._questions, self._commits, self._history = questions, commits, history
         self._server, self._repository, self._request = questions.server, questions.repository, questions.request
         self._to_ask = {self._request.revision}
-        """The others came in with a pull request from a branch where reviews do not count."""
+        """The commits to ask the server about. The others came in with a pull request from a feature branch."""
         self._branches: dict[str, set[str]] = defaultdict(set)
         """By commit: the branches where reviews count that have it as a first parent."""
         self._line = set(first_parent_line(self._request.revision, parents_in(commits))[0])
@@ -105,7 +106,7 @@ class CommitReader:
         self._unfollowed: dict[str, str] = {}
         """The branches that the rules name, each with the commit after which it is read when it is needed."""
         self._heads: dict[str, set[str]] = {}
-        """By such a branch: where it has been."""
+        """By a branch that the rules name: the commits at which it has pointed."""
         self._in_fast_forward: set[str] = set()
         self._updates: set[str] = set()
         self._pushers: dict[str, str] = {}
@@ -118,7 +119,10 @@ class CommitReader:
         """By commit: the branches whose first parents the server does not tell, and may include it."""
 
     async def merges(self, since: str, own_branches: Sequence[str]) -> AsyncIterator[Merge]:
-        """What the history lacks, each before its parents. ``own_branches`` contain the revision."""
+        """Yield the merges that the history lacks, newest first, back to the commit ``since``.
+
+        ``own_branches`` are the branches that contain the revision.
+        """
         self._own_branches = set(own_branches)
         self._unfollowed = {branch: since for branch in self._request.branches if not is_pattern(branch)}
         if any(commit.parents[1:] for commit in self._commits.values()):
@@ -145,7 +149,7 @@ class CommitReader:
             self._pass_on_unlisted(merge, self._commits[sha])
 
     async def _doubt(self, sha: str) -> str | None:
-        """Why a commit that a merge has brought may have needed a pull request of its own."""
+        """Return why a commit that a merge has brought may really be a direct push to a branch where reviews count."""
         for branch in sorted(self._unlisted[sha]):
             with suppress(LastingError):
                 if not await self._questions.ask(partial(self._server.contains, self._repository, branch, sha)):
@@ -174,6 +178,7 @@ class CommitReader:
             del self._unfollowed[branch]
 
     async def _follow_branch(self, branch: str, since: str) -> None:
+        """Mark the branch's own commits after the commit ``since``, each of which needs a pull request of its own."""
         if isinstance(self._server, BasicServer):
             self._unlisted[self._request.revision] |= {branch} - self._own_branches
             return
@@ -239,7 +244,7 @@ class CommitReader:
         return await self._ask(commit) if is_asked else await self._brought(commit)
 
     async def _brought(self, commit: Commit) -> Merge:
-        """A commit that came in with a pull request."""
+        """Return the entry for a commit that came in with a pull request, and so needs none of its own."""
         try:
             for sha in sorted(self._stored_pulls[commit.sha] - self._recalled):
                 await self._questions.ask(partial(self._recall, self._commits[sha]))
@@ -259,6 +264,7 @@ class CommitReader:
         self._pushers.update(pull.earlier_pushers)
 
     def _unasked(self, commit: Commit) -> Merge:
+        """Return an entry with only the commit's parents and authors, without asking the server."""
         pusher = self._pushers.get(commit.sha)
         authors = names_of((*commit.authors, *([Author("", pusher)] if pusher else ())))
         return Merge(
@@ -297,7 +303,7 @@ class CommitReader:
         has_merges = any(each.parents[1:] for each in line)
         # The commits of such a fast-forward have histories of their own.
         is_split = (line[1:] and has_merges) or await self._may_carry_a_branch(pull, [each.sha for each in line])
-        # It may have begun before this range, and a longer one reuses what is stored.
+        # The pull request may have begun before this range, and a longer range reuses what is stored.
         onto = (pull.onto or next(iter(line[-1].parents), None)) if is_split else None
         own = line[:1] if is_split else line
         # The author of a merge that the server has made is whoever pressed the button, often the reviewer.
@@ -325,7 +331,7 @@ class CommitReader:
         )
 
     async def _may_carry_a_branch(self, pull: PullRequest, line: Sequence[str]) -> bool:
-        """Whether it is a fast-forward with commits of a branch where reviews count, or with some that run."""
+        """Whether ``pull`` is a fast-forward that may include commits that run, or of a branch where reviews count."""
         if pull.head != line[0] or not pull.commits[1:]:
             return False
         if len(line) < len(pull.commits) or matches_branch(pull.head_branch, self._request.branches):
@@ -350,7 +356,7 @@ class CommitReader:
 
 
 def _lasting_heads(heads: Iterable[str], commits: Mapping[str, Commit]) -> list[str]:
-    """Newest first, without those that a force push has taken back."""
+    """Return the commits at which a branch has pointed, newest first, without those that a force push has removed."""
     lasting: list[str] = []
     for head in (each for each in heads if each in commits):
         later = lasting[-1] if lasting else head
@@ -360,12 +366,12 @@ def _lasting_heads(heads: Iterable[str], commits: Mapping[str, Commit]) -> list[
 
 
 def parents_in(commits: Mapping[str, Commit]) -> Callable[[str], Sequence[str] | None]:
-    """What the walks of ``policy.supply_chain.reviews.graph`` need."""
+    """Return a function that gives a commit's parents, or None outside ``commits``, for walks through the graph."""
     return lambda sha: commits[sha].parents if sha in commits else None
 
 
 def _facts(pull: PullRequest) -> MergedPullRequest:
-    """With the last decision of each account before the merge."""
+    """Return the pull request in its stored form, with the last decision of each account before the merge."""
     latest = {review.account.casefold(): review for review in pull.reviews if review.at <= pull.merged_at}
     reviews = tuple(
         CodeReview(

@@ -28,7 +28,7 @@ from lockflight.writers import html
 MAX_LINE: Final = 600
 """In the description, which ServiceNow limits to 4,000 characters. The attachment has everything."""
 HISTORY: Final = "history-"
-"""Begins the names under which a ticket was told the history."""
+"""The prefix in ``reported`` for comments about the change's history."""
 _MAX_CONCERNS: Final = 4
 _MAX_ANSWERS: Final = 2
 _MAX_COMMENT: Final = 160
@@ -68,7 +68,7 @@ def plan_attachment(change: ChangeRequest, key: str) -> Attachment:
 
 
 def takeover_comment(change: ChangeRequest, key: str, pages_url: str | None) -> str:
-    """Tells the people of an existing ticket what it now stands for."""
+    """Return the comment that tells the people of an existing ticket which plan it now stands for."""
     description = draft(change, key, pages_url).description
     return f"This ticket now stands for a plan. Only approvals given from now on count.\n{description}"
 
@@ -111,7 +111,7 @@ def plan_line(environment: str, digest: str) -> str:
 
 
 def _facts(account: Account) -> Iterator[str]:
-    """The account, in the order of importance, because a description may be cut. Other fields have the rest."""
+    """Yield the account's lines, the most important first, because a description may be cut."""
     change = account.change
     meta, spec = change.metadata, change.spec
     yield f"Change: {meta.namespace}/{meta.name}, generation {meta.generation}"

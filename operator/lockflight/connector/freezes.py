@@ -37,7 +37,7 @@ _IMMINENT: Final = timedelta(days=1)
 _LOOK_AHEAD: Final = timedelta(days=366)
 _EARLIEST: Final = datetime.fromisoformat("2000-01-01T00:00:00")
 _LATEST: Final = datetime.fromisoformat("2999-12-31T00:00:00")
-"""What a FreezeWindow can hold."""
+"""The range of times that a FreezeWindow can hold."""
 _UNREAD: Final = "unread-"
 
 
@@ -60,9 +60,9 @@ def plan_import(
     now: datetime,
     unread_since: datetime | None = None,
 ) -> Import:
-    """No period is deleted unless all blackouts were read, and never a freeze that people have edited or lifted.
+    """Return the freezes to create and delete. ``unread_since`` is the value from the previous import.
 
-    ``unread_since`` is that of the previous import.
+    No period is deleted unless all blackouts were read, and never a freeze that people have edited or lifted.
     """
     freezes = _Freezes(system, settings, existing, now)
     for period in sorted(found.periods, key=lambda each: each.start):

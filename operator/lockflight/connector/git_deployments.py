@@ -34,7 +34,7 @@ MAX_AGE_OF_NEWS: Final = timedelta(hours=1)
 """An older promotion creates no deployment, so that switching this on does not flood the server."""
 MAX_AGE: Final = timedelta(days=1)
 PACE: Final = timedelta(seconds=3)
-"""Between two reports, each of up to three writes. GitHub accepts 80 a minute."""
+"""The pause between two reports, each of which makes up to three writes. GitHub accepts 80 a minute."""
 FIRST_PAUSE: Final = timedelta(seconds=30)
 MAX_PAUSE: Final = timedelta(minutes=30)
 _TICK: Final = timedelta(seconds=1)
@@ -203,6 +203,7 @@ class GitDeployments:
         )
 
     async def _with_bases(self, stack: str, name: str | None) -> dict[str, Release]:
+        """Return the release and those that it is based on (``spec.basedOn``), by name."""
         releases: dict[str, Release] = {}
         while (
             name and name not in releases and isinstance(found := await self._hub.get("Release", stack, name), Release)

@@ -56,7 +56,7 @@ class Reader:
         self._refusals: dict[tuple[object, ...], tuple[datetime, str]] = {}
         self._roster = Roster()
         self._since: dict[str, tuple[datetime | None, int]] = {}
-        """By key: the operator's request, and the first round of the roster after it and after the last reading.
+        """By key: the operator's request, and the oldest round of group look-ups that the next reading may use.
 
         So a group is read once for all tickets that wait, and no reading rests on members from before it was due.
         """
@@ -91,9 +91,9 @@ class Reader:
     async def read(
         self, system: ChangeSystem, tickets: TicketSystem, batch: Sequence[Polled], gap: ConnectorProblem | None = None
     ) -> None:
-        """Raises PortError if no ticket can be read. The requests of the operator in ``batch`` are older than that.
+        """Read the tickets of ``batch``, and write the results. Raises PortError if no ticket can be read.
 
-        ``gap`` is a problem that all tickets have, although they can be read.
+        ``gap`` is a problem to put into every ticket's record, such as a blackout whose freeze is missing.
         """
         since = {each.record.key: self._due_since(each)[1] for each in batch}
         self._roster.round += 1
@@ -198,7 +198,7 @@ class Reader:
     async def _relay(
         self, change: ChangeRequest, entries: Sequence[Approval]
     ) -> tuple[ChangeRequest, list[tuple[Approval, str]]]:
-        """The change afterwards, and the entries that the API server refuses, such as an approval by the author."""
+        """Append the decisions. Returns the change, and those that the API server refuses, such as the author's."""
         refusals = []
         for entry in entries:
             key = _identity(entry)

@@ -61,7 +61,7 @@ class Relay:
 
 
 def person_of(spec: ChangeSystemSpec, vote: Vote) -> str | None:
-    """The name in the cluster of whoever was asked."""
+    """Return the voter's name in the cluster: the person in ``spec.people``, or else the email address."""
     name = _listed_person(spec, vote) or vote.email.strip()
     return name if name and name.isprintable() and len(name) <= MAX_NAME else None
 
@@ -112,7 +112,10 @@ def _doubt(spec: ChangeSystemSpec, vote: Vote) -> str | None:
 
 
 def earlier_decisions(record: TicketRecord, reading: Reading) -> tuple[str, ...]:
-    """Those of ``record.earlier_decisions`` that still stand. If one is taken back and made again, it counts."""
+    """Return the votes from before the plan was attached that still stand.
+
+    One that is withdrawn and repeated counts.
+    """
     standing = {vote.id for vote in reading.votes}
     return tuple(each for each in record.earlier_decisions if each in standing or not reading.has_all_votes)
 
@@ -234,7 +237,8 @@ class _Comparison:
     def _approver(self, vote: Vote, role: str, *, is_relayed: bool) -> TicketApprover:
         spec, change = self.spec, self.change
         (basis, group), cause = role_basis(spec, vote, role), why_not_held(spec, vote, role)
-        # While one of these counts, nothing passes gate Ticket. An emergency must be able to start without them.
+        # A relayed approval whose role cannot be proved stays valid, except before the start of an emergency: while it
+        # counts, nothing passes gate Ticket, and an emergency must be able to start without it.
         may_skip_gate = change.is_emergency and not change.status.used_by
         if basis is RoleBasis.UNPROVABLE and is_relayed and not may_skip_gate:
             basis, cause = RoleBasis.UNCHECKED, None
@@ -299,7 +303,7 @@ def _describe_basis(approver: TicketApprover) -> str:
 
 
 def has_new_votes(change: ChangeRequest, record: TicketRecord, reading: Reading, spec: ChangeSystemSpec) -> bool:
-    """Whether somebody has decided in a role whose decision was neither relayed nor refused yet."""
+    """Whether the ticket has a vote, for a group with a role, that was neither relayed nor refused yet."""
     judged = {each.decision for each in (record.reading.approvers if record.reading else None) or ()}
     relayed = {entry.on_behalf_of for entry in change.status.approvals if entry.ticket == record.key}
     unknown = (vote for vote in reading.votes if vote.id not in judged and person_of(spec, vote) not in relayed)
@@ -307,7 +311,7 @@ def has_new_votes(change: ChangeRequest, record: TicketRecord, reading: Reading,
 
 
 def needed_roles(change: ChangeRequest) -> set[str]:
-    """The roles in which votes are relayed if they have them. Empty for an emergency, where that depends on more."""
+    """Return the roles that the change needs votes in. Empty for an emergency, where that depends on the voter."""
     status = change.status
     needs = (*(status.required_approvals or ()), *(status.missing_approvals or ()))
     roles = {need.role for need in needs} | {entry.role for entry in status.approvals if entry.ticket}
@@ -315,7 +319,7 @@ def needed_roles(change: ChangeRequest) -> set[str]:
 
 
 def _roles_to_relay(change: ChangeRequest, person: str, roles: Sequence[str], relayed: Sequence[str]) -> Sequence[str]:
-    """In which of its group's ``roles`` a vote is recorded. It stays in those in which it was ``relayed`` before."""
+    """Return those of its group's ``roles`` in which a vote is recorded. It keeps the roles already ``relayed``."""
     status = change.status
     required = {need.role for need in status.required_approvals or ()}
     missing = {need.role for need in status.missing_approvals or ()}

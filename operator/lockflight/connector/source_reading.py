@@ -61,7 +61,7 @@ async def read_source(
     *,
     gives_up: bool = False,
 ) -> SourceReading:
-    """``reading`` with what the request still lacks. Raises PortError.
+    """Return ``reading``, completed with the answers that the request still lacks. Raises PortError.
 
     Commits are not read again if one of the ``others``, the readings of the same application, has them. ``save`` gets
     the progress, also before an error. With ``gives_up``, what the server keeps failing to tell is stored as unknown.
@@ -89,7 +89,7 @@ async def read_source(
 async def read_open(
     server: ReadsOpenPullRequests, repository: Repository, request: SourceRequest, number: int
 ) -> Chain:
-    """What a reading would get if the open pull request were merged now. Raises PortError."""
+    """Return the merges that a release would have if the open pull request were merged now. Raises PortError."""
     pull = await server.open_pull_request(repository, number)
     tip = await server.branch(repository, pull.base_branch)
     if tip is None:
@@ -192,6 +192,7 @@ class _Reader:
         return commits, self._join_of(since, commits)
 
     async def _with_dropped(self, join: Join) -> Join:
+        """Add the running commits that the release lacks. Unless they are on another branch, the gap is Diverged."""
         since, revision = join.since, self.reading.revision
         if join.gap or since in (join.bases or ()):
             return join
@@ -227,7 +228,7 @@ class _Reader:
             msg = f"more than {MAX_NEW_COMMITS} commits"
             raise TooLongError(msg)
         merges: list[Merge] = []
-        # The server may have lost since.
+        # With a gap, the server may have lost the commit ``since``.
         start = join.base if join.gap else join.since
         try:
             async for merge in CommitReader(self._questions, commits, history).merges(start, branches_of(self.reading)):
@@ -238,7 +239,7 @@ class _Reader:
                     await self._add_range(merges)
                 merges.append(merge)
         except PortError:
-            # Half of the ranges are kept for those that are full.
+            # Save the progress, but leave half of the limited number of ranges for full ones.
             if len(self.reading.ranges) < MAX_RANGES // 2:
                 await self._add_range(merges)
             raise

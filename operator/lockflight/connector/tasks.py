@@ -27,7 +27,7 @@ from lockflight.ports.tickets import Step
 FINISHED: Final = "finished"
 """In ``reported``: the connector is done with this ticket."""
 MAX_REPORTED_USES: Final = 56
-"""``reported`` holds 256 entries: three for each of these, 64 findings, the histories, the refusals, and the steps."""
+"""How many starts are reported. Each takes up to three of the 256 entries of ``reported``, and findings take 64."""
 MAX_REPORTED_HISTORIES: Final = 5
 MAX_REPORTED_REFUSALS: Final = 10
 
@@ -258,6 +258,7 @@ def _outcome(change: ChangeRequest, deployments: Mapping[str, Deployment]) -> Re
 
 
 def _last_report(change: ChangeRequest, record: TicketRecord) -> Report:
+    """Return the report that closes or cancels a ticket which is no longer needed."""
     status, named = change.status, change.spec.ticket
     # A ticket that was taken over belongs to people.
     keeps = record.taken_over or (named is not None and named.upper() == (record.number or "").upper())

@@ -27,7 +27,7 @@ class Losses(NamedTuple):
 
 
 class _Candidate(NamedTuple):
-    """A pull request that may have brought commits of other branches."""
+    """A pull request to examine: the ``branch`` that it went into, that branch's commit before, and its own head."""
 
     merge: Merge
     branch: str
@@ -36,7 +36,7 @@ class _Candidate(NamedTuple):
 
 
 class LossFinder:
-    """Looks at the ``merges`` that the revision adds to ``since``."""
+    """Examines the ``merges`` that the release's commit adds to ``since``, the commit that runs."""
 
     def __init__(
         self, questions: Questions, since: str, merges: Sequence[Merge], commits: Mapping[str, Commit]
@@ -51,9 +51,10 @@ class LossFinder:
         ]
 
     async def find(self, branches: Sequence[str], *, continues_branch: bool) -> Losses:
-        """What the server cannot compare counts as lost. Raises PortError.
+        """Return the pull requests that lose changes. What the server cannot compare counts as lost. Raises PortError.
 
-        ``branches`` contain the release. ``continues_branch``: it is known that they have contained what runs, too.
+        ``branches`` contain the release. ``continues_branch`` says that they are known to have contained the running
+        commit, too. A branch's "log" is the server's list of the commits at which the branch has pointed.
         """
         ancestry = self._ancestry
         elsewhere = {each.merge.commits[0]: each for each in self._candidates if {*branches} - {each.branch}}
@@ -102,7 +103,7 @@ class LossFinder:
         return not is_told and len(self._commits_of(candidate)) > 1
 
     async def _ask_where_merged(self, candidates: Iterable[_Candidate]) -> bool:
-        """Returns whether the server has answered about all of their commits."""
+        """Note into which branch each commit of the candidates was merged. Returns whether all were answered."""
         unknown = sorted({sha for each in candidates for sha in self._commits_of(each)} - self._merged_into.keys())
         for sha in unknown[:_MAX_LOOKUPS]:
             try:
@@ -122,6 +123,7 @@ class LossFinder:
             return True
 
     async def _keeps(self, candidate: _Candidate, earlier: Iterable[str | None], *, with_running: bool) -> bool:
+        """Whether the pull request keeps the changes of the ``earlier`` commits, and optionally those that run."""
         base = await self._whole_base(candidate) if with_running else candidate.base
         others = (*earlier, *(self._ancestry.ends if with_running else ()))
         return base is not None and await self._keeps_shared(base, candidate.head, others)
@@ -146,7 +148,7 @@ class LossFinder:
         return pull.onto if pull and base in pull.commits else base
 
     async def _keeps_shared(self, base: str, head: str, others: Iterable[str | None]) -> bool:
-        """Whether the pull request keeps what it has brought of ``others``, or the release has that again."""
+        """Whether ``head`` keeps the changes that it has merged from ``others``, or the release has them again."""
         revision = self._commits[self._questions.request.revision]
         result = revision.parents[-1] if revision.sha == NOT_MERGED else revision.sha
         keeps, shared = partial(self._server.keeps_changes, self._repository, base), self._ancestry.shared

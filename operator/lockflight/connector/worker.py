@@ -36,7 +36,7 @@ MAX_RETRY: Final = timedelta(minutes=2)
 _RETRY_COST: Final = 5
 """Tasks that keep failing get a fifth as many requests as reading does."""
 _WRITING_FOR: Final = timedelta(seconds=2)
-"""After so long, reading has its turn again."""
+"""How long tickets are written in a row before reading has its turn again."""
 _MAX_TASKS_IN_A_ROW: Final = 20
 
 OpenSystem = Callable[[ChangeSystemSpec, Mapping[str, bytes], Clock, Callable[[], None]], TicketSystem]
@@ -77,7 +77,7 @@ class Worker:
         self._opened_with: object = None
         now = clock.now()
         self._secret_at = self._read_at = self._retry_at = now
-        """The earliest times for the next of each."""
+        """The earliest times to read the Secret, to read tickets, and to retry a task."""
         self._is_suspect = True
         """Nothing is written until a read has succeeded."""
         self._failures: dict[_TaskId, _Failure] = {}

@@ -1,4 +1,8 @@
-"""Uses an existing cluster, or one that kind creates in Docker, together with a local registry."""
+"""Selects the cluster for the demo, the tests, and the benchmark, and pushes charts to its local registry.
+
+``open_cluster`` starts the embedded control plane by default. ``ExternalCluster`` is the alternative: the cluster in
+KUBECONFIG, or one that kind creates in Docker. ``ClusterLike`` is the interface that they share.
+"""
 
 import base64
 import os

@@ -1,8 +1,11 @@
-"""Computes plan digests the way that version 1 of the digest did, so that approvals survive an upgrade (ADR 0189).
+"""Recomputes the plan digests that earlier versions of Lockflight stored, so that approvals survive an upgrade.
 
-An approval refers to a digest. A stored one is kept while the old computation still gives it for today's inputs, unless
-the plan has something that version 1 did not cover. This module repeats some of today's code on purpose: its results
-must never change. Version 1 rendered charts with the values from Secrets, so checking it does that, too.
+An approval names the digest of a plan. Today's formula gives another digest than the first one, "version 1", which
+would void the approval. So a stored digest is kept while version 1 still gives it for today's inputs, unless the plan
+has something that version 1 did not cover (ADR 0189). Today's code is repeated here on purpose: these results must
+never change. Version 1 rendered charts with the values from Secrets, so checking it does that, too.
+
+The last two functions reconstruct the environment's rules under which such an old plan was approved.
 """
 
 from collections.abc import Iterable, Iterator, Mapping, Sequence
@@ -28,15 +31,16 @@ _CONTAINERS: Final = ("containers", "initContainers", "ephemeralContainers")
 
 
 def rules(current: Mapping[str, Any]) -> Mapping[str, Any] | None:
-    """An environment's rules as they were in digests; None if one of them did not exist, so that nobody approved it."""
+    """Return an environment's rules in version 1's spelling; None if one is newer, so that nobody has approved it."""
     return spellings.former("Environment.spec", dict(current)) if current.keys() <= _RULES else None
 
 
 def component(planned: PlannedComponent, install: tuple[Objects, Objects], upgrade: Objects) -> PlannedComponent | None:
-    """A component as it was planned; None if that left out something that would be applied.
+    """Return the component as version 1 planned it; None if version 1 would miss something that gets applied.
 
-    ``install`` are two renderings for an installation, with the values from Secrets and with images as the chart names
-    them. ``upgrade`` is one for an upgrade, which version 1 did not render.
+    ``install`` has two renderings for an installation, with the values from Secrets and with images as the chart names
+    them. If they differ, as with a random password, the chart is "unstable", and its objects are not hashed.
+    ``upgrade`` is a rendering for an upgrade. Version 1 made none, so it has to match the installation.
     """
     objects, unstable = install[0], install[0] != install[1]
     if planned.further_resources or planned.wildcard_roles:
@@ -58,7 +62,7 @@ def plan_digest(
     former_rules: Mapping[str, Any],
     requires: Sequence[tuple[str, str]],
 ) -> str:
-    """The digest of a deployment. ``target`` is stack, environment, tier, application, and namespace."""
+    """Return version 1's digest of a deployment. ``target`` is stack, environment, tier, application, and namespace."""
     steps = [
         {
             "name": step.name,
@@ -93,7 +97,7 @@ def plan_digest(
 
 
 def removal_digest(plan: Plan, *, target: Sequence[str], former_rules: Mapping[str, Any]) -> str:
-    """The digest of a removal."""
+    """Return version 1's digest of a plan that uninstalls Helm releases."""
     removes = [
         [each.helm_release, each.release_digest, each.plan] if each.plan else [each.helm_release, each.revision]
         for each in plan.removes
@@ -109,6 +113,7 @@ def _without_secret_data(obj: Mapping[str, Any]) -> Mapping[str, Any]:
 
 
 def _images(value: Any) -> Iterator[str]:
+    """Yield the images of all containers and image volumes, at any depth of an object."""
     if isinstance(value, list):
         for member in value:
             yield from _images(member)
@@ -124,14 +129,17 @@ def _images(value: Any) -> Iterator[str]:
             yield from _images(member)
 
 
-# A plan without a context gets a ``formerContext``, from the rules that the audit trail shows for its first approval.
-# While the context equals that, the change keeps its digest.
+# A plan's "context" is a digest of the rules that its approvers relied on. An old plan has none, so it gets a
+# ``formerContext`` from the audit trail. While today's context equals that one, the change keeps its digest.
 
 
 def rules_when_approved(
     environment: Environment, baseline: Environment | None, approval: AuditRecordSpec, edits: Iterable[AuditRecordSpec]
 ) -> EnvironmentSpec:
-    """The effective rules at the time of that record, as far as the records of their ``edits`` show them."""
+    """Return the environment's effective rules at the time of ``approval``, the audit record of an approval.
+
+    ``edits`` are the audit records of edits to the environment and its baseline. Without one, today's spec is used.
+    """
     earlier = {
         spec.subject.uid: recorded
         for spec in edits
@@ -148,7 +156,7 @@ def rules_when_approved(
 
 
 def with_added_rules(approved: EnvironmentSpec, current: EnvironmentSpec) -> EnvironmentSpec:
-    """``approved`` with the rules of the context that it lacked altogether: nobody has relied on their absence."""
+    """Return ``approved`` plus the context's rules that were unset then: no approver has relied on their absence."""
     lacking = (name for name, is_whole in RULES_IN_CONTEXT.items() if is_whole is True and not getattr(approved, name))
     added = {name: getattr(current, name) for name in lacking}
     if approved.target is None or approved.target.pause_between_clusters is None:

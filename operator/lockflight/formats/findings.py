@@ -24,7 +24,7 @@ def translate_finding(text: str) -> str:
 def is_former_finding(text: str, pointer: str, field: str, descriptions: Iterable[str]) -> bool:
     """Whether an earlier version wrote ``text`` about the difference at ``pointer``, whose readable form is ``field``.
 
-    It wrote pointers for drift, and for pods the field of the container in which something differs.
+    Those versions named drift by a JSON pointer, and a difference in a pod only by the field of its container.
     """
     said = re.sub(r", field manager .*$", "", text).replace(", rendered was ", ", promoted was ")
     if pointer and said in {f"{place} {what}" for place in (pointer, field) for what in descriptions}:

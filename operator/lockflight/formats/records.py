@@ -18,15 +18,16 @@ _EXEMPTION: Final = re.compile(r"(?:^exempt from|\);) freeze (\S+) \(")
 _AFTER_VERIFICATION: Final = (Phase.AWAITING_SIGN_OFF, Phase.SUCCEEDED)
 
 
-# Records Applied and Started without the fact ``authorization``. The messages of their gates tell some of it.
+# Old records Applied and Started lack the fact ``authorization``. The messages of their gates tell some of it.
 
 
 def approvals(
     start: Began, earlier: Sequence[Began], standing_in: Callable[..., Sequence[RecordedDecision]]
 ) -> Sequence[RecordedDecision]:
-    """The approvals that counted. Without the fact: the standing ones of the people whom gate ChangeControl named.
+    """Return the approvals that counted for a start. For an old record: those of the people whom ChangeControl named.
 
-    Where it named nobody, they are marked as inferred. ``earlier`` are other starts, oldest first.
+    If that gate named nobody, the approvals are marked as inferred. ``earlier`` are other starts, oldest first.
+    ``standing_in`` selects the approvals that were valid for a generation and a plan digest.
     """
     if start.authorization is not None and start.authorization.approvals is not None:
         return RecordedDecision.like_each(start.authorization.approvals)
@@ -103,7 +104,7 @@ def course(end: Finished, begun: Deployment | None) -> Course:
 
 
 def left_changes(end: Finished, its_course: Course) -> bool:
-    """Whether the promotion has not taken everything back. Without the fact, as ``has_left_changes`` would say."""
+    """Whether the promotion has left anything deployed. For an old record, this follows ``has_left_changes``."""
     if end.left_changes is not None:
         return end.left_changes
     if end.phase is Phase.ROLLED_BACK or its_course.execution is None:
@@ -116,7 +117,7 @@ def left_changes(end: Finished, its_course: Course) -> bool:
 
 
 def decisions_behind(end: ChangeEnded, decided: Sequence[RecordedDecision]) -> Sequence[RecordedDecision]:
-    """The decisions that the uses of a change name in the record of its end. Uses that name none leave a guess."""
+    """Return the decisions that counted for the starts under an ended change. If one names none, they are a guess."""
     if counted := {index for use in end.used_by for index in use.approvals or ()}:
         return [each for each in decided if each.index in counted]
     return _inferred(decided) if any(use.approvals is None for use in end.used_by) else decided

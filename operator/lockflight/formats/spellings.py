@@ -150,7 +150,7 @@ REASONS: Final[Mapping[str, str]] = {
     "Upheld": "UpstreamResultsValid",
     "WithdrawnUpstream": "UpstreamResultWithdrawn",
 }
-"""Of conditions and gates."""
+"""Today's reasons of conditions and gates, by their former spelling."""
 
 _ACTIONS: Final = {value.new: value.old for value in VALUES if value.path == "AuditRecord.spec.action"}
 """The former spelling of audit actions, by today's."""

@@ -63,7 +63,7 @@ def confirming_entry(status: ChangeRequestStatus, index: int) -> int | None:
 
 
 def first_approval(change: ChangeRequest) -> datetime | None:
-    """When the oldest approval that stands was seen. Without ``earlierEvents``, nothing before must void it."""
+    """Return when the oldest valid approval was seen. Without ``earlierEvents``, no event before that voids it."""
     status, version = change.status, (change.metadata.generation, change.status.plan_digest)
     latest = {(entry.by, entry.role): (index, entry) for index, entry in enumerate(status.approvals)}
     approvals = ((index, entry) for index, entry in latest.values() if entry.decision == "Approved")
@@ -78,7 +78,7 @@ def application(promotion: Promotion) -> str:
 
 
 def has_older_chart(guarded: str) -> bool:
-    """What the reason OlderChart says, from the message of a cluster's condition Guarded without that reason."""
+    """Whether an old message of a cluster's condition Guarded means what the reason OlderChart means today."""
     return ", but from an earlier version" in guarded
 
 
