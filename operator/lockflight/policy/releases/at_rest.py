@@ -71,7 +71,7 @@ def waits_for_train(release: Release, environments: Mapping[str, EffectiveEnviro
 
 
 def is_settled(release: Release) -> bool:
-    """Whether the release's status is current, and shows no use, no scan, no open back-merge, and no lost fix."""
+    """Whether the status is current and shows nothing open: no dependents, scan, hotfix to merge, or lost fix."""
     status, owed = release.status, release.status.back_merge
     is_current = status.digest is not None and status.observed_generation == release.metadata.generation
     is_under_way = status.in_use or status.bulk_changes or status.scan_reports

@@ -66,7 +66,7 @@ def wrong_base(s: PartialInput) -> str | None:
             return None
     # A release that failed its verification and stayed is the only base that production accepts.
     is_in_place = any(base.status.digest in each.deployed for each in s.objects.destinations)
-    # During a rename, what was handed over runs until the new name takes it.
+    # While an application is being renamed, its old release keeps running until the new name takes it over.
     handed_over = (row for each in productions for row in awaiting_new_name(each))
     is_in_place = is_in_place or (base.spec.application, base.spec.version) in handed_over
     if not (is_in_place or was_lost) and not any(_runs_in_production(s, each) for each in (base, release)):
@@ -108,8 +108,7 @@ def _what_runs_instead(s: PartialInput, base: Release, hotfix: Release) -> str |
 
 
 def runs_in_any_cluster(s: PartialInput, releases: Iterable[Release]) -> bool:
-    """Return whether one of these runs in any cluster of the environment. Until a promotion has reached all of them,
-    others run something else."""
+    """Return whether one of the releases runs, verified, in at least one cluster of an environment with several."""
     if s.environment is None or not s.environment.clusters:
         return False
     known = ApplicationReleases.of(s.objects.releases_by_name)
@@ -160,7 +159,7 @@ def has_reached_production(s: PartialInput, release: Release) -> bool:
 
 
 def was_taken_back(s: PartialInput, release: Release, since: datetime | None) -> bool:
-    """Return whether it reached production, not before ``since``, and neither it nor a higher version is there now."""
+    """Whether the release reached production, not before ``since``, and only lower versions (or none) are there now."""
     deployment_records = (
         each for each in release.status.environments if each.name in s.objects.production_environments
     )
@@ -191,7 +190,7 @@ def is_overtaken(release: Release, environment: str, revisions: Iterable[Revisio
 
 
 def bases_brought(release: Release, releases: Mapping[str, Release], environments: Collection[str]) -> list[Release]:
-    """The bases that a Config release brings to any of these environments. New values for what runs bring none."""
+    """Return the bases of a Config release that are not yet verified in all these environments, and so come with it."""
 
     def is_new(base: Release) -> bool:
         return not {each.name for each in base.status.environments if each.verified_at}.issuperset(environments)
@@ -202,10 +201,10 @@ def bases_brought(release: Release, releases: Mapping[str, Release], environment
 def with_base_failures(
     change: ChangeRequest, releases: Iterable[tuple[Release, Mapping[str, Release]]]
 ) -> ChangeRequest:
-    """The change with the failures of the bases that it brings among its known failures, which void its approvals.
+    """Return the change with the failed evidence of ``bases_brought`` added to ``status.knownFailures``.
 
-    ``releases`` are its own, each with those of the same application. The failures that are there at the first look are
-    left out, so that an upgrade voids no approval.
+    A new known failure voids the approvals. ``releases`` pairs each release of the change with all of its application.
+    Failures that exist when the operator first checks are only noted, so that an upgrade voids no approval.
     """
     status, earlier = change.status, change.status.earlier_events
     bases = [

@@ -27,8 +27,8 @@ from lockflight.policy.common.verdicts import Verdict
 def with_steps_of(verdict: Verdict, parts: Sequence[Verdict]) -> Verdict:
     """Return ``verdict``, which sums up these closed ``parts``, with the steps and blockers of the parts.
 
-    After a denial, the steps of the other parts would be in vain. A part that is only closed because of another gate
-    counts only if all are. Of several parts, each step has the message of its own part as its reason.
+    If the verdict is a denial, only the denied parts count. A part that is only closed because of another gate counts
+    only if all parts are like that. A step without a reason gets the message of its part.
     """
     if verdict.outcome is Outcome.DENIED:
         parts = [each for each in parts if each.outcome is Outcome.DENIED]
@@ -152,7 +152,7 @@ def unhold_step(release: Release) -> NextStep:
     """Return the step that ends the hold of a release."""
     meta, kubectl = release.metadata, patch_spec(release, {"hold": None})
     if release.spec.hold is None:
-        # Only an edit ends the hold of a deleted release, so the release makes it its own first.
+        # The hold is inherited from a deleted release. Only removing ``spec.hold`` ends it, so that is set first.
         kubectl = f"{patch_spec(release, {'hold': {'reason': 'inherited from a deleted release'}})} && {kubectl}"
     return step(
         StepAction.UNHOLD,

@@ -29,7 +29,7 @@ def deployed_build(promotion: Promotion, recorded: Iterable[RecordedPromotion]) 
 def is_other_build(build: StoredBuild | None, release: Release) -> bool:
     """Whether the build has another version than the release, and is known to have another image behind a tag.
 
-    Only then does a "no" to the one not count for the other, although their release digests are equal.
+    Only then does a rejection or failure of the one not count for the other, although their release digests are equal.
     """
     if build is None or build.version == release.spec.version:
         return False

@@ -360,7 +360,7 @@ def _aliases(person: str) -> Iterator[str]:
 
 
 def _standing_entries(release: Release, kind: str, persons: Persons) -> Sequence[_Entry]:
-    """The latest entries, without the passes and waivers that their person has withdrawn under another name."""
+    """Return each author's latest entry, unless the same person has withdrawn it later under another user name."""
     latest = _latest_entries(release, kind)
     return tuple(
         statement
@@ -396,6 +396,7 @@ def _names_this_release(release: Release, statement: _Entry) -> bool:
 
 
 def _entry_objection(release: Release, spec: EnvironmentSpec, statement: _Entry, rights: Rights) -> str | None:
+    """Return why a pass or a waiver does not count, in words that follow its author's name; None if it counts."""
     entry = statement.entry
     if not statement.by:
         return "cannot be checked"

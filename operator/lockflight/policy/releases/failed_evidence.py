@@ -42,7 +42,7 @@ def evidence_failures(release: Release) -> tuple[EvidenceFailure, ...]:
     meta, status, legacy = release.metadata, release.status, release.status.excused_evidence()
     if status.digest is None:
         return ()
-    # They were copied before the images of this release were known.
+    # Failures were copied from earlier releases before this one's images were known, so some may be of other builds.
     earlier = [each for each in status.earlier_failures or () if not is_other_build(each.build, release)]
     failures = {each.id: each.with_fields(older_entries=None) for each in earlier}
     older_entries = {each.id: each.older_entries or 0 for each in earlier}
@@ -56,7 +56,7 @@ def evidence_failures(release: Release) -> tuple[EvidenceFailure, ...]:
             continue
         if entry.result == "Failed":
             failure = reported(f"status/{index}", entry, entry.by, entry.url or entry.reason)
-            # After a restore, an entry can take the place of one that was lost.
+            # After a restore, a new entry can have the index, and so the ID, of a failure that the backup lacks.
             identity = f"{failure.id}-again" if failure.id in failures else failure.id
             failures[identity] = failure.with_fields(id=identity)
         elif entry.by and (entry.reason or index < legacy):

@@ -65,7 +65,7 @@ def can_wait_for_others(change: ChangeRequest) -> bool:
 
 
 def own_names(release: Release, releases: Mapping[str, Release]) -> frozenset[str]:
-    """The names under which a list may mean the release: its own, and those of the candidates that it replaces."""
+    """Return the names that may mean the release in ``spec.together``: its own, and those it replaces on a train."""
     names, pending = set[str](), [release.metadata.name]
     while pending:
         names.add(name := pending.pop())
@@ -75,10 +75,10 @@ def own_names(release: Release, releases: Mapping[str, Release]) -> frozenset[st
 
 
 def group_of(names: Collection[str], own_list: Collection[str], changes: Iterable[ChangeRequest]) -> frozenset[str]:
-    """The releases that one with these ``names`` belongs with, itself included. ``own_list`` is that of its change.
+    """Return the group of the release with these ``names``, itself included. ``own_list`` is its ``spec.together``.
 
-    Lists that share a release form one group. A change that was used cannot be corrected anymore, so its list only
-    counts for a release that has none of its own.
+    Lists that share a release form one group. A change under which a promotion has started cannot be corrected anymore,
+    so its list only counts for a release that has no list of its own.
     """
     group = frozenset((*names, *own_list))
     lists = [

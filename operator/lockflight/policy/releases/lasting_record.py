@@ -107,14 +107,14 @@ def failures_entry(release: Release, last: AuditRecordSpec | None) -> AuditEntry
 
 
 def with_earlier_failures(release: Release, failures: Iterable[EvidenceFailure]) -> Release:
-    """The release with those failures that it does not know. Of too many, those that matter least are left out."""
+    """Return the release with these failures added to its status. If there are too many, replaced ones go first."""
 
     def of_this_build(failure: EvidenceFailure) -> bool:
         return failure.build is None or failure.build.version == release.spec.version
 
     def importance(failure: EvidenceFailure) -> tuple[bool, bool, bool]:
         is_own = of_this_build(failure)
-        # One word replaces all failures of a type and an account, so that the last of them holds back as much as all.
+        # One new result replaces all failures of a type and reporter, so keeping the last of them blocks just as well.
         return failure.replaced_by is None, is_own, last.get((failure.type, failure.by, is_own)) is failure and is_full
 
     known = {each.id for each in (*evidence_failures(release), *(release.status.earlier_failures or ()))}

@@ -62,7 +62,7 @@ def with_origins(names: Iterable[str], releases: Mapping[str, Release]) -> set[s
 
 
 def last_deployments(promotions: Iterable[Promotion]) -> Iterator[Promotion]:
-    """Yield a target's last success and all that started since. With several clusters, all that are measured."""
+    """Yield a target's last success and all that started since; with several clusters, the last ``MAX_MEASURED``."""
     successes, started = 0, (each for each in promotions if each.status.execution is not None)
     for promotion in sorted(started, key=start_order, reverse=True):
         if successes < (MAX_MEASURED if promotion.status.waves else 1):
@@ -120,6 +120,7 @@ class StackPast:
         yield from naming_helm_releases.values()
 
     def _was_late(self, release: Release) -> bool:
+        """Whether the release was deployed to an environment that is not below tier UAT."""
         return any(each.name not in self._early_environments for each in release.status.environments)
 
     def _may_be_on_train(self, release: Release) -> bool:

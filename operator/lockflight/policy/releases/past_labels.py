@@ -18,7 +18,7 @@ from lockflight.policy.changes.debts import is_open_or_owes, named_releases
 PAST_LABEL: Final = f"{GROUP}/past"
 """Only on the objects of a past build. Its value is a ``Past``."""
 PAST_OF_LABEL: Final = f"{GROUP}/past-of"
-"""Names the application. It comes with ``PAST_LABEL``, and goes later, so that no object slips between two lists."""
+"""Names the application. Set with ``PAST_LABEL`` but removed later, so no object is missed between two listings."""
 
 
 class Past(StrEnum):

@@ -106,8 +106,9 @@ def accepts(release: Release, application: str, other: Release | None) -> bool:
 def verified_neighbors(
     rows: Iterable[TargetStatus], deployed_at: datetime, related: Container[str]
 ) -> tuple[Beside, ...]:
-    """The other applications that were already verified when the release was deployed, so that they were verified
-    together. The ``related`` ones come first, because gate Requires looks for them, and a status holds only the first.
+    """Return the other applications that were already verified when the release was deployed, and so ran in its tests.
+
+    The ``related`` ones come first, because gate Requires looks for them, and the list in a status is cut off.
     """
     neighbors = [
         Beside(application=row.application, release=row.release, version=row.version, digest=row.digest)

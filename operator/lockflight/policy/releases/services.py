@@ -30,7 +30,10 @@ class Service:
     all_names: tuple[str, ...]
     """``names`` with those that another service has reused. For records about a digest, which tells them apart."""
     ran_as: Mapping[str, datetime]
-    """Its earlier names in this environment, each with the time until which what happened under it is its past."""
+    """Its earlier names in this environment, each with the time of the rename.
+
+    Later events belong to other services.
+    """
     takes_over: tuple[str, ...]
     """The applications whose Helm releases the release would take, whether or not they are handed over yet."""
     handed_over_by: tuple[str, ...]
@@ -38,7 +41,7 @@ class Service:
     absence: Departure | None
     """How it has left under any of its names, unless it has been verified here since."""
     retirement: Departure | None
-    """``absence``, unless it is a handover for a rename. It ends what waited here, and only people undo it."""
+    """``absence``, unless it is a handover for a rename. It ends waiting promotions, and only people can undo it."""
 
 
 def service_of(environment: Environment, subject: Release | str) -> Service:
@@ -157,7 +160,7 @@ def _absence(environment: Environment, names: Sequence[str]) -> Departure | None
 
 
 def _is_for_rename(departure: Departure, application: str, renames: Iterable[Rename]) -> bool:
-    """Whether the departure is a handover under another name, which is not one that came after ``application``."""
+    """Whether the departure is a handover under another name than ``application``, and not under a later name of it."""
     is_other_name = departure.application != application
     return (
         bool(departure.handed_over)

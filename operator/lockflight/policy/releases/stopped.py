@@ -24,9 +24,9 @@ from lockflight.policy.releases.versions import version_order
 
 
 def held_bases(s: PartialInput, release: Release) -> list[Release]:
-    """Return the releases whose hold a Config release inherits.
+    """Return the bases whose hold a Config release inherits.
 
-    What production runs already is not among them. New values bring that no further, and may be what mitigates it.
+    A base that production already runs is left out: new values spread it no further, and may be what limits the harm.
     """
     held = [each for each in config_bases(release, s.objects.releases_by_name) if each.hold is not None]
     if not held:
@@ -78,9 +78,9 @@ def _live_here(s: PartialInput) -> Iterator[Release]:
 
 
 def is_given_up(s: PartialInput, release: Release, changes: Sequence[ChangeRequest], now: datetime) -> bool:
-    """Return whether it is on hold, was dropped from its train, or has lost its change to a "no".
+    """Return whether the release is on hold, was dropped from its train, or its last change was rejected or canceled.
 
-    ``changes`` are all that would deploy it. One that has merely expired is no decision against the release.
+    ``changes`` are all that would deploy it. A change that has merely expired is no decision against the release.
     """
     if release.hold is not None or held_bases(s, release) or any(_drops(s, release, now)):
         return True

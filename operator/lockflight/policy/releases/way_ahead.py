@@ -50,7 +50,7 @@ def environments_ahead(inputs: GateInput, now: datetime) -> tuple[str, ...]:
 
 
 def with_sign_offs_owed(inputs: GateInput) -> GateInput:
-    """The input without the sign-offs that its emergency, if any, may skip."""
+    """Return the input in which upstream sign-offs are debts instead of conditions, if its emergency may skip them."""
     terms = _emergency_terms(inputs)
     if terms is None or Bypass.SIGN_OFFS not in terms.bypass:
         return inputs

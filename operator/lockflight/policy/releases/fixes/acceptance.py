@@ -110,16 +110,17 @@ def judge_losses(  # noqa: PLR0913
     bulk_stack: str | None = None,
     is_overtaken: bool = False,
 ) -> tuple[UndoneFix, ...]:
-    """Which of the lost fixes hold the release back. ``accepted`` says who has accepted the loss of which fix.
+    """Decide for each lost fix whether it is refused, waits for an approver's acceptance, or is only reported.
 
-    ``is_overtaken``: something was deployed after its change was raised, so whoever approved a rollback may not know.
+    ``accepted`` maps fixes to who accepted their loss. Emergencies and rollbacks need no acceptance, except a rollback
+    that ``is_overtaken``: something was deployed after its change was raised, which its approvers may not know.
     """
 
     def named(name: str) -> str:
         return qualified_name(bulk_stack, name) if bulk_stack else name
 
     def judged(loss: Loss) -> UndoneFix:
-        # An emergency is held to the rule for hotfixes only while production's release is that hotfix.
+        # A missing hotfix is refused, except in an emergency after a regular release has included that hotfix.
         is_refused = loss.is_undeclared_hotfix and not (is_emergency and loss.fix.included_by)
         needs_decision = not (is_refused or is_emergency or (loss.is_rollback and not is_overtaken))
         person = accepted.get(named(loss.fix.release)) if needs_decision else None

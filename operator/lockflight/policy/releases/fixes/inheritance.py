@@ -76,12 +76,14 @@ def with_inherited_values(given: ReleaseSpec, base: ReleaseSpec, others: Mapping
 
 
 def _of_base(spec: ReleaseSpec, base: ReleaseSpec, own: EnvironmentValues) -> EnvironmentValues:
+    """Return the base's values for one environment, ``own``, under the component names of the fix, ``spec``."""
     layers = component_layers(own)
     pairs = _with_values(spec, base, "").items()
     return from_layers(own.values, {name: layers[old.name] for name, old in pairs if old.name in layers})
 
 
 def _as_it_runs(spec: ReleaseSpec, running: ReleaseSpec, environment: str) -> EnvironmentValues:
+    """Return all values that the ``running`` release has in the environment, under the component names of ``spec``."""
     pairs = _with_values(spec, running, environment).items()
     layers = {name: values for name, old in pairs if (values := values_in(running, old, environment))}
     return from_layers(next(iter(layers.values()), None), {}) if len(spec.parts()) == 1 else from_layers(None, layers)

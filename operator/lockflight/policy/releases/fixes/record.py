@@ -89,9 +89,9 @@ class Production:
         return record and record.with_fields(application=application, taken_back=taken_back or None)
 
     def _taken_back(self, record: ApplicationFixes | None, arrivals: Sequence[Deployment]) -> tuple[TakenBack, ...]:
-        """What is on record as taken back, and what the promotions and the audit trail tell, oldest first.
+        """Return the rollbacks and back-outs that the record, the promotions, and the audit trail show, oldest first.
 
-        They are read from their beginning, because an earlier operator has kept the record without its rollbacks.
+        The whole history is read, because earlier versions of the operator kept the record without its rollbacks.
         """
         found = {each.version: each for each in (record.taken_back if record else None) or ()}
         came: list[Deployment] = []
@@ -112,7 +112,7 @@ class Production:
         return tuple(sorted(found.values(), key=lambda each: each.at))
 
     def _outlasting(self, taken_back: Iterable[TakenBack], live: Deployment) -> Iterator[TakenBack]:
-        """Yield the rollbacks that still count after the deployment ``live``. Mark those that its approvers knew."""
+        """Yield the rollbacks that still count after ``live``; with ``has_successor`` if its approvers knew of them."""
         release = self.releases.get(live.release)
         built_at = live.origin.created_at or (release.metadata.creation_timestamp if release else None) or _LONG_AGO
         is_approved = live.change_type in _APPROVED_BY_PERSONS
@@ -159,11 +159,13 @@ class Production:
         fixes = [each for each in record.fixes if each not in older or each in binding or each.release in lacked]
         dropped, (oldest, *others) = fixes[:-MAX_FIXES], fixes[-MAX_FIXES:]
         if any(each in binding for each in dropped):
-            # It stands for them. What was built before one of the others was also built before this one.
+            # The oldest remaining fix stands for the dropped ones: a build that is older than they are is also older
+            # than it. ``is_opaque`` makes releases prove that they contain it.
             oldest = oldest.with_fields(is_opaque=True, undone_by=None)
         return record.with_fields(fixes=(oldest.with_fields(only_values=None) if dropped else oldest, *others))
 
     def _after(self, record: ApplicationFixes | None, arrival: Deployment) -> ApplicationFixes:
+        """Return the record after one arrival. Going to a lower version drops the fixes above that version."""
         own, fixes = version_order(arrival.version), record.fixes if record else ()
         release = self.releases.get(arrival.release)
         release = release if release is not None and release.spec.version == arrival.version else None
@@ -190,7 +192,7 @@ class Production:
         )
 
     def _unseen_base(self, record: ApplicationFixes | None, release: Release | None) -> Release | None:
-        """The base of a release that begins the record, or the hotfix for which it has new values."""
+        """Return the release's base if the record has missed it, and it ran here or is a hotfix; otherwise None."""
         base = self.releases.get(release.spec.based_on.name) if release and release.spec.based_on else None
         if release is None or base is None or version_order(base.spec.version) >= version_order(release.spec.version):
             return None
@@ -239,14 +241,14 @@ class Production:
         of_change = (
             _ROUTE_OF_CHANGE.get(arrival.change_type) if arrival.change_type and not arrival.rolls_back else None
         )
-        # Each of these may be all that is still known, so the first one that makes it a fix counts.
+        # The change or the release may have been deleted, so the first source that shows a fix counts.
         routes = (of_change, shown, RouteKind.HOTFIX if kind is ReleaseType.HOTFIX else None)
         route = next((each for each in routes if each in _FIX_ROUTES), RouteKind.VALUES if only_values else None)
         if route is None:
             return None
         earlier = self.releases.get(record.release) if record else None
         commit, earlier_commit = (commit_of(each, self.releases) if each else None for each in (release, earlier))
-        # A rebuild of the same commit, such as with a patched base image, is in no history.
+        # If the fix only rebuilds the same commit, as with a patched base image, having that commit proves nothing.
         has_own_commit = earlier_commit not in (None, commit)
         values = changed_values(release, earlier, self.environment.metadata.name) if release and earlier else ()
         values_at = (release.metadata.creation_timestamp if release else None) or built_at
@@ -267,7 +269,10 @@ class Production:
 
 
 def _taken_back_by(event: Deployment | TakenBack, came: Sequence[Deployment]) -> TakenBack | None:
-    """What a rollback or a back-out takes back, after the arrivals that ``came`` before it."""
+    """Return the release, or only its values, that a rollback or back-out removes.
+
+    ``came`` are the earlier arrivals.
+    """
     running = came[-1] if came else None
     own, before = version_order(event.version), version_order(running.version if running else _NOTHING)
     if isinstance(event, TakenBack):
@@ -304,7 +309,7 @@ def _as_arrival(each: Deployment) -> Deployment | None:
 
 
 def _is_unproven(arrival: Deployment) -> bool:
-    """Whether only records from after a restored backup show the arrival. It can then add a fix, but settles none."""
+    """Whether only audit records newer than a restored backup show the arrival. It may add a fix, but closes none."""
     return arrival.summary is not None and bool(arrival.summary.is_unproven)
 
 

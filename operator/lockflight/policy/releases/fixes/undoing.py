@@ -43,9 +43,9 @@ class Loss:
     is_undeclared_hotfix: bool = False
     is_rollback: bool = False
     taken_back: TakenBack | None = None
-    """What the release may bring back. ``fix`` then stands for its rollback."""
+    """The rolled-back release that may come back. ``fix`` is then a made-up entry for that rollback."""
     is_standard: bool = False
-    """Whether it is only the standard change that may bring it back, because no person approves one."""
+    """Whether the loss is only reported because the change is a standard one, which no person approves."""
 
     def describe(self, release: str, environment: str) -> str:
         """The loss as a sentence. It names values, but shows none."""
@@ -143,7 +143,7 @@ def _loss(
     carriers = {fix.release, record.release, *(each.release for each in later)}
     is_declared = not carriers.isdisjoint(build.names)
     has_code = is_declared or build.has_code_of(record.version)
-    # The commit that runs has what production has kept.
+    # The running release's commit is proof as well, because it contains every fix that production still has.
     commits = (fix.commit, running and commit_of(running, build.releases)) if fix.commit else ()
     is_shown = has_code or any(build.has_commit(each) for each in commits if each)
     is_merged = build.follows(fix.merged_by)
@@ -159,7 +159,7 @@ def _loss(
     reverted, is_settled = [], is_merged or _only_takes_back(build.release, fix, running, environment)
     for value in () if is_settled else values_in_force(fix, running, environment, rules):
         own = hash_in(build.release, value, environment, rules)
-        # A third value is a decision, unless it is older than the fix.
+        # A value that is neither the fix's nor the old one was set on purpose, unless the build is older than the fix.
         is_as_before = own is not None and own in (value.before, value.original)
         if own != value.after and (is_as_before or is_unaware):
             reverted.append(value)
@@ -167,7 +167,7 @@ def _loss(
 
 
 def _only_takes_back(release: Release, fix: Fix, running: Release | None, environment: str) -> bool:
-    """Whether it is a Config release of what runs that changes only values which a standard change has set.
+    """Whether the release is a Config release of what runs, and changes only values that a standard change has set.
 
     That is how a team returns to its usual size after a peak. It cannot be a slip, because the release does nothing
     else, and it overrules nobody, because no person has approved those values.
@@ -208,7 +208,7 @@ def stands_in_for(release: Release, listed: Release, releases: Mapping[str, Rele
 
 
 def later_fixes(release: Release | None, releases: Mapping[str, Release], environment: str) -> frozenset[str]:
-    """The versions of the fixes that are newer than ``release``, and that it lacks whatever its own version is."""
+    """Return the versions of the fixes that are newer than ``release`` and missing from it, even if they are lower."""
     if release is None or (build := Build(release, releases)).bases[-1].spec.based_on is not None:
         return frozenset()
 
@@ -250,7 +250,7 @@ def _known_fixes(releases: Mapping[str, Release]) -> Iterator[ContributedFix]:
 
 
 def _running_before(release: Release, releases: Mapping[str, Release], environment: str) -> Release | None:
-    """The lower version of its application that came to the environment last before it, or so far."""
+    """Return the lower version that was last verified in the environment before the release came, or until now."""
     own, application = version_order(release.spec.version), release.spec.application
     until = next((each.deployed_at for each in release.status.environments if each.name == environment), None)
     arrivals = [
@@ -332,7 +332,7 @@ class Build:
 
     @cached_property
     def _content_since(self) -> datetime | None:
-        """When the content of its last base first existed. A new version number does not make that any newer."""
+        """When the digest of the oldest base first existed. A new version number does not make the content newer."""
         root = self.bases[-1]
         content = root.spec.application, root.status.digest
         twins = (each for each in self.releases.values() if (each.spec.application, each.status.digest) == content)
@@ -346,6 +346,7 @@ class Build:
 
 
 def _times_of(release: Release) -> Iterator[datetime]:
+    """Yield the times at which the release is known to have existed, also before it was deleted and created again."""
     if release.metadata.creation_timestamp is not None:
         yield release.metadata.creation_timestamp
     yield from (each.deployed_at for each in release.status.earlier_passages or ())

@@ -53,7 +53,7 @@ def _only_rollbacks(undone: Iterable[UndoneFix]) -> bool:
 
 
 def _of_values(undone: Sequence[UndoneFix]) -> str | None:
-    """The reason of gate Binding, if only values hold the release back."""
+    """Return the reason that gate Binding gives if only lost values hold the release back; otherwise None."""
     found = [each.reason for each in undone if each.blocks]
     return found[0] if found and all(found) else None
 

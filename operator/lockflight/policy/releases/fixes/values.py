@@ -22,7 +22,10 @@ _ABSENT = sentinel("_ABSENT")
 
 
 def changed_values(fix: Release, earlier: Release, environment: str) -> tuple[FixedValue, ...]:
-    """Return the values in which ``fix`` differs from ``earlier``. Of too many, the enclosing maps are kept."""
+    """Return the values in which ``fix`` differs from ``earlier``.
+
+    If too many do, compare their parent maps instead.
+    """
     for depth in range(_MAX_DEPTH, 0, -1):
         if len(changed := tuple(_changed(fix, earlier, environment, depth))) <= MAX_FIXED_VALUES:
             return changed

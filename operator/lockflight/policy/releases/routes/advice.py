@@ -89,7 +89,7 @@ def _places_to_take(s: GateInput, now: datetime) -> Iterator[tuple[Release, Dest
 
 
 def _place_to_take(s: GateInput, release: Release, destination: Destination, now: datetime) -> Replacement | None:
-    """Return the place of the candidate: the lower version on an earlier train that came furthest. None if taken."""
+    """Return the place of the lower version on an earlier train that came furthest; None if it cannot be taken."""
     own_train, own = current_train(release, destination.calendar, now), version_order(release.spec.version)
     if own_train is None:
         return None

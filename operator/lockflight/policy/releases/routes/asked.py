@@ -1,9 +1,12 @@
 """Finds which route to production a change asks for, and whether the rules offer it, before approvals are counted.
 
-A route is the usual release train, or a faster way: an emergency, a hotfix, a standard change, new values, or a late
-fix. ``route_of`` in ``route.py`` adds the approvals. Those depend on the train, so the train of a change is derived
-from this part alone. ``s`` is the gates' input, and a "destination" is a production environment with its rules for
-routes.
+A route is the usual release train, or a faster way: an emergency, a hotfix, a standard change, or new values. A change
+that asks for the route TRAIN is for a late fix, which replaces a release on a train after its cut-off. ``route_of`` in
+``route.py`` adds the approvals. Approvals depend on the train, so the train of a change is derived from this file
+alone.
+
+The file also recognizes two cases without any request: a rollback (``goes_back``), and deploying the running release
+again (``has_only_new_values``). ``s`` is the gates' input, and a "destination" is a production environment.
 """
 
 from collections.abc import Iterator
@@ -37,9 +40,9 @@ class AskedRoute:
     change: ChangeRequest
     kind: RouteKind
     is_own: bool
-    """Whether the promotion runs under this change, so that gate ChangeControl judges it anyway."""
+    """True if the promotion runs under this change; False if, say, a test in UAT uses production's change."""
     destination: Destination | None
-    """The environment of the change that enables this route."""
+    """The first production environment of the change whose rules enable this route; None if none does."""
 
     @classmethod
     def of(cls, s: PartialInput, change: ChangeRequest, *, is_own: bool) -> Self | None:
@@ -70,7 +73,11 @@ class AskedRoute:
 
     @property
     def needs_train(self) -> bool:
-        """Whether the release waits for a train here although the route is permitted. An emergency may skip that."""
+        """Whether the release still waits for a train in this environment once the route is granted.
+
+        A late fix always does. A hotfix or an emergency does unless the calendar's hotfix rule lists this tier;
+        ``route.py`` may exempt an emergency for other reasons.
+        """
         if self.kind in (RouteKind.HOTFIX, RouteKind.EMERGENCY):
             return self.hotfix_rule is None or self.effective.spec.tier not in self.hotfix_rule.tiers
         return self.kind is RouteKind.TRAIN
@@ -86,7 +93,12 @@ class AskedRoute:
 
     @property
     def obstacle(self) -> str | None:
-        """Why no approval can permit a hotfix, a standard change, or new values; None if one can."""
+        """Why the route cannot be granted, whoever approves; None if nothing here is in its way.
+
+        A hotfix needs ``spec.hotfix`` in its change. If no destination enables the route, two requests are still fine:
+        a release of type Hotfix under a calendar's hotfix rule, and the promotion's own standard change. Emergencies
+        and late fixes are checked in ``route.py``.
+        """
         if self.kind is RouteKind.HOTFIX and self.change.spec.hotfix is None:
             return f"change {self.name} does not confirm it: set its spec.hotfix.defect"
         if self.destination is not None:
@@ -109,7 +121,8 @@ def waits_for_train(s: PartialInput, change: ChangeRequest) -> bool:
     asked = AskedRoute.of(s, change, is_own=True)
     if asked is None or asked.obstacle is not None:
         return True
-    # New values for a candidate go with it. A hotfix with a wrong base goes nowhere, so it has no train either.
+    # New values for a release that is not live yet go with that release's train. A hotfix whose base is not what
+    # production runs cannot be deployed at all, so it gets no train.
     return asked.needs_train or (asked.kind is RouteKind.VALUES and wrong_base(s) is not None)
 
 
@@ -120,7 +133,8 @@ def has_only_new_values(s: PartialInput, release: Release) -> bool:
 
 def _is_lower(s: PartialInput, release: Release) -> bool:
     """Whether the environment runs a higher version. The change is then for a rollback, which waits for no train."""
-    # A test environment counts the approvals of a route under production's rules, without knowing what runs there.
+    # In a test environment, ``s.effective`` may be production's rules, borrowed to count a route's approvals.
+    # ``s.environment`` then says nothing about what production runs.
     if s.environment is None or s.effective is None or s.environment.metadata.name != s.effective.name:
         return False
     return runs_higher_version(s.environment, release)
@@ -148,7 +162,8 @@ def requested_route(change: ChangeRequest, release: Release) -> RouteKind | None
 def goes_back(s: PartialInput, release: Release) -> bool:
     """Return whether the promotion, or the one that a change is for, returns to an earlier release.
 
-    A change does not say that it is for a rollback, but gate Version lets nothing else go to a lower version.
+    A rollback does unless its version is higher than all that were last deployed. A change does not say that it is for
+    a rollback, so a request for production also counts if the release was live before and a higher version runs now.
     """
     is_rollback = s.request.action is Action.ROLLBACK
     was_live = any(
@@ -163,18 +178,20 @@ def goes_back(s: PartialInput, release: Release) -> bool:
 
 
 def _runs_here(s: PartialInput, release: Release) -> bool:
+    """Whether the request deploys a release again that has passed this environment and still runs in it."""
     deployment_records = (
         each for each in target_history(s).deployment_records(release) if each.digest == release.status.digest
     )
-    # Between two clusters, the release's own status does not show it as running.
+    # While only some of the environment's clusters have the release, its status lacks ``running_since``.
     is_shown = any(
         each.signed and (each.running_since or runs_in_any_cluster(s, [release])) for each in deployment_records
     )
-    # Nothing starts without a plan, and with a plan, Helm's storage was read.
+    # With a plan, Helm's storage was read and must agree. Without one, nothing can start, so the status is enough.
     return is_shown and s.request.action is Action.DEPLOY and (s.observed.plan is None or redeploys_current_release(s))
 
 
 def _enabling(s: PartialInput, change: ChangeRequest, kind: RouteKind | None) -> Iterator[Destination]:
+    """Yield the production environments that the change names, and whose rules enable this kind of route."""
     for each in s.objects.destinations:
         is_enabled = bool(each.routes.replacement_approvals) if kind is RouteKind.TRAIN else kind in each.routes.enabled
         if is_enabled and each.effective.name in change.spec.environments and not change.spec.removes:

@@ -58,7 +58,7 @@ def followed_destination(name: str, environments: Mapping[str, EffectiveEnvironm
 
 
 def missing_change(in_stack: ReleaseInStack, name: str) -> str | None:
-    """The production environment for which people only have to raise a change to get the release into this one."""
+    """Return the production environment whose change, once raised, would take the release into environment ``name``."""
     production = followed_destination(name, in_stack.environments)
     if production is None or in_stack.release.spec.adopts is not None or not _may_enter(in_stack, name):
         return None
@@ -67,7 +67,7 @@ def missing_change(in_stack: ReleaseInStack, name: str) -> str | None:
 
 
 def followed_changes(in_stack: ReleaseInStack) -> tuple[Followed, ...]:
-    """Return where each open change has had its promotion. The release's status keeps that beyond its deletion."""
+    """Return the environments in which each open change has had its promotion, even if that promotion was deleted."""
     open_changes = {each.metadata.uid: each for each in in_stack.changes if _is_open(each)}
     rows = [each for each in in_stack.release.status.followed or () if each.change_uid in open_changes]
     rows += [

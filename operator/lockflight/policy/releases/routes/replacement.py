@@ -61,9 +61,9 @@ def obstacle_to_replacing(
 
 
 def first_place(s: PartialInput, release: Release, wanted: Replacement) -> Replacement:
-    """Return the place that the release really asks for: that of the candidate, also if it names a late fix of that.
+    """Return the original candidate's place, also if ``wanted`` names an earlier late fix of that candidate.
 
-    A late fix loses its place as soon as its sign-off is rejected, or the next fix is approved.
+    The earlier fix's own place would not do: it is lost once its sign-off is rejected, or the next fix is approved.
     """
     return [each for each in places_behind(release, wanted, s.objects.releases_by_name) if each.train == wanted.train][
         -1
@@ -71,7 +71,7 @@ def first_place(s: PartialInput, release: Release, wanted: Replacement) -> Repla
 
 
 def _is_candidate_again(s: PartialInput, release: Release, train: Boarded | None) -> bool:
-    """Whether it was taken out of production again, and no train of its own has left since it went live."""
+    """Whether the release was rolled back in production, and has not missed a train since it went live."""
     if train is None or (train.missed and train.missed_at is None):
         return False
     return was_taken_back(s, release, train.missed_at if train.missed else None)

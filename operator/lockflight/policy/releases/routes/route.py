@@ -42,7 +42,7 @@ _NOUNS: Final = {
     RouteKind.ROLLBACK: "a rollback",
     RouteKind.TRAIN: "a replacement",
 }
-"""What a release goes as. If several changes ask for a route, the first of these that is permitted counts."""
+"""Each route's name in messages, in order of precedence: of several that are granted, the first counts."""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -75,7 +75,7 @@ class Route:
     is_confirmed_hotfix: bool = False
     """Whether the release passes the freezes that exempt hotfixes."""
     shorter_path: HotfixRule | None = None
-    """The rule whose tiers are the only ones that it has to pass."""
+    """The calendar's hotfix rule, if the release only has to pass the tiers that this rule lists."""
     replaces: Replacement | None = None
     runs_here: bool = False
     """Whether the release has passed this environment and runs in it, so that only values can change."""
@@ -120,8 +120,8 @@ class Route:
 def route_of(s: PartialInput, now: datetime, *, for_gates: bool = True) -> Route:
     """Return the route of the promotion's release.
 
-    ``for_gates`` leaves it to gates ChangeControl and StandardPattern to judge the promotion's own change, so that no
-    other gate repeats their objection. What people are shown before the start has to do without that.
+    With ``for_gates``, the promotion's own change is mostly taken as approved: gates ChangeControl and StandardPattern
+    judge it, and other gates should not repeat their objection. Pass False for what people see before the start.
     """
     if s.release is None or s.effective is None:
         return Route()
@@ -130,12 +130,12 @@ def route_of(s: PartialInput, now: datetime, *, for_gates: bool = True) -> Route
         for request in _requests(s, s.release, s.effective)
     ]
     routes = (each for each in answers if isinstance(each, Route))
-    # One that only holds for tests before its approval must not hide one that is approved.
+    # An approved route goes before one that is only granted for tests, which still has its ``request``.
     permitted = min(routes, key=lambda each: each.request is not None, default=None)
     route = permitted or _without_change(s, s.release, [each for each in answers if isinstance(each, RouteRequest)])
     if returns_without_lead_time(s):
         route = replace(route, needs_lead_time=False)
-    # An emergency owes what it skips, and having been deployed must not settle that.
+    # An emergency has debts for the gates that it skips. That its release already runs must not cancel them.
     is_under_emergency = s.change is not None and s.change.is_emergency
     if not is_under_emergency and has_only_new_values(s, s.release):
         as_values = Route(kind=RouteKind.VALUES, authority=f"it already runs in {s.effective.name}")
@@ -209,7 +209,7 @@ class _Request(AskedRoute):
 
 
 def _requests(s: PartialInput, release: Release, effective: EffectiveEnvironment) -> list[_Request]:
-    """In production, only the promotion's own change counts. Before it, so do the changes for production."""
+    """Return the changes' requests for routes, by precedence. Before production, changes for production count, too."""
     is_controlled = effective.spec.change_control is not None
     # A back-out runs under the change of another release, whose route is not its own.
     own = (s.change,) if is_controlled and s.change and s.change.spec.release == release.metadata.name else ()
@@ -225,6 +225,7 @@ def _requests(s: PartialInput, release: Release, effective: EffectiveEnvironment
 
 
 def _answer(request: _Request, now: datetime, *, is_judged_elsewhere: bool) -> Route | RouteRequest:
+    """Grant or refuse one request. ``is_judged_elsewhere`` means that another gate checks the change's approvals."""
     control = request.effective.spec.change_control
     if is_judged_elsewhere and request.kind is RouteKind.STANDARD and control and control.standard is not None:
         authority = f"standard change {request.name} needs a change window instead of a train"
@@ -268,7 +269,7 @@ def _emergency(request: _Request, now: datetime) -> Route | RouteRequest:
     terms = emergency_terms((request.destination or request).effective.spec.change_control)
     may_skip_train = request.destination is not None and terms is not None and Bypass.CADENCE in terms.bypass
     needs_train = (request.is_own or not may_skip_train) and not _returns_without_train(request.s, request.release)
-    # Recording the use marks all decisions as seen, but leaves the condition Approved as it was.
+    # A promotion's start marks all decisions as seen without updating the condition Approved, so that may be stale.
     has_started = any(use.promotion_uid in request.s.request.own_uids for use in request.change.status.used_by)
     if request.is_own and terms is not None and (has_started or _has_unseen_decision(request.change)):
         # Gate ChangeControl counts the approvals itself, so the promotion may start before the status shows them.
@@ -299,7 +300,7 @@ def _confirmed(request: _Request, route: Route) -> Route:
     route, rule = replace(route, is_confirmed_hotfix=True, may_displace=True), request.hotfix_rule
     if request.needs_train:
         return route
-    # Only for this type does gate Order look at the whole path again after the confirmation has ended.
+    # Only a release of type Hotfix may skip tiers: gate Order checks its whole path again if the confirmation ends.
     shorter_path = rule if request.release.spec.type is ReleaseType.HOTFIX else None
     return replace(route, needs_train=False, needs_lead_time=False, shorter_path=shorter_path)
 
@@ -346,7 +347,10 @@ def _approved_by(request: _Request, needs: Sequence[RoleCount], what: str, now: 
 
 
 def _approved_by_status(request: _Request) -> Route | RouteRequest:
-    """Believe the change's own status: only its reconciliation compares the release with what production runs."""
+    """Grant the route if the change's status says Approved.
+
+    Only its reconciliation compares with what production runs.
+    """
     change, status = request.change, request.change.status
     subject = f"{'emergency' if change.is_emergency else 'change'} {request.name}"
     if _has_unseen_decision(change):
@@ -363,6 +367,7 @@ def _approved_by_status(request: _Request) -> Route | RouteRequest:
 
 
 def _awaiting(request: _Request, problem: str, missing: Sequence[RoleCount] | None) -> Route | RouteRequest:
+    """Refuse the route for lack of approvals, or grant it in a forecast that assumes them."""
     if missing and Assumption.ROUTE in request.s.assumed:
         return request.permitted(f"change {request.name}, once it is approved")
     return replace(request.refused(problem), roles=tuple(each.role for each in missing or ()))

@@ -75,9 +75,9 @@ def tests_under_way(s: PartialInput) -> Iterator[Promotion]:
 
 
 def protected_test(s: GateInput, route: Route, now: datetime) -> Promotion | None:
-    """Return a test in progress that this promotion must not cut short.
+    """Return a promotion whose test is in progress, and which this promotion must not cut short.
 
-    That is the test of an earlier train's release. An automatic promotion also waits for one on another route.
+    The test of an earlier train's release is protected. So is a test on a faster route, against automatic promotions.
     """
     if route.kind is not RouteKind.TRAIN or not _deploys_for_test(s):
         return None
