@@ -451,6 +451,11 @@ class ChangeRequestSpec(WithRemovalOptions):
         return self.release_ref.name if self.release_ref else ""
 
     @property
+    def reopens(self) -> str | None:
+        """The name of the ended change for which ``change reopen`` has raised this one."""
+        return next((each.id for each in self.external_refs or () if each.system == "lockflight"), None)
+
+    @property
     def states_security_impact(self) -> bool:
         """Whether the change says how it affects security. For a standard change, its pattern does."""
         impact = self.impact or Impact()

@@ -3,7 +3,7 @@
 import re
 from dataclasses import dataclass, field
 
-from .objects import DROP, HANDOVER, MEASURED, OLD_COPY, Json
+from .objects import BOUGHT, DROP, HANDOVER, MEASURED, OLD_COPY, Json
 
 OCI = {"oci": "oci://registry.example/charts/payments", "version": "2.4.0"}
 REPOSITORY = {"repository": "https://charts.example", "name": "payments", "version": "2.4.0"}
@@ -381,6 +381,13 @@ CASES = [
         {**MEASURED, "spec.exit.verification.0.metrics.count": 2},
         {**MEASURED, "spec.exit.verification.0.metrics.count": 1},
     ),
+    Case(
+        "Environment",
+        "spec.entry.bought[].scan.maxAge",
+        NO_TIME,
+        BOUGHT,
+        {**BOUGHT, "spec.entry.bought.0.scan.maxAge": "0s"},
+    ),
     Case("Environment", "spec.watch.duration", NO_TIME, MEASURED, {**MEASURED, "spec.watch.duration": "0s"}),
     *(
         Case("Environment", re.sub(r"\.\d\.", "[].", where), NO_TIME, {where: "1s"}, {where: "0h0m"})
@@ -528,7 +535,15 @@ CASES = [
             also={},
             before={"spec.action": "Rollback", f"spec.{name}": True},
         )
-        for name in ("currentValues", "earlierSecrets")
+        for name in ("currentValues", "earlierSecrets", "onCall")
+    ),
+    Case(
+        "Promotion",
+        "spec",
+        "abortReason can only be set together with abort, and cannot be changed",
+        {"spec.abort": True, "spec.abortReason": "It loses orders"},
+        {"spec.abortReason": "It loses orders"},
+        {},
     ),
     Case(
         "Promotion",

@@ -75,6 +75,11 @@ MEASURED: Json = {
 }
 
 
+_VENDORS = {"charts": ["https://charts.example/db"], "images": ["registry.example/db"]}
+_NEEDS = {"scan": {"failOn": "High", "maxAge": "30d"}, "evidence": ["license"], "verification": ["smoke"]}
+BOUGHT: Json = {"spec.entry.bought": [{"application": "db", **_VENDORS, **_NEEDS}]}
+
+
 def full(kind: str) -> list[Json]:
     """Examples that together have every field of the kind's spec."""
     found = documented(kind)
@@ -122,7 +127,9 @@ def full(kind: str) -> list[Json]:
             rollback = {"spec.action": "Rollback", "spec.currentValues": True}
             secrets = {"spec.action": "Rollback", "spec.earlierSecrets": True}
             following = {"spec.follows": {"change": "chg-1", "raisedBy": ["jo"]}, "spec.confirmed": True}
-            return [*found, *(change(found[0], each) for each in (HANDOVER, OLD_COPY, rollback, secrets, following))]
+            aborted = {"spec.onCall": True, "spec.abort": True, "spec.abortReason": "It loses orders"}
+            edits = (HANDOVER, OLD_COPY, rollback, secrets, following, aborted)
+            return [*found, *(change(found[0], each) for each in edits)]
         case "Cluster":
             more = change(found[0], {"spec.mode": "Pull", "spec.kubeconfigSecretRef": DROP})
         case "Delegation":
@@ -161,7 +168,14 @@ def full(kind: str) -> list[Json]:
             job = {"template": {"spec": {"template": {}}}, "ignoreFailure": True}
             may_fail = [{"name": "smoke", "helmTest": {"ignoreFailure": True}}, {"name": "lint", "job": job}]
             flaky = put(found[0], path("spec.exit.verification"), may_fail)
-            return [*found, more, change(found[0], MEASURED), change(found[0], regions), flaky]
+            return [
+                *found,
+                more,
+                change(found[0], MEASURED),
+                change(found[0], regions),
+                flaky,
+                change(found[0], BOUGHT),
+            ]
         case "FreezeWindow":
             more = put(found[0], path("spec.lift.reason"), "no longer needed")
             drop = {"applications": ["web"], "train": {"name": "2027.02", "excluded": ["api"], "drop": True}}
@@ -170,6 +184,7 @@ def full(kind: str) -> list[Json]:
             return [*found, more, put(found[0], path("spec"), {"reason": "Not ready", **times, **drop})]
         case "Release":
             more = put(found[1], path("spec.chart"), found[0]["spec"]["components"][1]["chart"])
+            more = put(more, path("spec.values"), {"replicas": 2})
             more = put(more, path("spec.source.committedAt"), "2026-12-01T09:00:00Z")
             more = put(more, path("spec.source.runUrl"), "https://ci.example/runs/7")
             more = put(more, path("spec.source.startedBy"), "sam")

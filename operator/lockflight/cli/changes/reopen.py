@@ -88,8 +88,7 @@ def reopen(app: App, *, change: str, schedule_start: str | None, schedule_end: s
     spec["externalRefs"] = [*references, {"system": "lockflight", "id": change}]
     changes = list_all(app, ChangeRequest, app.namespace)
     for each in changes:
-        asks_again = any((ref.system, ref.id) == ("lockflight", change) for ref in each.spec.external_refs or ())
-        if asks_again and is_usable(each):
+        if each.spec.reopens == change and is_usable(each):
             require_same(app, each, {"reason": reason, "schedule": stated_schedule(schedule_start, schedule_end)})
             show_unchanged(app, each)
             return

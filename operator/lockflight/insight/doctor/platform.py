@@ -100,7 +100,7 @@ def unapproved_rules(survey: Survey) -> Iterator[Finding]:
     ]
     if names:
         message = f"nothing is deployed under these environments until their rules are approved: {listed(names)}"
-        yield Finding("rules", Level.WARNING, message, "their approvers run: lockflight process approve")
+        yield Finding("rules", Level.WARNING, message, "their approvers run: lockflight -n NAMESPACE process approve")
 
 
 def profiles(survey: Survey) -> Iterator[Finding]:

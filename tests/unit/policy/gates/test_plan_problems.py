@@ -15,6 +15,7 @@ from tests.unit.policy.builders import verdict, world
 MAKERS = ("PlanProblem", "PlanProblem.advising", "ChartError", "ValuesSourceError", "FlawedSetting")
 CHOSEN_BEFORE_THE_CALL = {
     "adapters/chart_downloads.py": {reasons.REGISTRY_REFUSED, reasons.REGISTRY_UNREACHABLE},
+    "operations/plans/preview_ports.py": set(),
     "policy/plans/values/merging.py": set(),
     "policy/targets/deployers/argocd.py": {reasons.DESTINATION_UNKNOWN, reasons.DESTINATION_UNREACHABLE},
     "workflow/gates/gatherer.py": {reasons.CLUSTER_NOT_READY, reasons.HELM_STORAGE_UNREADABLE},
