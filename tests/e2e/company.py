@@ -2,7 +2,7 @@
 
 import os
 import shlex
-from collections.abc import Iterable, Mapping, Sequence
+from collections.abc import Callable, Iterable, Mapping, Sequence
 from datetime import UTC, datetime, timedelta
 from functools import cached_property
 from pathlib import Path
@@ -10,6 +10,7 @@ from typing import Any
 from urllib.parse import urljoin
 from zoneinfo import ZoneInfo
 
+import yaml
 from playwright.sync_api import Page
 
 from lockflight.assets import asset
@@ -102,7 +103,10 @@ class Company:
         assert done.returncode == exit_code, f"{person}: {line}\n{done.stdout}{done.stderr}"
         return done.stdout + done.stderr
 
-    def install(self, teams: Mapping[str, Sequence[str]]) -> None:
+    def install(
+        self, teams: Mapping[str, Sequence[str]], options: str = "", edit: Callable[[dict], None] | None = None
+    ) -> None:
+        """``options`` are for ``process init``, and ``edit`` changes the values that it wrote for each team."""
         groups = {"rita": "release-managers", "rosa": "release-managers", CI: "robots"}
         for name, group in (groups | {name: f"{team}-developers" for team, name in DEVELOPERS.items()}).items():
             self.cluster.add_person(Person(name, (group,)))
@@ -110,11 +114,16 @@ class Company:
         services = " ".join(f"--team {team}={','.join(names)}" for team, names in teams.items())
         people = f"--group-prefix '' --group developers={{team}}-developers --user developers={CI}"
         dates = f"--time-zone UTC --freeze {far_off:%m-%d}..{far_off:%m-%d}"
-        self.run("admin", f"process init {process} {services} {people} {dates} --offline")
+        self.run("admin", f"process init {process} {services} {people} {dates} {options} --offline")
         self.cluster.kubectl("apply", "--validate=false", "-f", str(process))
         for team in teams:
-            options = ("--disable-openapi-validation", "-n", ROOT, "-f", str(process / f"teams/{team}.yaml"))
-            self.stacks[team].helm("install", team, str(asset("charts/lockflight-stack")), *options)
+            stack, file = self.stacks[team], process / f"teams/{team}.yaml"
+            stack.values = yaml.safe_load(file.read_text())
+            if edit is not None:
+                edit(stack.values)
+                file.write_text(yaml.safe_dump(stack.values))
+            chart = str(asset("charts/lockflight-stack"))
+            stack.helm("install", team, chart, "--disable-openapi-validation", "-n", ROOT, "-f", str(file))
 
     def approve_rules(self) -> None:
         for person in CAB:

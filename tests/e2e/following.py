@@ -16,6 +16,7 @@ TYPED = dict.fromkeys(("TITLE", "WHY", "RISK", "IMPACT", "SUMMARY"), "As agreed"
 
 def take(company: Company, step: dict[str, Any]) -> None:
     """Somebody whom the step names runs its kubectl command."""
+    assert "kubectl" in step, step
     people = [CI] if step["action"] == "Report" else PEOPLE[step["who"]]
     person = next(each for each in people if each not in step.get("barred", ()))
     command = PLACEHOLDER.sub(lambda word: TYPED[word[0]], step["kubectl"])
@@ -24,11 +25,16 @@ def take(company: Company, step: dict[str, Any]) -> None:
 
 
 def follow(
-    company: Company, kind: str, name: str, until: str | None = None, before: datetime | None = None
+    company: Company,
+    kind: str,
+    name: str,
+    until: str | None = None,
+    before: datetime | None = None,
+    live: str = "",
 ) -> list[str]:
     """Take the first step, until there is none or it has the action ``until``. Returns the actions of people.
 
-    It also ends at a step that is not due ``before`` that time.
+    It also ends at a step that is not due ``before`` that time, or once the promotion ``live`` has succeeded.
     """
     actions: list[str] = []
     step: dict[str, Any] = {}
@@ -40,6 +46,8 @@ def follow(
         return [first] if is_new and first.get("action") != "UnderWay" else []
 
     while (step := eventually(new_step, f"a step of {name} after {step}")[0]).get("action") not in (None, until):
+        if live and company.stacks["shop"].status("lfpromo", live).get("phase") == "Succeeded":
+            break
         if "at" in step and company.clock.now() < (due := datetime.fromisoformat(step["at"])):
             if before is not None and due >= before:
                 break
