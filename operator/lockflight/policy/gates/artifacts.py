@@ -151,10 +151,10 @@ def _same_images_as_upstream(inputs: GateInput, plan: Plan, rule: ImagePolicy, n
 
 
 def _untested_other_images(inputs: GateInput, plan: Plan, now: datetime) -> Verdict | None:
-    """Return a verdict if a custom resource names an image whose text did not run upstream. No emergency waits.
+    """Return a closed verdict if a custom resource names an image that did not run upstream under that name.
 
-    What runs here already may stay if it has no text upstream to be compared with: the custom resource may exist only
-    here, or the release has passed there before Lockflight recorded these images.
+    An emergency passes with a warning. An image that runs here already may stay if upstream has recorded no such
+    images: the custom resource may exist only here, or the release passed before Lockflight recorded them.
     """
     upstream = upstream_path(inputs, now)
     is_first = not (upstream.names or upstream.skipped)
@@ -310,7 +310,7 @@ def _registries_to_name(images: Iterable[str], known: Collection[str]) -> tuple[
 
 
 def _in_other_registry(inputs: GateInput, plan: Plan, identities: Collection[str], problem: str) -> Verdict | None:
-    """Return the denial with the line to add, if that is all that the plan's images lack."""
+    """Return a denial that names the setting to add, if the untested images differ only in their registry."""
     unknown = [image for image in plan.images if not _is_among(image, identities)]
     if not all(_registries_to_name([image], identities) for image in unknown):
         return None

@@ -120,7 +120,10 @@ def evaluate(inputs: GateInput, now: datetime) -> Verdict:
 
 
 def _check_room(inputs: GateInput, now: datetime) -> Verdict | None:
-    """Wait if the environment's status cannot list more targets. Half is kept for more clusters of what runs."""
+    """Wait if the environment's status has no room for more targets.
+
+    New applications may only fill half of the list, so that those that run can still get further clusters.
+    """
     environment, application = inputs.environment, inputs.release.spec.application
     own = len(environment.targets_of(application))
     added, limit = max(len(environment.clusters), 1) - own, MAX_TARGETS if own else MAX_TARGETS // 2
@@ -249,7 +252,10 @@ def _claimed(inputs: GateInput, subject: str, owner: str, recheck_at: datetime) 
 
 
 def _check_place(inputs: GateInput, target: str, recheck_at: datetime) -> Verdict | None:
-    """Check a target that has moved or was handed over. Only a deployment that a person asks for goes on there."""
+    """Stop a rollback or a removal if the target has moved, or the application was handed over to another tool.
+
+    After a handover, only a deployment that a person asks for may take the application back.
+    """
     application, name = inputs.release.spec.application, inputs.effective.name
     if inputs.rollback and (row := inputs.environment.moving_from(application)) is not None:
         return waiting(
@@ -295,7 +301,7 @@ def _check_absence(inputs: GateInput, now: datetime) -> Verdict | None:
     if left is None or _tests_emergency(inputs, now):
         return None
     promotion = inputs.request.promotion
-    # Where nothing stamps creators, people look like the operator, which rarely gets here.
+    # Without a recorded creator, a person's promotion would look automatic, so it counts as a person's.
     is_by_operator = promotion is not None and promotion.metadata.creator is not None and is_automatic(inputs)
     is_back = bool(inputs.environment.targets_of(inputs.release.spec.application))
     if not is_from_before(inputs.request.promotion, left.left_at) and (is_back or not is_by_operator):
@@ -307,7 +313,10 @@ def _check_absence(inputs: GateInput, now: datetime) -> Verdict | None:
 
 
 def _tests_emergency(inputs: GateInput, now: datetime) -> bool:
-    """Whether an emergency has to pass here. During a rename, that takes a handover back to the name in production."""
+    """Whether this is the test of an emergency, which may bring back a service that was removed from here.
+
+    For example, a service was renamed in UAT, but production, where the incident is, still has its old name.
+    """
     is_test = inputs.effective.spec.tier is not Tier.PRODUCTION
     return is_test and route_of(inputs, now).kind is RouteKind.EMERGENCY
 
@@ -323,7 +332,7 @@ def _check_existing_objects(inputs: GateInput, target: str, now: datetime) -> Ve
     immutable, removals = if_read(inputs.observed.immutable, ()), if_read(inputs.observed.removals, ())
     obstacle, options, recheck_at = describe_obstacle(immutable), replace_options(immutable), now + RECHECK_INTERVAL
     if refusal := describe_refusal(removals):
-        # Both need another release, so both are said at once. Whoever deletes data has to name it.
+        # Deleted data and immutable fields both need a new release, so one message names both.
         step = _new_version(inputs, "keep the data or allow its deletion", f"--delete-data KIND/NAME {options}")
         return waiting(reasons.DELETES_DATA, "; ".join(filter(None, (refusal, obstacle))), step, retry_at=recheck_at)
     if obstacle is not None:
@@ -419,6 +428,7 @@ def with_tool_settings(verdict: Verdict, inputs: GateInput, now: datetime) -> Ve
 
 
 def _mildest_effect(inputs: GateInput) -> Effect:
+    """Return how bad a flaw in the tool's settings has to be to stop this promotion. A rollback tolerates most."""
     if inputs.rollback:
         return Effect.STOPS_EVERYTHING
     return Effect.STOPS_DEPLOYMENTS if terms_of_promotion(inputs) else Effect.STOPS_ORDINARY_DEPLOYMENTS

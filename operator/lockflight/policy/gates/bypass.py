@@ -39,6 +39,7 @@ from lockflight.policy.supply_chain.reviews.judgment import replaced_commits, re
 from lockflight.policy.supply_chain.scans.judgment import unscanned_images
 
 Judge = Callable[[str, PartialInput, datetime], Verdict]
+"""Evaluates a gate by its name. It is passed in, because the module that has all gates imports this one."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -94,7 +95,10 @@ class EmergencyBypass:
 
 
 def _unproven_since(s: PartialInput, gate: str) -> tuple[str, ...] | None:
-    """If the skipped gate lacks reviews, the commits that run: afterwards, the emergency itself does."""
+    """If reviews of pull requests are skipped, return the commits that run now, from which they are owed.
+
+    These have to be stored, because after the deployment, the emergency's own commit runs.
+    """
     lacks_reviews = gate == reasons.EVIDENCE and any(each.has_open_gap or each.unreviewed for each in reviews_of(s))
     return replaced_commits(s) if lacks_reviews or gate == reasons.SOURCE else None
 

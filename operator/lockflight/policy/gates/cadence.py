@@ -124,7 +124,7 @@ def _replaced(inputs: GateInput, route: Route) -> Verdict | None:
     successor = replaced_by(inputs, inputs.release) if is_candidate else None
     if successor is None or successor.status.route is None:
         return None
-    # The message stays in what it ends, even if the successor loses the place again.
+    # The message is stored in the superseded promotion, so it must stay true if the successor loses its place.
     advice = "the overview of the train shows which release has that place now"
     name, request = successor.metadata.name, inputs.request
     what, command = f"go on with {name}, which has taken its place", f"lockflight -n {request.stack} why {name}"
@@ -284,7 +284,10 @@ def _unknown_move(
 
 
 def _postponement(place: Place, edited: ReleaseCalendar, *, is_production: bool) -> Verdict | None:
-    """Return a verdict if the edit would delay its train, or the one whose time ran out while the edit waited."""
+    """Return a closed verdict if the calendar's unapproved edit would delay the release's train.
+
+    That includes a train whose old time ran out while the edit waited for approval.
+    """
     calendar, row, now, zone = place.calendar, place.train, place.now, trains(place.calendar).zone
     opens, name, later = attrgetter("production" if is_production else "candidate"), place.train_name, None
     until = local_and_utc(row.production_until, zone)

@@ -110,7 +110,7 @@ def _raising(inputs: GateInput) -> NextStep:
 
 
 def not_covered(s: PartialInput, cover: BackOut) -> Verdict:
-    """The verdict on a way back that the change of the deployment does not cover."""
+    """Return the verdict on a rollback or an uninstall that the change of the deployment does not cover."""
     request, application = s.request, s.release.spec.application if s.release else "APPLICATION"
     if request.action is Action.REMOVE or request.change is None:
         return waiting(BACK_OUT_NOT_COVERED, cover.message, raise_change(request, application))
@@ -183,7 +183,11 @@ def _is_planned_work(inputs: GateInput, change: ChangeRequest) -> bool:
 
 
 def _is_only_tried(inputs: GateInput, change: ChangeRequest) -> bool:
-    """Whether it is a rollback that names no change, and was only given a used one because that might cover it."""
+    """Whether the promotion is a rollback that names no change, and ``change`` is that of an earlier deployment.
+
+    The operator has only chosen it because it might cover the rollback. If it does not, the rollback waits for a change
+    of its own, and is not denied.
+    """
     names_change = inputs.request.change is not None or inputs.request.status.change is not None
     is_used = inputs.effective.name in used_environments(change)
     return inputs.rollback and is_used and not names_change and inputs.request.promotion is not None
@@ -412,9 +416,9 @@ def _approved(
 
 
 def _only_plan_has_changed(inputs: GateInput, change: ChangeRequest, *, is_current: bool) -> bool:
-    """Whether the approvals are for another plan, and nobody has said no to a deployment that is under way.
+    """Whether the approvals are for another plan, and nobody has objected to a deployment that is under way.
 
-    A new plan takes nothing back, even if another environment or stack of the change has caused it. A "no" does.
+    The difference matters once a deployment has begun: a new plan does not revoke it, but an objection does.
     """
     last = _last_approval_of_start(inputs)
     if last is None:
@@ -427,7 +431,7 @@ def _only_plan_has_changed(inputs: GateInput, change: ChangeRequest, *, is_curre
 def _taken_back(
     inputs: GateInput, change: ChangeRequest, rule: NormalChange, emergency: EmergencyTerms | None, now: datetime
 ) -> Verdict | None:
-    """Return a verdict if a "no" stops a deployment that is under way. That needs no plan but the one it began with."""
+    """Return a verdict if an objection revokes a deployment that is under way, while no new plan can be made."""
     last, entries = _last_approval_of_start(inputs), change.status.approvals
     if last is None or not _has_objection_since(change, last):
         return None
@@ -535,7 +539,7 @@ def _lacks_approvals_elsewhere(inputs: GateInput, change: ChangeRequest) -> Verd
 
 
 def _is_current(approved: ChangePlan | None, plan: Plan, s: GateInput) -> bool:
-    """Whether the change shows this plan, in its current context."""
+    """Whether the change was planned with these objects, and in today's context: the rules and results of checks."""
     if approved is None or approved.digest != plan.digest:
         return False
     # A deployment that an earlier version began does not wait until its change has a context.

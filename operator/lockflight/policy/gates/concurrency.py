@@ -86,7 +86,7 @@ def evaluate(inputs: GateInput, now: datetime) -> Verdict:
             _again(inputs, "ask for it again, if it is still wanted"),
         )
     if may_skip_pause(inputs):
-        # The emergency skips the verdict on the pause, so that one must not hide any other.
+        # An emergency skips the pause, so the pause is checked last, where it hides no other verdict.
         waits = _watch_of_cluster(inputs, now) or _queued(inputs, now) or _locked(inputs, now) or _pause(inputs, now)
     else:
         waits = _pause(inputs, now) or _watch_of_cluster(inputs, now) or _queued(inputs, now) or _locked(inputs, now)
@@ -209,15 +209,14 @@ def _wait_or_abort(s: GateInput) -> str:
 
 
 def _overtakes(s: GateInput, route: Route) -> bool:
-    """Whether its route lets it pass those that cannot start now. Where it may displace them, it need not wait."""
+    """Whether the promotion's route lets it pass queued promotions that cannot start now, as a hotfix may."""
     is_for_tests = s.effective.spec.tier is not Tier.PRODUCTION
     is_pressing = route.kind in (RouteKind.EMERGENCY, RouteKind.HOTFIX, RouteKind.ROLLBACK)
     return s.enables(route.kind) and (is_pressing or (is_for_tests and route.may_displace))
 
 
 def _is_urgent(s: GateInput, route: Route) -> bool:
-    """Whether it may go ahead of a promotion that pauses between two clusters: what that one brought may be the
-    problem."""
+    """Whether the promotion may go ahead of one that pauses between two clusters, and may have caused a problem."""
     # Only where a change is required does the promotion wait until the emergency is approved.
     is_controlled = s.effective.spec.change_control is not None
     emergency = is_controlled and s.change is not None and s.change.is_emergency
@@ -236,7 +235,7 @@ def _later_deployment(s: GateInput) -> Promotion | None:
 
 
 def _rollout_order(promotion: Promotion, cluster: str) -> tuple[datetime, int]:
-    """When it started. Within one second (ADR 0389), the revision that it found in ``cluster`` decides."""
+    """Return a key that sorts promotions by their start, and within a second by their Helm revision in ``cluster``."""
     status = promotion.status
     there = (wave for wave in status.waves if wave.cluster == cluster)
     found = (revision_found(promotion, each) for wave in there for each in wave.components or status.components)

@@ -238,7 +238,7 @@ _FACTS: Final[Mapping[str, Callable[[EnvironmentSpec], Iterable[RuleFact]]]] = {
     gate.DATA_POLICY: _data,
     gate.DRIFT: lambda spec: [RuleFact(label="Drift", value=spec.drift.mode if spec.drift else None)],
 }
-"""What takes more than a gate's ``asks_for``, by the first gate that it concerns."""
+"""The functions for requirements that a gate's ``asks_for`` cannot express, by the first gate that each concerns."""
 
 
 def _passed(tests: Sequence[str]) -> str:

@@ -119,21 +119,21 @@ def _drifted(inputs: GateInput, drift: Drift, now: datetime) -> Verdict:
             _accepting(inputs, change, drift) if change and not change.status.used_by else reverting,
             retry_at=recheck_at,
         )
-    # The alternative voids the approvals, so it is not the step.
+    # Accepting the drift voids the change's approvals, so it is only mentioned, and the step is the revert.
     accept = f", or accept it in the change with {_accepting(inputs, change, drift).command}" if change else ""
     message = f"{name} differs from what was last promoted: {differences}: revert it{accept}"
     return waiting(reasons.DRIFT_DETECTED, message, reverting, retry_at=recheck_at)
 
 
 def _reverting(inputs: GateInput, drift: Drift) -> NextStep:
-    """Once somebody has asked for the revert, asking again would do nothing."""
+    """Return the step that reverts the drift: ask for the revert or, if somebody has, wait or remove its obstacle."""
     request, name, application = inputs.request, inputs.effective.name, inputs.release.spec.application
     asked = (each.spec.revert_drift for each in inputs.objects.changes_with_debts)
     if all(each is None or each.drift != drift.digest for each in asked):
         command = f"lockflight -n {request.stack} drift revert --env {name} {application}"
         return team_repairs(request, f"look at the drift in {name} with drift show, and revert it", command)
     row = inputs.environment.drift_of(application)
-    # Without a try, something is in the way. After several, the revert does not last.
+    # With no tries, something blocks the revert. With several, somebody keeps undoing it.
     if row is not None and row.revert is not None and row.revert.tries != 1:
         removing = team_repairs(request, f"remove what keeps the operator from reverting the drift in {name}")
         return removing.with_fields(why=f"somebody has asked for the revert: {row.revert.message}")
@@ -142,7 +142,7 @@ def _reverting(inputs: GateInput, drift: Drift) -> NextStep:
 
 
 def _accepting(inputs: GateInput, change: ChangeRequest, drift: Drift, *, is_listed: bool = True) -> NextStep:
-    """The command finds the digest by itself if the drift ``is_listed`` in the status of the Environment."""
+    """Return the step that accepts the drift in the change. It names the digest unless the Environment lists it."""
     name, meta = inputs.effective.name, change.metadata
     command = f"lockflight -n {inputs.request.stack} drift accept --env {name} --change {meta.name}"
     rows = [*(each.dump() for each in change.spec.accept_drift), {"environment": name, "drift": drift.digest}]

@@ -270,9 +270,9 @@ def _also_unreviewed(judged: ReviewedRange) -> str:
 
 
 def _commits_to_waive(judged: ReviewedRange) -> list[str] | None:
-    """One commit stands for its pull request; None if they are too many to name.
+    """Return the commits that a waiver has to name, one for each pull request; None if they are too many.
 
-    Waived ones are named again, since a waiver replaces its giver's last.
+    Commits that are waived already are included, because a person's new waiver replaces their earlier one.
     """
     commits = [
         commit[:12]
@@ -286,7 +286,7 @@ def _commits_to_waive(judged: ReviewedRange) -> list[str] | None:
 def _waivable(
     inputs: GateInput, judged: ReviewedRange, reason: str, message: str, now: datetime, *, or_else: str = ""
 ) -> Verdict:
-    """The verdict with the steps to a waiver. ``or_else`` is how the team can do without one."""
+    """Return a closed verdict with the steps to waive the missing reviews. ``or_else`` is the team's alternative."""
     spec, request = inputs.effective.spec, inputs.request
     commits = _commits_to_waive(judged)
     option = "" if commits is None else f" --commits {','.join(commits) or 'none'}"
@@ -330,7 +330,7 @@ def with_scans(evidence: Verdict, inputs: GateInput, now: datetime) -> Verdict:
         return scans
     if evidence.open != scans.open:
         return scans if evidence.open else evidence
-    # An emergency goes by the reason. It may skip what is missing, but no findings.
+    # The reason decides whether an emergency skips the gate. It may skip a missing scan, but no findings.
     first, second = (
         (scans, evidence)
         if scans.reason in (reasons.FINDINGS_NOT_WAIVED, reasons.RECORD_UNREADABLE)

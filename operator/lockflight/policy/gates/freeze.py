@@ -110,7 +110,7 @@ def _unless_approved(s: GateInput, verdict: Verdict, closing: Sequence[FreezeWin
 
 
 def _with_mistakes(s: GateInput, verdict: Verdict, closing: Sequence[FreezeWindow]) -> Verdict:
-    """Name the mistakes because of which freezes apply. If nothing else closes the gate, their correction opens it."""
+    """Add the misspelled names that make freezes apply here. If they are the only cause, the step corrects them."""
     wrong = [each for each in unplaced_freezes(s) if each.mistakes and any(f in closing for f in each.stand_ins)]
     if not wrong:
         return verdict

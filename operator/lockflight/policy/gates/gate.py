@@ -37,7 +37,7 @@ UNLESS_BACK_OUT: Final = ALWAYS - {PromotionKind.BACK_OUT}
 
 
 class Cause(Enum):
-    """What the denials of a gate follow from, if people can read all of it."""
+    """What a gate's denials depend on. Commands use it to decide whether they can refuse before the operator does."""
 
     RELEASE = auto()
     """The release and the rules."""
@@ -64,7 +64,7 @@ class Bearing(Enum):
     ONLY_TODAY = auto()
     """Something is ahead in the queue, which says nothing to a promotion that waits for a later time anyway."""
     CHANGES_ITS_TIME = auto()
-    """Once it is resolved, the promotion waits for other times than it does now."""
+    """Resolving it changes when the promotion is due, as when a standard change becomes a normal one."""
     STARTS_WITH_BLOCKERS = auto()
     """The promotion starts together with its blockers, so their wait takes the place of its own."""
     HAS_LEFT_ITS_TRAIN = auto()
@@ -72,23 +72,23 @@ class Bearing(Enum):
     UNSETTLES_ITS_TRAIN = auto()
     """It is not certain when the train leaves."""
     OUTLASTS_UNSETTLED_TRAIN = auto()
-    """Its step comes after those, or the train would leave on its old day if its move is rejected."""
+    """A train's hold is ended only once its date is settled, or a rejected move would let it leave early."""
     IS_BEHIND = auto()
-    """A higher version runs. Nobody is advised to go back only because this one has not got there."""
+    """A higher version runs in the target. That alone is no reason to advise a rollback."""
     MAY_FOLLOW_MIGRATION = auto()
     """After a failed migration, its steps lead to the fix, so the release's change is not canceled for it."""
     VOIDS_ROLLBACK = auto()
-    """Whoever approved the rollback that it has ended could not know of what has been deployed since."""
+    """A rollback was overtaken by a deployment of which its approvers could not know, so it needs a new order."""
     VOIDS_CHANGE = auto()
-    """The change of the promotion that it has ended is of no use, even if that is still being implemented."""
+    """The promotion's change cannot be used again, even if its phase is still Implement."""
     ENDS_RELEASE = auto()
-    """Only a promotion finds it out, and every later one of the release would be rejected for it, too."""
+    """The fault is in the release, and shows only in a promotion. Each further one would be rejected, too."""
     HIDES_WHAT_RUNS = auto()
     """The plan is compared with what somebody has changed by hand, so it may differ more than it will."""
     DEPENDS_ON_WHAT_RUNS = auto()
     """It may go away when drift is reverted, so its step waits for that."""
     NEEDS_REPAIR = auto()
-    """Only a promotion finds it out, and every later one is rejected for it, too, until people remove the cause."""
+    """The fault shows only in a promotion, and rejects each further one until people remove its cause."""
     CANNOT_BE_MADE_UP = auto()
     """Only a reviewer can settle the debt of an emergency that has skipped the gate."""
 
@@ -149,7 +149,7 @@ class Gate:
     stops_deployment: bool = False
     """Whether people revoke a deployment that has begun by closing it."""
     revocations: frozenset[str] = frozenset()
-    """If not: the reasons that do revoke it, because they mean that something was withdrawn since the start."""
+    """Without ``stops_deployment``: the reasons that still revoke a deployment, such as a withdrawn sign-off."""
     puts_on_hold: bool = False
     """Whether the promotion is OnHold instead of Waiting."""
     refuses_beforehand: Cause | None = None
@@ -163,7 +163,7 @@ class Gate:
     compares_with_upstream: bool = False
     """Whether it is evaluated again with the environments that an emergency did pass, if that skips others."""
     no_obstacles: frozenset[str] = frozenset()
-    """Reasons of which an emergency's approvers are not warned: the approval or a few seconds resolve them."""
+    """Reasons of which an emergency's approvers are not warned, since their approval or a short wait ends them."""
     leads_upstream: bool = False
     """Whether an Environment among its blockers is one that the release has to pass, and not a rule to approve."""
     may_open_during_tests: bool = True
@@ -171,11 +171,11 @@ class Gate:
     is_told_ahead: bool = False
     """Whether its steps are named before a promotion exists. Its verdict must not depend on the plan."""
     depends_on_others: bool = False
-    """Whether it waits for other releases, of whose steps only those after a setback are named ahead."""
+    """Whether it waits for other releases. Before a promotion exists, only their setbacks are mentioned."""
     opens_on_route: Callable[[GateStatus, RouteKind], bool] = lambda _status, _route: False
-    """Whether a verdict says nothing once the release has been granted that route."""
+    """Whether a stored verdict can be ignored once the release is granted a route, such as that of a hotfix."""
     bearings: Mapping[str, Bearing] = frozendict()
-    """By reason."""
+    """For some of its reasons: how they change the advice on other things."""
     once_due: Callable[[GateInput, datetime, datetime], Verdict | None] | None = None
     """For a gate that only closes when the promotion is due: its verdict then, so that people can act in time.
 

@@ -187,7 +187,7 @@ _IF_FINAL: Final[Mapping[str, _Step]] = {
     reasons.VALUES_TOO_LARGE: _new_version("keep large files out of the values"),
     reasons.VALUES_NOT_CANONICAL: _new_version("correct the value that cannot be written as JSON"),
 }
-"""Then the fault is in the release. Otherwise, it is in the operator's cache, or in a ConfigMap or Secret."""
+"""The steps for a final problem, whose fault is in the release, and not in a cache, a ConfigMap, or a Secret."""
 
 _ASKED_AGAIN_AFTERWARD: Final = (reasons.CHART_NOT_FOUND, reasons.NAMESPACE_NOT_ALLOWED, reasons.WILDCARD_ROLE)
 

@@ -108,7 +108,10 @@ def _joined(verdicts: Sequence[Verdict]) -> Verdict:
 
 
 def _closed(inputs: GateInput, problem: _Problem, now: datetime) -> Verdict:
-    """The verdict with the way to a release of the other application that fits: the one that has come furthest."""
+    """Return the closed verdict for one problem, with a step toward a release of the neighbor that fits.
+
+    It prefers a promotion that is under way, then the fitting release that has come furthest, then a new version.
+    """
     (n, reason, message), request, own = problem, inputs.request, inputs.release
 
     def fits(other: Release) -> bool:
@@ -238,7 +241,7 @@ def promote_other(request: Request, other: Release) -> NextStep:
 
 
 def _is_on_the_older_line(s: PartialInput, now: datetime) -> bool:
-    """Whether the other applications in this test environment may be ahead of those that it will meet in production."""
+    """Whether the release is a fix for production that is tested here beside newer versions of its neighbors."""
     route = route_of(s, now)
     if not s.enables(route.kind) or right_to_displace(s, route, now) is None:
         return False

@@ -36,7 +36,7 @@ def evaluate(inputs: GateInput, now: datetime) -> Verdict:
     other_changes = [
         c for c in inputs.objects.changes_with_debts if change is None or c.metadata.uid != change.metadata.uid
     ]
-    # After a handover, no gate would ask for them, not even if the application goes on under another name.
+    # All open debts block a handover, even those not yet due, because afterward no gate would ask for them.
     hands_over = inputs.request.hands_over
     due = {
         c.metadata.name: debts

@@ -33,7 +33,10 @@ NOT_AN_EMERGENCY = Reason("NotAnEmergency", "Not an emergency")
 
 
 def _beyond_on_call(inputs: GateInput) -> Verdict | None:
-    """The API server cannot read the change of a promotion, so it only makes people on call set ``spec.onCall``."""
+    """Deny a promotion that somebody on call has ordered, unless it is work that people on call may order.
+
+    The API server cannot check that, as it cannot read the change. It only makes them set ``spec.onCall``.
+    """
     request = inputs.request
     if request.promotion is None or not request.promotion.spec.on_call or request.has_begun or is_on_call_work(inputs):
         return None

@@ -379,9 +379,9 @@ def with_crashes(soaked: Verdict, inputs: GateInput, now: datetime) -> Verdict:
 
 
 def _crashes_upstream(inputs: GateInput) -> Iterator[tuple[datetime, str]]:
-    """Since when, and in which environment, for each cluster in which it was not seen to stop crashing.
+    """Yield since when, and in which upstream environment, the release has kept crashing, once for each cluster.
 
-    While it runs there, its proof only tells where to look, because that joins the interruptions of all clusters.
+    While the release runs there, the times come from the Environment, because its record joins all clusters.
     """
     release = inputs.release.metadata.name
     shared = {

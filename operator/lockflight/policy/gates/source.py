@@ -53,7 +53,7 @@ def evaluate(inputs: GateInput, now: datetime) -> Verdict:
     problem = f"it does not count as bought software, because entry.bought lacks {listed(unlisted, _WIDTH)}"
     if (baseline := inputs.effective.baseline) is None or not inputs.is_meant_as_bought:
         return replace(verdict, message=f"{problem}; {verdict.message}")
-    # It cannot meet the ordinary rules, but it need not cost a version either.
+    # Bought software cannot meet the ordinary rules. It waits instead of being denied, so its version stays usable.
     name = baseline.metadata.name
     what = f"add what is the vendor's to entry.bought of baseline {name}, unless the team can leave it out"
     editing = platform_repairs(inputs.request, what, edit_environment_command(baseline.metadata.namespace, name))
@@ -66,7 +66,7 @@ def _own_build(inputs: GateInput, now: datetime) -> Verdict:
         return not_applicable("this environment accepts any branch and tag")
     if refusal := refuse_claims(inputs.request, inputs.release, inputs.objects.releases_by_name, entry):
         return refusal
-    # Before the server's answer, which an emergency may skip.
+    # This comes before the Git server's answer, so that an emergency that skips the answer does not skip this.
     if unconfirmed := _unconfirmed_fix(inputs, entry, now):
         return unconfirmed
     if entry.reviews is not None:

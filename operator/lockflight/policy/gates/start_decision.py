@@ -220,9 +220,9 @@ def with_spacing(decision: Decision, s: PartialInput, now: datetime) -> Decision
 
 
 def describe_queue(own: Sequence[str], other_stacks: Sequence[str]) -> str:
-    """Why a promotion waits for a place. Its readers may not see the promotions of other stacks, so those are counted.
+    """Return the message for a promotion that waits because too many deployments are running.
 
-    ``own``: what holds one in its stack. ``other_stacks``: the stack of each other holder.
+    ``own`` names those of its stack. ``other_stacks`` has the stack of each other one; readers may not see their names.
     """
     counted = (f"{count} of stack {stack}" for stack, count in sorted(Counter(other_stacks).items()))
     holders = "; ".join(filter(None, (join_names(sorted(own), 4), join_names(counted, 4))))
@@ -233,7 +233,10 @@ def describe_queue(own: Sequence[str], other_stacks: Sequence[str]) -> str:
 
 
 def _removes_unlisted_deployment(s: PartialInput) -> bool:
-    """An environment takes the last version of a removed service from the targets that it has listed."""
+    """Whether this removal would uninstall a deployment that the Environment's status does not list yet.
+
+    The Environment would then not remember the last version of the removed service.
+    """
     is_new_removal = s.request.action is Action.REMOVE and not s.request.has_begun
     if not is_new_removal or s.environment is None or s.release is None:
         return False

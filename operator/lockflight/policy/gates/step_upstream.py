@@ -33,10 +33,10 @@ _SETBACKS = (reasons.UPSTREAM_RESULT_WITHDRAWN, reasons.UPSTREAM_SIGN_OFF_REJECT
 
 
 def with_step_upstream(closed: Verdict, inputs: GateInput, now: datetime) -> Verdict:
-    """The verdict behind the first environment that the release still needs, with what to do there.
+    """Return the verdict with the first environment that the release still needs as its blocker, and a step there.
 
-    If it needs none on the route that it is meant for, then that route is all that it lacks. What has failed or was
-    rejected on that route comes first, because all further tests and approvals would be in vain.
+    If the route that the release has asked for would skip all missing environments, the step is to get that route. A
+    failure or a rejection upstream comes before both, because further tests and approvals would be in vain.
     """
     owing = with_sign_offs_owed(inputs)
     path = expected_path(owing, now)

@@ -125,9 +125,10 @@ def _in_system(request: Request, what: str, who: str = "change manager") -> Next
 
 
 def _unprovable(request: Request, change: ChangeRequest, system: ChangeSystem | None) -> Verdict | None:
-    """Closed if the change depends on a role that anybody who is asked in the ticket could claim.
+    """Return a verdict if the change needs a role whose members the ChangeSystem does not list.
 
-    No ticket can be approved then, so emergencies and rollbacks go on as in an outage, if no such claim counts.
+    Anybody could then approve its ticket. Rollbacks and emergencies go on as in an outage, unless such an unchecked
+    approval already counts for the change.
     """
     if system is None:
         return None
@@ -229,7 +230,7 @@ def _within_dates(
 
 
 def _why_unusable(inputs: GateInput, name: str, now: datetime) -> Verdict | None:
-    """The verdict if nothing counts that was read with the ChangeSystem as it is now."""
+    """Return a closed verdict if the ChangeSystem is missing or unapproved, so that no reading counts."""
     system = inputs.objects.change_system
     if system is None:
         message = (

@@ -37,10 +37,10 @@ from lockflight.policy.releases.versions import in_version_range
 
 
 def wait_for_companions(s: PartialInput, verdicts: Mapping[str, Verdict], now: datetime) -> Verdict | None:
-    """The verdict of gate Requires if the promotion could start, but has to wait for its group.
+    """Return a closed verdict for gate Requires if the promotion has to wait for its group.
 
-    As long as other gates are closed, it says nothing, so that people see what the release itself lacks. But a member
-    that has had a setback counts at once: its fix takes time, and dropping it voids the approvals of the others.
+    While other gates are closed, it returns None, so that people see what the release itself lacks. Only a companion's
+    setback is reported at once: a fix takes time, and dropping the companion voids the others' approvals.
     """
     group, own = s.objects.companions, verdicts[reasons.REQUIRES]
     is_ready = all(each.open for gate, each in verdicts.items() if gate != reasons.REQUIRES)
@@ -87,6 +87,7 @@ def _is_stopped(companion: Companion) -> bool:
 
 
 def _stops(gate: GateStatus | Verdict) -> bool:
+    """Whether a closed gate is a setback: its steps ask for another version, end the release, or end a hold."""
     return any(each.instead_of or each.action in (StepAction.END, StepAction.UNHOLD) for each in gate.steps or ())
 
 
@@ -116,7 +117,7 @@ def _obstacle(s: PartialInput, companion: Companion, now: datetime) -> Verdict |
     if companion.progress is ProgressInGroup.NOT_PROMOTED and promotion is None:
         return behind("which is not promoted yet", promote_other(request, release))
     has_begun = companion.progress in (ProgressInGroup.UNDER_WAY, ProgressInGroup.DONE)
-    # Its own gate Hold is behind it, so only this verdict lets the hold stop the rest of the group.
+    # The companion has passed its own gate Hold, so only this verdict lets its hold stop the rest of the group.
     if has_begun and release.spec.hold is not None:
         message = f"it belongs together with {name}, which was put on hold after it began"
         unhold = unhold_step(release).with_fields(why=None)
@@ -135,7 +136,7 @@ def _obstacle(s: PartialInput, companion: Companion, now: datetime) -> Verdict |
     if not gates:
         evaluating = in_progress(request, f"the operator to evaluate the gates of {name}")
         return behind(f"whose gates are not evaluated yet: see {why}", evaluating)
-    # A status is about an earlier time, above all in a forecast.
+    # Stored verdicts are about an earlier time, so those whose wait is over by now are left out.
     closed = [each for each in closed_gates(gates) if companion.checked_gates or not has_opened(each, now)]
     if not closed:
         return None

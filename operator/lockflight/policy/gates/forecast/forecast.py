@@ -88,6 +88,11 @@ class StartForecast:
 
 @dataclass(slots=True)
 class _Search:
+    """The state of a forecast: the input with all assumptions so far, and the time ``at`` that it has reached.
+
+    People are assumed to act at ``given_at``. With ``renew``, they replace a change that can no longer be used.
+    """
+
     s: PartialInput
     at: datetime
     given_at: datetime
@@ -98,7 +103,7 @@ class _Search:
     delays: list[Delay] = field(default_factory=list)
     needs_schedule: bool = False
     is_renewed: bool = False
-    """Whether the change is assumed to be replaced. Its final verdict has said how."""
+    """Whether a new change is assumed. The step that raises it is among the ``steps`` already."""
 
     def resolve(self, rows: Iterable[NamedVerdict]) -> NamedVerdict | bool | None:
         """Take one round of the search: assume that people open what they can, or else move on to a later time.
@@ -307,7 +312,7 @@ def promotion_forecast(
     with suppress(Exception):
         found = forecast_start(s, now, given_at=hour, renew=False, max_steps=MAX_STEPS_IN_OPERATOR, verdicts=verdicts)
         start, scheduling = found.start if found.start and found.start > now else None, found.scheduling
-    # No gate is closed for the schedule yet, and once one is, the change has ended.
+    # The step to schedule the change is added here, because no gate asks for it until the approvals have expired.
     steps = unique_steps(filter(None, (scheduling, *steps_of(closed))))[:_MAX_ROWS]
     rows = tuple(map(waiting_for, steps))
     return Forecast(earliest_start=start, waiting_for=rows, needs_schedule=scheduling is not None or None)

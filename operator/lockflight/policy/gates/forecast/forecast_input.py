@@ -86,7 +86,7 @@ class ForecastInput:
         return frozenset(self.not_checked).difference(_FORECAST_FROM_STATUS)
 
     def by_operator(self, gate: str) -> Verdict | None:
-        """Return the operator's own verdict on such a gate, from the open promotion or the release's obstacles."""
+        """Return the operator's stored verdict on a gate in ``not_evaluated``; None if there is none."""
         if gate not in self.not_evaluated:
             return None
         request, release = self.gate_input.request, self.gate_input.release

@@ -214,12 +214,10 @@ class ReleasePath:
         return next((stage for stage in self.stages if stage.passed is None), None)
 
     def with_next_steps(self, steps: Sequence[NextStep]) -> ReleasePath:
-        """The path with the next steps of its release, each in its environment.
+        """Return the path with the release's next steps, each listed under its environment.
 
-        It has no dates if they end it, or begin with a version that nobody has built yet.
-
-        A next step replaces the step of a gate that asks the same people for the same kind of thing, because it is
-        more exact, and has its deadline.
+        The dates are dropped if the first step ends the release, or asks for a new version. A next step replaces a
+        gate's step that asks the same people for the same action, because it is more exact, and has a deadline.
         """
         path = replace(self, first_step=next(iter(steps), None))
         if self.next_stage is None:
@@ -240,7 +238,7 @@ class ReleasePath:
 
 
 def _stage_of(step: NextStep, ahead: Sequence[PathStage]) -> PathStage:
-    """Where a next step is listed. If nothing else tells, those of changes belong to the end of the path."""
+    """Return the stage that lists a next step. In doubt, that is the last for a change, and otherwise the first."""
     for stage in ahead:
         is_on_promotion = stage.promotion is not None and step.is_on(stage.promotion.kind, stage.promotion.metadata)
         if is_on_promotion or step.environment == stage.environment:
@@ -412,7 +410,7 @@ def _coming_stage(
     forecast = forecast_start(
         revived or s, reached, given_at=now, resolved_gates=forecast_input.not_evaluated, verdicts=known, follow=follow
     )
-    # What a gate waits for today in front of other objects says nothing about the time when this one is reached.
+    # Waits for other objects are left out: they may be over when the release reaches this environment.
     closed = (each for each in gates if not each.verdict.open and not each.verdict.is_behind_blockers)
     uncertain = [each for each in closed if each.gate in forecast_input.not_evaluated]
     final = next((each for each in uncertain if is_final(each.verdict)), None)

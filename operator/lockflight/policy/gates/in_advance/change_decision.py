@@ -169,8 +169,11 @@ def decide_authorized(
 
 
 def _with_watched_ticket(s: PartialInput, now: datetime) -> PartialInput:
-    """The last reading counts while the connector watches the ticket: keeping all of them fresh would cost two writes
-    for each approved change and minute. A promotion asks for a fresh one."""
+    """Return the input in which the ticket's last reading counts, however old, unless its system is unavailable.
+
+    Keeping all readings fresh would cost two writes a minute for each approved change. A promotion asks for a fresh
+    one.
+    """
     if (
         s.objects.change_system is None
         or evaluate_one(reasons.TICKET, s, now).reason == reasons.CHANGE_SYSTEM_UNAVAILABLE

@@ -46,7 +46,7 @@ from lockflight.policy.releases.routes.replacement import replaced_by
 
 _MAX_MESSAGE_LENGTH = 1024
 _CHART_FAULTS: Final = (reasons.RENDER_FAILED, reasons.HELM_STORAGE_SECRET)
-"""What no permission from the platform team can resolve."""
+"""The problems of a chart that no permission from the platform team can resolve."""
 
 
 def environments_to_plan(effective_environments: Mapping[str, EffectiveEnvironment]) -> tuple[str, ...]:
@@ -223,7 +223,7 @@ def _is_under_change(promotion: Promotion, s: PartialInput) -> bool:
 
 
 def gates_closed_despite_approval(promotion: Promotion) -> tuple[tuple[str, str], ...]:
-    """Name and reason of the gates for which it waits under an approved change, and that the change cannot evaluate."""
+    """Return the gates, with reasons, that keep an approved promotion waiting, and that its change cannot ask."""
     status = promotion.status
     if status.phase not in (Phase.WAITING, Phase.ON_HOLD) or promotion.spec.abort:
         return ()

@@ -84,7 +84,7 @@ def stop_ahead(s: GateInput, now: datetime) -> str | None:
 
 
 def steps_ahead(s: GateInput, now: datetime) -> Iterator[NextStep]:
-    """What is better done before promoting: revert drift, and settle a request for its place that has come to nothing.
+    """Yield what to do before promoting: revert drift, and cancel a failed request to replace the release.
 
     Drift can make the operator deny the promotion, because it hides what runs.
     """
