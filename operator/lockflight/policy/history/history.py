@@ -151,7 +151,7 @@ class History:
         )
 
     def _with(self, promotion: Promotion) -> History:
-        """A promotion that asks need not be among the promotions, or may be there with an older status."""
+        """Return the history with this version of ``promotion``, which it may lack, or have with an older status."""
         if any(each is promotion for each in self.promotions):
             return self
         others = (each for each in self.promotions if each.metadata.uid != promotion.metadata.uid)

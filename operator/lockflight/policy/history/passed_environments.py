@@ -205,7 +205,7 @@ class UpstreamPath:
     skipped: tuple[str, ...] = ()
     """Environments that the release's route lets it skip."""
     is_proven_here: bool = False
-    """Whether it already runs in production, so that only the results count that it has upstream."""
+    """Whether the release already runs in production, and so may skip upstream environments it never entered."""
 
 
 def upstream_path(inputs: GateInput, now: datetime) -> UpstreamPath:

@@ -145,7 +145,7 @@ class Replay:
                 stay.clusters |= {own: end for own in replaced if stay.clusters[own].cause or not _is_deleted(stay)}
 
     def _after_failure(self, step: _Step, at: datetime) -> None:
-        """What runs is what the deployment has found when it had failed, and had backed out if it could."""
+        """Update what runs after a failed deployment, from the components that it found running (``left``)."""
         failed, cluster = step.deployment, step.cluster
         left = {each.release: each.version for each in failed.left if each.release}
         backed_out = _Since(State.BACKED_OUT, at, failed)

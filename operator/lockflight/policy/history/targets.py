@@ -35,6 +35,8 @@ def target_statuses(
 
 
 class _Fold:
+    """Updates a stored row with one deployment after the other."""
+
     def __init__(self, deployments: Sequence[Deployment], releases: Mapping[str, Release]) -> None:
         self._by_uid, self._releases = {each.uid: each for each in deployments}, releases
 
@@ -52,8 +54,9 @@ class _Fold:
         return row and with_newest_revisions(row, newest_own_revisions(promotions, numbers))
 
     def _after(self, row: TargetStatus | None, deployment: Deployment) -> TargetStatus | None:
+        """Return the row after a deployment or a rollback, which may have succeeded, failed, or backed out."""
         if deployment.deployed_at and not _was_backed_out(deployment):
-            # A deployment does not know that a later one has left it mixed.
+            # If a later failure has left this deployment mixed with another release, only the row knows that.
             is_known = row is not None and row.components is not None and row.promotion_uid == deployment.uid
             if row is None or (row.deployed_at <= deployment.deployed_at and not is_known):
                 row = self._row_of(deployment) or row
@@ -62,7 +65,7 @@ class _Fold:
         if deployment.left:
             return self._after_failure(row, deployment)
         has_uninstalled = deployment.remediation == "Uninstall" and deployment.phase in _REVERTED_PHASES
-        # That also removes what an earlier promotion had left unverified.
+        # A back-out that uninstalls also removes what an earlier promotion had left unverified.
         return (
             None
             if has_uninstalled and row and not row.verified_at and row.deployed_at <= deployment.started_at
@@ -92,7 +95,7 @@ class _Fold:
             returned = _as_found(first, failed)
         if returned is None:
             return row if is_shown else _mixed(row, failed)
-        # With that time, it stays so when the failed promotion is deleted before those that it has undone.
+        # With the time of the failure, the row stays right even if the failed promotion is deleted before earlier ones.
         return returned.with_fields(deployed_at=failed.finished_at)
 
     def _row_of(self, deployment: Deployment) -> TargetStatus | None:
@@ -136,7 +139,7 @@ def _mixed(row: TargetStatus | None, failed: Deployment) -> TargetStatus | None:
 
 
 def _as_found(running: RunningComponent, failed: Deployment) -> TargetStatus | None:
-    """The row as a failed promotion found it, if no complete deployment tells more. Its plan digest is cut short."""
+    """Build a row from a component that a failed promotion found running. Its short plan digest is padded."""
     promotion = failed.promotion
     if not (running.release and running.digest and promotion and promotion.status.plan and failed.finished_at):
         return None

@@ -153,7 +153,10 @@ class SealedOutcomes:
         self._damaged = [start for uid in damaged for start in filter(None, map(Applied.at, self._of_promotion[uid]))]
 
     def of(self, start: AuditRecord) -> Outcome | None:
-        """What became of what it brought. None for a removal, and if what has followed leaves doubt."""
+        """Return what became of the release that ``start`` deployed.
+
+        None for a removal, or if the records leave doubt.
+        """
         spec, outcome = start.spec, self._outcome(start)
         since = self._damaged_since(start)
         if since is None or (outcome is not None and self._has_ended_before(start, outcome, since)):
@@ -171,7 +174,7 @@ class SealedOutcomes:
         return any(each.sequence < damaged.sequence for each in causes)
 
     def _damaged_since(self, start: AuditRecord) -> AuditRecordSpec | None:
-        """The first damaged start or missing record that may have changed its target, beginning with itself."""
+        """Return the first damaged or missing record, from ``start`` on, that may have changed the same target."""
         later = (each for each in self._damaged_at(start) if each.sequence >= start.spec.sequence)
         return min(later, key=lambda each: each.sequence, default=None)
 
@@ -194,12 +197,12 @@ class SealedOutcomes:
         return outcome if last is None or last.left or _is_deployed(last) else None
 
     def was_deployed(self, start: AuditRecord) -> bool:
-        """Whether all that it brought was deployed, and it did not back out."""
+        """Whether the promotion of ``start`` deployed everything in its cluster, and did not back out."""
         history = self._history(start)
         return _is_deployed(history.sealed[history.positions[start.spec.subject.uid]])
 
     def version_before(self, start: AuditRecord) -> str | None:
-        """The version that was there when it started; None if the records leave doubt."""
+        """Return the version that ran in the target before ``start``; None if the records leave doubt."""
         history, versions = self._history(start), set()
         earlier = history.sealed[: history.positions[start.spec.subject.uid]]
         for each in filter(_may_have_changed, reversed(earlier)):
@@ -219,7 +222,10 @@ class SealedOutcomes:
         return self._histories[place]
 
     def _deployments(self, starts: Iterable[AuditRecord]) -> Iterator[Deployment]:
-        """After a move to another cluster, the copy that was left behind is still what runs in this one."""
+        """Yield the deployments of one target in one cluster.
+
+        After a move to another cluster, removing the old copy ends what runs in this one, so it counts as a removal.
+        """
         runs_in = None
         for record in starts:
             deployment, namespace = self._in_its_cluster(record), Applied.of(record.spec).namespace
@@ -243,7 +249,7 @@ class SealedOutcomes:
 
 
 def _after_half(deployments: Sequence[Deployment]) -> Outcome | None:
-    """What became of the first one, if it has stopped halfway. Auditors also want to know who has cleaned that up."""
+    """Return the outcome of the first deployment if it stopped halfway, so that auditors see who cleaned it up."""
     half, *later = deployments
     if half.action is Action.REMOVE or not _may_have_changed(half):
         return None

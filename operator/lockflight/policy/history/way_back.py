@@ -42,7 +42,7 @@ class WayBack:
     lost: tuple[str, ...] = ()
     """The Helm releases without which an adopted release cannot return, because its chart is never applied."""
     release: Release | None = None
-    """Where it leads; None if nowhere, or to a release that was deleted."""
+    """The release to return to; None if there is none, or if it was deleted."""
     unreadable: str | None = None
     """Why a record cannot be read that may be that of an irreversible deployment since."""
 
@@ -126,9 +126,10 @@ def _release_of_last(history: HelmHistory, builds: Collection[BuildId]) -> Relea
 
 
 def _unreadable(history: HelmHistory, crossed: Iterable[Deployment], *, is_in_helm: bool) -> str | None:
-    """Why a record cannot be read that may be all that is left of an irreversible deployment.
+    """Return why an audit record cannot be read that may be the only trace of an irreversible deployment.
 
-    ``is_in_helm``: Helm's history reaches back that far, which answers for records that may be about anything.
+    ``crossed`` are the deployments that the rollback would undo. If Helm's history reaches back to the wanted revision
+    (``is_in_helm``), records that do not even name their application are ignored.
     """
     for each in filter(None, (each.summary for each in crossed)):
         has_release = short_digest(each.release_digest) in history.releases.by_digest
@@ -150,7 +151,7 @@ def _newest(revisions: Iterable[Revision], helm_release: str) -> Revision | None
 
 
 def _ran_before(history: HelmHistory, to: Release, undoing: Collection[str] | None) -> bool:
-    """Whether ``to`` ran before the promotions that are undone, in each Helm release that those still determine."""
+    """Whether ``to`` ran right before the undone promotions, in each Helm release whose newest revision is theirs."""
     if not history.revisions:
         return release_before(history, history.last_change()) == to.metadata.name
     wanted = history.releases.build_of(to)
@@ -186,7 +187,10 @@ def _replaced_release(history: HelmHistory, deployment: Promotion) -> str | None
 
 
 def _verified_before(history: HelmHistory, top: Revision, undoing: Collection[str], wanted: BuildId) -> Revision | None:
-    """The last verified revision before the promotion of ``top`` came. A rollback to it has copied its labels."""
+    """Return the last verified revision before the promotion that made ``top``, a Helm release's newest revision.
+
+    A rollback copies the labels of a revision, so the search begins at the first one with that promotion's UID.
+    """
     revisions = [each for each in history.revisions if each.helm_release == top.helm_release]
     first = min(each.revision for each in revisions if each.promotion_uid == top.promotion_uid)
     earlier = (
@@ -223,7 +227,7 @@ def _build_before(history: HelmHistory, top: Revision, verified: Revision) -> Bu
 
 
 def _missed_clusters(history: HelmHistory, revision: Revision) -> bool:
-    """Whether its release never reached all clusters of the environment, so that no rollback can go to it."""
+    """Whether the revision's release never reached all clusters, so that no rollback can return to it."""
     promotion = history.promotions.by_uid.get(revision.promotion_uid)
     if promotion is None or all(wave.state in ("Deployed", "Unchanged") for wave in promotion.status.waves):
         return False
@@ -254,7 +258,7 @@ def deployments_under_change(s: PartialInput) -> frozenset[str]:
 
 
 def changed_only_values(deployment: Promotion, peers: Iterable[Promotion]) -> bool:
-    """Whether it has deployed the release that ran there already, with other values in any cluster."""
+    """Whether the promotion deployed the release that already ran there, with other values in any cluster."""
     last = History(deployment.spec.environment_ref.name, tuple(peers)).before(deployment)
     before = last.promotion if last is not None else None
     if before is None or deployment.spec.action is not Action.DEPLOY:
@@ -279,7 +283,7 @@ def changed_only_values(deployment: Promotion, peers: Iterable[Promotion]) -> bo
 
 
 def _has_other_values(old: PlanStatus, new: PlanStatus) -> bool:
-    """A value from a Secret shows only in the objects that it ends up in."""
+    """Whether two plans may differ in their values. One from a Secret shows only in the objects that it ends up in."""
     values = {
         (plan.secrets_digest, *((each.values_digest, each.manifest_digest) for each in plan.components))
         for plan in (old, new)
