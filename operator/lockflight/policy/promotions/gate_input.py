@@ -217,9 +217,9 @@ class EffectiveEnvironment:
         return replace(self, spec=self.spec.with_fields(entry=self.ordinary[0], exit=self.ordinary[1]), ordinary=None)
 
     def for_release(self, release: Release, images: Iterable[str] = ()) -> Self:
-        """The rules for a release with these images, as far as they are known: those for bought software, if it is.
+        """Return the rules for a release: those for bought software if it qualifies, or else the ordinary ones.
 
-        Without ``images``, those count with which the release was last deployed here.
+        ``images`` are the release's images, as far as they are known. The default is those of its last deployment here.
         """
         rule = bought_rule(self.spec.entry, release.spec.application)
         if rule is None or release.spec.adopts:
@@ -418,7 +418,7 @@ class GateInput[
     other_clusters: tuple[Self, ...] = ()
     """Before the first deployment to an environment with several clusters: the input for each further one."""
     answers: dict[object, Any] = field(default_factory=dict, init=False, compare=False, repr=False)
-    """What ``once_per_input`` keeps. No copy gets it."""
+    """The results that ``once_per_input`` has cached. A copy of the input starts without them."""
 
     def __post_init__(self) -> None:
         """Give ``effective`` the rules for this release, again in each copy, because a plan may show other images."""

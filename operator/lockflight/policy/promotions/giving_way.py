@@ -117,7 +117,7 @@ def gives_way(s: GateInput, now: datetime) -> Verdict | None:
 
 
 def place_kept(s: PartialInput, now: datetime) -> Promotion | None:
-    """The promotion of an approved release that has yet to be tested here. A fix has its own rules for going first."""
+    """Return the waiting promotion of an approved, lower release, which is tested first unless ours is a fix."""
     is_ordinary = not s.objects.route_changes and rank_of(s, s.request, now) is not Rank.INCIDENT
     is_for_tests = s.request.environment not in s.objects.production_environments
     return approved_and_waiting(s, now) if is_ordinary and is_for_tests else None

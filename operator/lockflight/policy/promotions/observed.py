@@ -135,7 +135,7 @@ class Observed:
         return frozenset(each.name for each in fields(self) if getattr(self, each.name) is NOT_READ)
 
     def with_nothing_in_the_way(self) -> Observed:
-        """For an adoption, which applies nothing, and for a deployment that has begun, which has passed all this."""
+        """Return a copy without obstacles: an adoption applies nothing, and a begun deployment has passed them."""
         return replace(
             self,
             immutable=(),

@@ -150,23 +150,25 @@ def _takes_later_train(s: PartialInput, release: Release, other: Release) -> boo
 
 
 def promotion_ahead(s: GateInput, *, urgent: bool, overtakes: bool, now: datetime) -> Promotion | None:
-    """The promotion that must run before this one: by rank, then the one scheduled earlier, then the older one.
+    """Return the promotion that must run before this one: by rank, then by its schedule, then by its age.
 
-    Only promotions that wait for nothing but time count. Otherwise a newer version could run first and turn an older,
-    approved one into a downgrade. An ``urgent`` one does not wait while another pauses between two clusters, or waits
-    for one of them. A rollback, and one that ``overtakes``, does not wait for one that the calendar holds, either.
-    The latter also passes those that are queued themselves, or it would wait for whatever they wait for.
+    Only peers that wait for nothing but time count. They keep their place, or a newer version could run first and turn
+    an older, approved one into a downgrade. There are three exceptions:
+
+    - An ``urgent`` request passes a peer that pauses between two clusters, or waits for a busy one.
+    - A rollback, or a request that ``overtakes``, passes a peer that waits for a freeze or a change window.
+    - A request that ``overtakes`` also passes queued peers, or it would wait for whatever they wait for.
     """
     own_place, is_rollback = _queue_order(s, s.request), s.request.action is Action.ROLLBACK
     own_turn, has_begun = (rank_of(s, s.request, now), own_place), s.request.has_begun
-    # What is verified in another cluster is not in this input. It only gives way if nothing else is in the way.
+    # This input does not show a verification in another cluster, which only ends early if nothing else is in the way.
     passes_busy_cluster = urgent and len(s.environment.clusters) > 1
     earlier = [
         p
         for p in _wanted_peers(s, now)
         if _waits_only_for_time(p)
         and (rank_of(s, p, now), place := _queue_order(s, Request.of(p))) < own_turn
-        # A higher rank that came later keeps nothing waiting until its own time, and interrupts nothing.
+        # A later peer of a higher rank only goes first if it could start now, and this promotion has not begun.
         and (place < own_place or (_waits_only_for_its_turn(p) and not has_begun))
         and not (urgent and _waits_for_next_cluster(p))
         and not (passes_busy_cluster and _waits_for_target(p))
@@ -214,7 +216,7 @@ def _can_supersede(peer: Promotion, request: Request) -> bool:
     if phase is None:
         return False
     if phase.final or phase in (Phase.AWAITING_VERIFICATION, Phase.AWAITING_SIGN_OFF):
-        # It was deployed while this one waited. If it was deployed before, this one is a downgrade: see gate Version.
+        # The peer must have been deployed while this one waited. Otherwise, this one is a downgrade: see gate Version.
         arrived = peer.status.deployed_at
         return (
             phase in (Phase.SUCCEEDED, Phase.AWAITING_VERIFICATION, Phase.AWAITING_SIGN_OFF)
@@ -225,7 +227,7 @@ def _can_supersede(peer: Promotion, request: Request) -> bool:
 
 
 def gates_seen_by_peers(promotion: Promotion) -> tuple[bool, bool]:
-    """The gates of a promotion, as far as others into the same environment depend on them."""
+    """Return all that peers read from a promotion's gates: whether it may run, and whether it waits only for time."""
     return _may_run(promotion), _waits_only_for_time(promotion)
 
 

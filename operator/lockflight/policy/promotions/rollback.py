@@ -36,7 +36,7 @@ class RollbackOrder:
     change: ChangeRequest | None
     """Its own change, not one that merely covers it."""
     undoing: Collection[str] = ()
-    """The UIDs of the deployments whose change covers it."""
+    """The UIDs of the deployments that it undoes, if it runs under their change ("covered") instead of its own."""
     contents: Mapping[tuple[str, int], str] = field(default_factory=dict)
     """By Helm release and revision: the digest of what Lockflight has stored."""
 
@@ -86,9 +86,10 @@ def follows_history(request: Request) -> bool:
 def deciding_promotion(
     release: Release, promotions: Iterable[Promotion], change: str, uses: Collection[str]
 ) -> Promotion | None:
-    """The promotion that says what a change is for, which does not say by itself that it is for a rollback.
+    """Return the promotion that shows whether a change is for a rollback, which the change itself does not say.
 
-    ``promotions`` are those of the target, and ``uses`` the UIDs of those that have used the change.
+    ``promotions`` are those of the target, and ``uses`` the UIDs of those that have used the change. A deployment that
+    has used it comes first, then an open promotion that has, then an open rollback.
     """
 
     def rank(promotion: Promotion) -> tuple[bool, ...] | None:
@@ -97,7 +98,7 @@ def deciding_promotion(
         if not has_used and not (is_open and (ref is None or ref.name == change)):
             return None
         is_rollback = promotion.spec.action is Action.ROLLBACK
-        # A change that has deployed only covers its rollback.
+        # A change that was used for a deployment stays a deployment's change, even if it then covers the rollback.
         return has_used and not is_rollback, is_open and has_used, is_open and is_rollback, has_used, not is_rollback
 
     own = (each for each in promotions if each.spec.release_ref.name == release.metadata.name)
@@ -121,7 +122,7 @@ def for_next_attempt(promotion: Promotion | None) -> Promotion | None:
 
 @dataclass(frozen=True, slots=True)
 class Return:
-    """Where one Helm release comes from, and where it goes."""
+    """The revision of one Helm release that runs, and the one to which the rollback returns it."""
 
     helm_release: str
     target: Revision | None
@@ -129,13 +130,13 @@ class Return:
     running: Revision | None
     """The last one that Lockflight had deployed when the rollback began."""
     is_done: bool = False
-    """Whether the rollback has made ``target`` from the chart."""
+    """Whether ``target`` is a new revision, which this rollback has already made from the earlier chart."""
     failed: Revision | None = None
     """What Lockflight has tried last, if that came after ``running``. Parts of it may be in place."""
 
 
 def returns_of(order: RollbackOrder, release: Release, helm_releases: Sequence[str]) -> tuple[Return, ...]:
-    """One for each of the release's Helm releases. What the rollback itself creates does not change its plan."""
+    """Return a ``Return`` for each Helm release. Revisions that the rollback itself creates do not change its plan."""
     history = order.history
     before = _before(order)
     earlier, now = (
@@ -183,9 +184,10 @@ def _last_deployed(revisions: Sequence[Revision], helm_release: str) -> Revision
 def why_revisions_return(
     order: RollbackOrder, release: Release, returns: Iterable[Return], tool: Tool | None
 ) -> SecretsOutcome | None:
-    """Why the revisions of ``returns`` are restored although they have other secret values; None to keep those.
+    """Return why Helm restores the old revisions with their old secret values; None to keep today's values.
 
-    ``tool`` is the environment's. After a switch, it may be what has failed, so Helm restores the revision.
+    ``tool`` is the environment's deployer, such as Argo CD. If that has changed since, the new deployer may be what has
+    failed, so Helm restores the revision.
     """
     pairs = [(each.target, each.running) for each in returns if each.target and each.running]
     if order.asks_for_earlier_secrets:

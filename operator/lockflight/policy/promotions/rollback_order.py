@@ -20,9 +20,10 @@ _NO_STOPS: Final = (
     reasons.DEPENDENT_GOES_FIRST,
     reasons.PLAN_MISSING,
     reasons.SELF_TEST_PENDING,
-    # It holds every rollback there. If another one may start, the hold is over.
+    # A hold stops every rollback in the environment. So if the one that asks may start, the hold is over.
     reasons.ENVIRONMENT_HELD,
 )
+"""The reasons of closed gates with which a rollback still counts as about to start."""
 
 
 @dataclass(frozen=True, slots=True, eq=False)
@@ -33,14 +34,14 @@ class GoingBack:
     to: Release | None
 
     def needs_first(self, other: GoingBack) -> bool:
-        """Whether it would break what runs of the other application, but not what that one returns to."""
+        """Whether ``other`` has to go back first: our rollback would break its running release, but not its earlier."""
         application = self.running.spec.application
         is_mended = other.to is None or accepts(other.to, application, self.to)
         return other is not self and is_mended and not accepts(other.running, application, self.to)
 
 
 def ahead_of(one: GoingBack, everything: Sequence[GoingBack]) -> list[GoingBack]:
-    """Those that go right before it. No order helps applications that need each other, so none of them is ahead."""
+    """Return the rollbacks that go right before ``one``. Of applications that need each other, neither is ahead."""
     return [each for each in everything if one.needs_first(each) and one not in all_ahead_of(each, everything)]
 
 

@@ -53,6 +53,7 @@ def promotion_in(environment: Environment, promotion: Promotion) -> Promotion:
 
 
 def _in_cluster(cluster: str, promotion: Promotion) -> Promotion:
+    """Return the promotion as if it had only this cluster, with the phase, times, and components of that wave."""
     status, plan = promotion.status, promotion.status.plan
     if plan is None:
         return promotion
@@ -250,7 +251,8 @@ def common_plan_digest(waves: Iterable[WaveStatus]) -> str:
 def without_nothing_to_remove[T](found: Mapping[str, T], is_gone: Callable[[T], bool]) -> Mapping[str, T]:
     """Drop the clusters in which a removal has nothing to do, unless that is the case in all of them.
 
-    Those in which it only records that the application ``is_gone`` count if there are no others.
+    ``found`` has a plan or a problem for each cluster. Clusters whose plan only records that the application is already
+    gone (``is_gone``) are dropped too, unless no others are left.
     """
     needed = {
         cluster: each
@@ -339,9 +341,9 @@ def recorded_deployment(
 
 
 def as_recorded(s: PartialInput) -> PartialInput:
-    """The input of a cluster; if that does not answer, with what promotions have recorded of this release there.
+    """Return a cluster's input. If the cluster is down, fill in what promotions recorded of this release there.
 
-    Nothing is deployed with it: it only shows that nothing has to be.
+    Nothing is deployed with such an input: it can only show that the cluster needs no deployment.
     """
     lost = isinstance(s.observed.plan, PlanProblem) and s.observed.plan.reason == reasons.CLUSTER_NOT_READY
     if not lost or s.environment is None or s.release is None:

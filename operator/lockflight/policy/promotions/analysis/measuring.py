@@ -340,7 +340,7 @@ def _described(analysis: Analysis) -> Analysis:
 
 
 def _thinned(measurements: tuple[Measurement, ...]) -> tuple[Measurement, ...]:
-    """At most MAX_MEASUREMENTS. What is dropped leaves the smallest gap, and is neither unhealthy nor an extreme."""
+    """Drop a measurement if there are too many: the one that leaves the smallest gap, unless unhealthy or extreme."""
     if len(measurements) <= MAX_MEASUREMENTS:
         return measurements
     values = {index: float(each.value) for index, each in enumerate(measurements) if each.value is not None}
