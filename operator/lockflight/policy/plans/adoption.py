@@ -97,7 +97,7 @@ def withheld_secret(release: Release, component: str, values: Mapping[str, Any])
 
 
 def withholds_secrets(release: Release) -> bool:
-    """Whether it is an adopted release whose Helm revisions have secrets that it lacks."""
+    """Whether the release is an adopted one that has placeholders for secrets in its Helm revisions."""
     return release.spec.adopts is not None and _has_placeholder(release.spec.dump())
 
 
@@ -214,7 +214,10 @@ def with_live_secrets(planned: Manifest, again: Manifest, live: Manifest) -> Man
 
 
 def _filled(planned: Any, again: Any, actual: Any, key: str = "") -> Any:
-    """``planned`` with the text of ``actual`` where the release cannot know it. It has to know its images."""
+    """Return ``planned`` with the texts of ``actual`` in place of secret and random ones.
+
+    Images are never filled in.
+    """
     if all(isinstance(each, Mapping) for each in (planned, again, actual)):
         return {name: _filled(value, again.get(name), actual.get(name), name) for name, value in planned.items()}
     if all(isinstance(each, list) and len(each) == len(planned) for each in (planned, again, actual)):

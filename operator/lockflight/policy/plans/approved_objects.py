@@ -55,11 +55,11 @@ class ApprovedObjects:
 
     planned: Objects = ()
     planned_again: Objects = ()
-    """The same, rendered again to find random values."""
+    """The planned objects, rendered a second time. A value that differs between the two is random."""
     all_fields: bool = True
     """Whether all fields of the objects are compared. Their images always are."""
     kept_secrets: Objects | None = None
-    """If set, Secrets may only contain planned or random data, or what these have; None: any."""
+    """If set, a Secret may only contain planned or random data, or the data of these Secrets. None allows any data."""
 
     def find_difference(self, applied: Iterable[Manifest], namespace: str, revision: int) -> DifferenceFromPlan | None:
         """How ``applied`` objects differ from the approved ones; None if they do not.
@@ -179,7 +179,7 @@ NOTHING_APPROVED: Final = ApprovedObjects()
 
 @dataclass(frozen=True, slots=True)
 class PackedApproval:
-    """What may be applied to install a component, and to upgrade it, in little memory."""
+    """The compressed objects that may be applied to install a component, and those to upgrade it."""
 
     install: bytes
     upgrade: bytes
@@ -191,7 +191,7 @@ class PackedApproval:
 
 
 def pack_approval(install: tuple[Objects, Objects], upgrade: tuple[Objects, Objects]) -> PackedApproval:
-    """Pack what was rendered for both, twice each."""
+    """Compress the objects for an install and for an upgrade. Each argument has the two renderings of the chart."""
     packed = _packed(*install)
     return PackedApproval(packed, packed if upgrade == install else _packed(*upgrade))
 
@@ -256,7 +256,7 @@ class _Comparison:
 
 
 def random_names(planned: Objects, again: Objects) -> tuple[str, ...]:
-    """The objects that both renderings have, as text. Those with random names have none."""
+    """Return group/kind/name of the objects that both renderings have. A random name is left empty."""
     found = (
         (*identity_of(obj)[:2], identity_of(obj)[2] if identity_of(obj) == identity_of(same_obj) else "")
         for pairs in pairs_of(planned, again).values()
@@ -305,7 +305,7 @@ def identity_of(obj: Manifest) -> tuple[str, str, str]:
 
 
 def _may_become(pairs: Sequence[Pair], obj: Manifest, revision: int) -> bool:
-    """Whether the object has the name that the approved one has in this revision."""
+    """Whether ``obj`` is the approved object under a name that differs only in random parts or the revision."""
     group, kind, name = identity_of(obj)
     planned, again = map(identity_of, pairs[0])
     return (group, kind) == planned[:2] and is_same_text(planned[2], again[2], name, revision)

@@ -51,12 +51,11 @@ def component_plan(  # noqa: PLR0913
     stand_ins: StandIns = NO_STAND_INS,
     key: bytes = b"",
 ) -> PlannedComponent | PlanProblem:
-    """The plan of one component. ``values`` contain no secrets; ``objects`` are the rendered chart.
+    """Return the plan of one component. ``values`` contain no secrets; ``objects`` are the rendered chart.
 
-    If they differ each time, ``names`` are those of the objects that the chart always renders.
-
-    Secret values were replaced by ``stand_ins``. Where they are used outside of Secrets, the plan contains a digest of
-    them with ``key``.
+    If the chart renders differently each time (``unstable``), ``names`` are the objects that it always renders. It was
+    rendered with placeholders (``stand_ins``) for secret values. If one ends up outside of a Secret, the plan contains
+    a digest of the real value, keyed with ``key``.
     """
     checks = (
         _not_allowed_in_cluster(objects, name, cluster),

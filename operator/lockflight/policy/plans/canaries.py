@@ -16,9 +16,9 @@ _MAX_SECONDS: Final = timedelta(days=365).total_seconds()
 _FLAGGER_INTERVAL: Final = 60
 _FLAGGER_MIN_INTERVAL: Final = 10
 _FLAGGER_OTHER_INTERVALS: Final = 4
-"""To notice the change, to copy the template, to move the traffic back, and to scale down."""
+"""The intervals besides the steps: to notice the change, copy the template, move traffic back, and scale down."""
 _FLAGGER_ITERATIONS: Final = 10
-"""Without steps."""
+"""Flagger's number of iterations for a Canary that names neither weights nor iterations."""
 
 
 def planned_canaries(objects: Sequence[Manifest]) -> tuple[PlannedCanary, ...]:
@@ -98,7 +98,7 @@ def _flagger_seconds(canary: Manifest) -> float:
 
 
 def _rollout_seconds(rollout: Manifest, objects: Sequence[Manifest]) -> float:
-    """Manual pauses, and analyses from templates outside of the component, count as nothing."""
+    """Estimate a Rollout's duration, without manual pauses and analyses from templates outside of the component."""
     steps = _items(at(rollout, "spec", "strategy", "canary", "steps"))
     blue_green = at(rollout, "spec", "strategy", "blueGreen")
     waits = [at(step, kind, "duration") for step in steps for kind in ("pause", "experiment")]

@@ -12,11 +12,11 @@ from lockflight.policy.plans.same_text import count_equal, without_generated, wi
 
 _WORDS: Final = re.compile(r"[A-Za-z0-9]+|.", re.DOTALL)
 _SHORTEST: Final = 3
-"""Two random texts often share fewer characters by chance."""
+"""The least length of a fixed part. Two random texts often share fewer characters by chance."""
 _COINCIDENCE: Final = re.compile(r".{0,3}|-[0-9a-f]{4}-")
-"""What they may share in the middle: a character between slashes in Base64, or a group of a UUID."""
+"""What two random texts may share in the middle: a character between slashes in Base64, or a group of a UUID."""
 _MAX_WORDS: Final = 500
-"""More are not searched for fixed parts between the random ones, because that can take quadratic time."""
+"""Texts with more words are not searched for fixed parts between random ones, which can take quadratic time."""
 _LONG: Final = 200
 """From this length on, a random text may be an encoded certificate or key, whose length varies."""
 

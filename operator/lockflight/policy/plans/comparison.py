@@ -63,7 +63,7 @@ class FieldDifference:
 
     @property
     def is_chance(self) -> bool:
-        """Whether it would differ like this without any change."""
+        """Whether the difference is only randomness, which rendering the running chart again would also show."""
         return self.may_have_been_random and self.has_same_form
 
     def _could_render(self, value: Any, first: Any, second: Any) -> bool:
@@ -168,7 +168,10 @@ def _compare(old: RenderedObject | None, new: RenderedObject | None) -> ObjectCh
 def _paired(
     old: Mapping[str, RenderedObject], new: Mapping[str, RenderedObject]
 ) -> Iterator[tuple[str, RenderedObject | None, RenderedObject | None]]:
-    """By key: each object before and after. It is recognized although its name is random, or that of a new hook."""
+    """Yield key, old object, and new object.
+
+    Objects with random names, and hooks with numbered ones, are paired too.
+    """
     gone = [key for key in old if key not in new][:_MAX_RENAMED]
     added = [key for key, obj in new.items() if key not in old and (obj.is_hook or obj.name_again)][:_MAX_RENAMED]
     rules: tuple[Callable[[RenderedObject, RenderedObject], bool], ...] = (
@@ -186,7 +189,7 @@ def _paired(
 
 
 def _fits_name(old: RenderedObject, new: RenderedObject) -> bool:
-    """Whether the names differ only where the new one is random, or those of hooks in numbers."""
+    """Whether two names are of the same object: they differ only in random parts, or for hooks, in numbers."""
     if (old.kind, old.is_hook) != (new.kind, new.is_hook):
         return False
     if new.is_hook and _NUMBER.sub("0", old.name) == _NUMBER.sub("0", new.name):
@@ -207,7 +210,7 @@ def _named(obj: Manifest, like: RenderedObject) -> Manifest:
 def _differences(values: Values, path: str) -> Iterator[tuple[str, Values]]:
     """The leaves that are not the same in all four. An empty object or list is a leaf."""
     if path.endswith("metadata.labels"):
-        # They may have had nothing but versions.
+        # Labels may be empty once the version labels are removed, which counts as having none.
         values = Values(*(each or ABSENT for each in values))
     if all(_is_same(values.old, each) for each in values[1:]):
         return

@@ -45,9 +45,10 @@ def unrecorded_definitions(running: Sequence[Footprint], plan: Plan) -> tuple[Re
 def with_live_definitions(
     running: Sequence[Footprint], plan: Plan, labels: Mapping[Ref, Mapping[str, str]], *, kept: bool
 ) -> tuple[Footprint, ...]:
-    """What runs, with the definitions that exist. ``labels`` are theirs. ``kept``: a rollback does not change them.
+    """Return the running footprints, with the definitions added that exist in the cluster and have these ``labels``.
 
-    Of those that differ from the plan, only the digest is known.
+    Of one that differs from the plan, only the digest is known. With ``kept``, as for a rollback, which changes no
+    definitions, all count as equal to the plan.
     """
 
     def found(planned: RenderedObject, digest: str) -> RenderedObject:
