@@ -58,7 +58,7 @@ class BrokenChainError(ValueError):
 
 
 MAX_LINKED_IMAGES: Final = 200
-"""Of how many images a link names the last record. Every build has new ones, and the link has to fit into etcd."""
+"""For how many images a link keeps the last record. Every build has new ones, and the link has to fit into etcd."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -83,10 +83,10 @@ class ArchiveLink:
     """The last record of each rule object that still exists."""
     hold: LegalHold = LegalHold()
     late_decisions_at: datetime | None = None
-    """When ``kept`` got the recorded decisions that came after the end of an object. None if it lacks them."""
+    """When ``kept`` got the "late" decisions, which were made after their object had ended. None if it lacks them."""
 
     def knows_late_decisions(self, created: datetime | None) -> bool:
-        """Whether a late decision about an object of this age is new if neither ``kept`` nor a later record has it."""
+        """Whether ``kept`` has all archived late decisions about an object created then, so that any other is new."""
         return self.late_decisions_at is not None and created is not None and created <= self.late_decisions_at
 
     @property
@@ -241,7 +241,7 @@ def legal_hold_entry(root: str, previous: LegalHold, text: str) -> AuditEntry | 
     """
     if text == previous.text:
         return None
-    # Held again with the same words it is another hold.
+    # The UID names the previous record, so that a hold with the same text as an earlier one is sealed as a new one.
     subject = AuditSubject(kind="Namespace", namespace="", name=root, uid=f"hold-{previous.sequence}")
     if not text:
         return AuditEntry(AuditAction.RELEASED, subject, facts=LegalHoldChanged(held=previous.text).dump())
@@ -330,7 +330,7 @@ def archived_entry(
     if count > MOST_KEPT:
         msg = f"{count} entries about open objects would have to be kept, but at most {MOST_KEPT} are possible"
         raise TooMuchKeptError(msg)
-    # They must not keep records from leaving the cluster.
+    # Late decisions are dropped if they do not fit, because they must not keep records from leaving the cluster.
     if late_decisions is not None and count + sum(map(len, late_decisions.values())) > MOST_KEPT:
         late_decisions = None
     for uid, identities in (late_decisions or {}).items():
@@ -388,7 +388,7 @@ def imported_entries(last: AuditRecord, began: datetime, user: str, releases: Re
     They take over what the archived records say about releases. There are several if one cannot take it all, and the
     last has the key that a single one would have.
     """
-    # The person has named the hash of the last one, which covers all of them.
+    # The person has named the hash of the last record, which vouches for all records before it.
     parts = [*map(LinkedReleases.like, releases.links(last.spec.sequence))] or [LinkedReleases()]
     head = head_of(last.spec)
     *first, final = [Linked(up_to=head, began=began, releases=part).without_empty().dump() for part in parts]

@@ -90,7 +90,7 @@ def last_version(later: LaterChange, copy: tuple[ChangeRequest, datetime] | None
 
 
 def _described(spec: AuditRecordSpec) -> ChangeRequest | None:
-    """None if the record cannot be read, or had no room for what the change owes."""
+    """Return the change in a Described record; None if that is unreadable, or had no room for what the change owes."""
     metadata = Meta(name=record_name(spec.stack, spec.sequence), namespace=spec.stack)
     try:
         description = read_description(AuditRecord(metadata=metadata, spec=spec))
@@ -312,7 +312,7 @@ class _RecordedLists:
         return {_index(each): each for each in self.later.records if ListEntry.of(each).list == name}
 
     def entries[Row: Schema](self, name: str, model: type[Row]) -> tuple[Row, ...]:
-        """Raises ValueError unless the entries that are on record follow each other without a gap."""
+        """Return a list's entries, from the signed backup and later records. Raises ValueError if one is missing."""
         rows = dict(self._proven(name)) | {n: _entry(model, spec) for n, spec in self.records(name).items()}
         if sorted(rows) != list(range(len(rows))):
             msg = f"the audit trail lacks some of its {name}"

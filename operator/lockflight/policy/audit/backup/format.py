@@ -48,7 +48,7 @@ class ChainRange:
     first: int
     head: Head
     losses: tuple[AcceptedGaps, ...] = ()
-    """Those that were accepted by then. A restore believes no other list, because only this one is signed."""
+    """The gaps in the chain that people had accepted by then. A restore trusts only this list, as it is signed."""
 
 
 @dataclass(frozen=True, slots=True)

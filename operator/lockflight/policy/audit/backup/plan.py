@@ -104,7 +104,7 @@ class Owing:
 
 @dataclass(slots=True)
 class Survey:
-    """What was found in the targets and in the archive."""
+    """What was found in the target clusters and in the archive before the restore is planned."""
 
     lost: set[Target] = field(default_factory=set)
     """Targets on the hub whose Helm releases no longer exist."""
@@ -366,6 +366,7 @@ class _Planner:
         metadata["generation"] = recorded if hold == in_force else recorded + 1
 
     def _limit_release(self, key: ObjectKey, release: Release, manifest: dict[str, Any]) -> None:
+        """Remove the release's results that are in doubt, and put it on hold so that it is not promoted there again."""
         _, stack, name = key
         unsettled = {place[2]: reason for place, reason in self._unsettled.items() if place[:2] == (stack, name)}
 
@@ -406,7 +407,7 @@ class _Planner:
             self._add_rule(key, obj, self._with_origin(self._manifests[key], obj.metadata))
 
     def _changed_rule(self, key: ObjectKey, obj: Living | None, version: AuditRecordSpec) -> None:
-        """Restore a rule that was edited after the backup. That is unsigned, so somebody has to apply it first."""
+        """Restore a rule that was edited after the backup. The edit's record is unsigned, so a person must apply it."""
         recorded = _recorded_rule(version)
         later = parse(recorded)
         # A freeze that the backup does not have can only restrict.
@@ -436,6 +437,10 @@ class _Planner:
         self._add_rule(key, original, manifest)
 
     def _add_rule(self, key: ObjectKey, obj: Living, manifest: dict[str, Any]) -> None:
+        """Add a rule to the plan.
+
+        If its approvals are outdated or unproven, raise its generation so that none counts.
+        """
         status = manifest["status"]
         if objection := self._trail.objection(obj):
             # A stricter version may have replaced the one that was in force.
@@ -646,7 +651,7 @@ def _recorded_rule(version: AuditRecordSpec) -> Manifest:
 
 
 def _add_recorded_decision(status: dict[str, Any], spec: AuditRecordSpec) -> None:
-    """Append it to the approvals of a rule, if it is the next one. In a full list, it takes the place of the last."""
+    """Append the record's decision to a rule's approvals, if it is the next. In a full list, it replaces the last."""
     approvals, removed = status.get("approvals", []), status.get("removedApprovals") or {"count": 0}
     if spec.action not in DECISION_WORDS or Decided.of(spec).index != len(approvals) + removed["count"]:
         return
