@@ -72,10 +72,10 @@ def cannot_start_alarms(
 
 
 def _is_obstacle(step: NextStep, subject: Promotion | ChangeRequest, tier: Tier) -> bool:
-    """Whether the step means that something is wrong, which no other message says.
+    """Whether the step means that something is wrong, and no other notification says so.
 
-    Another promotion and a cluster that is down have their own. Before tier UAT, it is ordinary that a build waits for
-    its evidence, its change, or the end of a hold.
+    Another promotion, and a cluster that is down, have notifications of their own. Before tier UAT, it is ordinary that
+    a build waits for its evidence, its change, or the end of a hold.
     """
     is_own = step.is_on(subject.kind, subject.metadata)
     if (step.object.kind == Promotion.__name__ and not is_own) or step.reason == reasons.CLUSTER_NOT_READY:

@@ -43,7 +43,7 @@ def with_deferred(status: NotifierStatus, address: str, mail: DeferredMail | Non
 
 
 def repetition(mail: DeferredMail, requests: Iterable[Item], news: Iterable[Item]) -> Message | None:
-    """The mail again, with those of its ``requests`` that still hold and its ``news``; None if nothing is left."""
+    """Return the deferred mail to send again, with the ``requests`` that still hold and the ``news``; None if empty."""
     by_id = {item.id: item for item in requests}
     items = (*(by_id[each] for each in mail.requests if each in by_id), *news)
     return Message(items[:MOST_ITEMS], items, origin=mail.origin, only_to=mail.address) if items else None

@@ -61,15 +61,15 @@ class Item:
     lists: Mapping[str, list[dict[str, Any]]] = field(default_factory=dict)
     """Further facts for programs, as they are in the status of the object."""
     only_for: frozenset[str] = frozenset()
-    """If given, other people's personal notifiers do not report it, and shared ones only if it has a role."""
+    """If set, the only people whose personal notifiers report the item. Shared notifiers do only if it has a role."""
     meeting: datetime | None = None
     """The meeting of the CAB at which the decision is due."""
     is_later: bool = False
     """Whether other steps come before the decision."""
     patience: timedelta = timedelta()
-    """For how long it has to last until it is worth a message."""
+    """How long the situation has to last before it is worth a message."""
     is_sent_once: bool = False
-    """Whether even a daily message has it only once, however long it lasts."""
+    """Whether even a daily message reports the item only once, however long the situation lasts."""
 
     @property
     def record(self) -> str:
@@ -90,14 +90,14 @@ class Message:
     """What is sent at once."""
 
     items: tuple[Item, ...]
-    """What it says."""
+    """The items that the message lists."""
     covered: tuple[Item, ...]
-    """Also those that are only counted."""
+    """All its items, including those that are only counted, as in "and 5 more"."""
     daily: bool = False
     appointments: tuple[Entry, ...] = ()
     """A calendar entry in a mail."""
     origin: str = ""
-    """Tells it from the messages with the same items that other notifiers send, or this one at other times."""
+    """Distinguishes the message from one with the same items from another notifier, or from another time."""
     only_to: str = ""
     """The one recipient of a mail that the others have already got."""
 

@@ -131,7 +131,7 @@ def outage_notice(cluster: Cluster, environments: Iterable[Environment]) -> Iter
         (environment.metadata.namespace, environment.metadata.name)
         for environment in environments
         if any(each.cluster == meta.name for each in environment.by_cluster())
-        # That of a central Argo CD, which a baseline may name.
+        # The cluster may also be that of a central Argo CD, which a baseline names.
         or any(each.name == meta.name for each in environment.status.unreachable_clusters)
     )
     yield replace(
@@ -168,7 +168,7 @@ def _uncounted(
     *,
     numbers: Sequence[int] = (),
 ) -> Iterator[Item]:
-    """One item for each decision that does not count. It has the command if a new decision would."""
+    """Yield an item for each decision that does not count, with the command to decide again if that would help."""
     for decision in uncounted or ():
         entry, number = entries[decision.index], numbers[decision.index] if numbers else decision.index
         names = (entry.by, entry.on_behalf_of if isinstance(entry, Approval) else None)

@@ -34,7 +34,10 @@ class ReceiverRights:
         return self.stacks is not None and not self.stacks
 
     def covers(self, item: Item, root: str) -> bool:
-        """Whether the item may be sent. Of the namespace ``root``, that is freezes, meetings, and the stacks' own."""
+        """Whether the item may be sent to this receiver.
+
+        From the operator's namespace ``root``, it gets freezes, meetings, and items that concern only its own stacks.
+        """
         if self.stacks is None or item.stack in self.stacks:
             return True
         if item.stack != root or self.is_empty:

@@ -254,7 +254,7 @@ def ticket_link(change: ChangeRequest) -> Iterator[str]:
 
 
 def _brought(covers: Coverage | None, limit: int = _MAX_WORK_ITEMS) -> Iterator[str]:
-    """The releases, their work items, and the comparison in Git; nothing if the title says it all."""
+    """Yield lines on the releases that are deployed, their work items, and commits; none if the title says it all."""
     if covers is None or not (covers.versions[1:] or covers.work_items or covers.comparisons):
         return
     yield plain(f"Releases for {covers.environment}: {describe_versions(covers)}")
@@ -263,7 +263,7 @@ def _brought(covers: Coverage | None, limit: int = _MAX_WORK_ITEMS) -> Iterator[
 
 
 def _what_is_new(covers: Coverage | None, release: Release | None) -> list[str]:
-    """As on the page: all that the release brings or, if that is not known, its own work items."""
+    """Return lines on all that the release brings to the environment or, if that is unknown, on its own work items."""
     lines, scope = list(_brought(covers)), release.spec.scope if release else ()
     if not (covers and (covers.work_items or covers.comparisons)):
         lines += [plain(f"- {item.id} {item.title or ''}") for item in scope[:_MAX_WORK_ITEMS]]
@@ -285,7 +285,7 @@ def review_requests(
     now: datetime,
     persons: Persons,
 ) -> Iterator[Item]:
-    """The ``review_requests_among`` the steps of a change, for callers that do not have those."""
+    """Like ``review_requests_among``, for callers that do not have the steps of the change."""
     role, has_debts = reviewing_role(effective), any(row.gate != RATIFICATION for row in open_debts(change))
     is_reviewed = not has_debts and reviews(change, release).evaluate_entries(AssumedRights(persons=persons))[0]
     if change.status.phase is ChangePhase.REVIEW and role is not None and not is_reviewed:
@@ -392,9 +392,9 @@ def is_due_soon(item: Item, now: datetime) -> bool:
 
 
 def reminder_id(item: Item, now: datetime) -> str:
-    """What to remember once the decision was requested. It is requested again when this changes.
+    """Return the ID under which a sent request is remembered. When the ID changes, the request is sent again.
 
-    That is the case near its deadline and, for what people owe after a change, every week from then on.
+    It changes near the deadline and, for what people owe after a change, every week from then on.
     """
     if item.remind_from is not None and now >= item.remind_from:
         return f"{item.id}!{min((now - item.remind_from) // REMINDER, 99)}"
