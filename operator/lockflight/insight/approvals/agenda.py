@@ -45,7 +45,7 @@ class Agenda:
     """Rules and standard changes that wait for approval."""
     all_changes: tuple[ChangeRequest, ...] = ()
     all_rules: tuple[Rule, ...] = ()
-    """What the minutes may be about, too."""
+    """With ``all_changes``: everything that was read, since the minutes also cover what is no longer open."""
 
     @property
     def empty(self) -> bool:
@@ -90,7 +90,10 @@ def _is_asked_by_steps(change: ChangeRequest) -> bool:
 
 
 def why_board_waits(change: ChangeRequest, steps: Sequence[NextStep], now: datetime, zone: tzinfo) -> str:
-    """Why a change is not ready for a decision, and who is next; empty if it is ready. ``steps`` are its next steps."""
+    """Return why a change is not ready for a decision, and who has to act first; empty if it is ready.
+
+    ``steps`` are its next steps. A decision is in vain if the first of them ends the change, or replaces its release.
+    """
     own = [step for step in steps if step.action.is_decision and step.is_on(change.kind, change.metadata)]
     is_in_vain = any(each.action is StepAction.END or each.instead_of == change.spec.release for each in steps[:1])
     if can_be_decided(change) and (current(own, now) if own else not (is_in_vain or why_not_ready(change))):

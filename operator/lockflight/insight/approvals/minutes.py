@@ -52,7 +52,7 @@ class Decision:
     entry: Approval
     seen: Seen
     word: str = ""
-    """What it is called, if that is not its choice, such as Ratified."""
+    """What people call the decision, if that differs from its stored choice, such as Ratified for Approved."""
     index: int = 0
     """Its place in ``status.approvals``."""
 

@@ -184,7 +184,7 @@ class Ratifications:
         return (debt and debt.approvals) or merge_role_counts([*self._needs_at(start)] for start in starts)
 
     def _needs_at(self, start: Began) -> Iterator[RoleCount]:
-        """Who ratifies in the environment and the baselines of a start. By default, who approves normal changes."""
+        """Yield the roles that ratify under the rules of a start. By default, those that approve normal changes."""
         versions = (self._rules.get((rule.uid, rule.generation)) for rule in start.rules)
         controls = [version.get("changeControl") or {} for version in versions if version]
         named = [

@@ -45,7 +45,7 @@ _OF_PERSONS: Final = (APPROVE, SIGN_OFF, "review", "submit", WAIVE, DEPUTIZE)
 _VERBS: Final = {APPROVAL_ROLES: (*_OF_PERSONS, RELAY), EVIDENCE_TYPES: (ATTEST,)}
 _USABLE_BY: Final = {Kind.PERSON: (*_OF_PERSONS, ATTEST), Kind.PROGRAM: (RELAY, ATTEST), Kind.UNATTRIBUTED: (ATTEST,)}
 _ANY: Final = Permission(APPROVE, APPROVAL_ROLES, CANARY)
-"""Reveals the wildcards of somebody who has no role by name."""
+"""A role that does not exist. Asking for it reveals wildcards, even if the user has no role by name."""
 _ON_CALL: Final = Permission(*RESPOND)
 _RELEASING: Final = (Permission("create", "releases"), Permission("create", "promotions"))
 

@@ -437,7 +437,7 @@ class _Rejections:
         for start in filter(None, (Began.at(each) for action in _STARTS for each in by_action.get(action, ()))):
             self._starts.setdefault(_plan_of(start), []).append((start.under.uid, start.record))
         for spec in by_action.get(AuditAction.RELEASE_REJECTED, ()):
-            # A name can be used again, so it is the one that was sealed at about the same time.
+            # A change's name can be used again, so take the rejection that is nearest in time.
             named = [
                 each for each in by_name.get(Event.of(spec).change_name or "", ()) if each.stack in (spec.stack, root)
             ]

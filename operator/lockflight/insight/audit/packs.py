@@ -131,10 +131,10 @@ def manifest_of(
 def part_for_period(
     chain: Sequence[AuditRecord], begin: datetime, end: datetime, subjects: Container[str]
 ) -> Sequence[AuditRecord]:
-    """The unbroken part of a chain with all records of [begin, end), and all about the UIDs in ``subjects``.
+    """Return the unbroken part of a chain with all records of [begin, end), and all about ``subjects`` (UIDs).
 
-    It has a record on each side of the period, where the chain does: their links prove that none in it is missing.
-    Across a loss, it goes on to the record that says who has accepted that.
+    It includes one record on each side of the period, if there is one: their hashes prove that none between is missing.
+    If records were lost in that part, it extends to the record that says who has accepted the loss.
     """
     times = [record.spec.instant for record in chain]
     before = next((index for index, at in enumerate(times) if at >= begin), len(chain)) - 1
@@ -452,7 +452,7 @@ def _unapproved_edits(version: RulesChanged, own: Iterable[AuditRecord], instant
 
 
 def _digest_with_identities(version: RulesChanged, records: Sequence[AuditRecord], instant: datetime) -> str | None:
-    """The digest that approvals of a baseline need, if values of the chart changed during this version of it."""
+    """Return the digest that a baseline's approvals need if the operator's chart values, which it covers, changed."""
     in_force = rules_on((r for r in records if r.spec.subject.kind in CHART_VALUES_KINDS), instant)
     for values in RulesChanged.among(sorted(in_force, key=lambda each: -each.spec.sequence)):
         for baseline in values.baselines:

@@ -244,7 +244,7 @@ class RecordedChange:
     afterward: Outcome | None = None
     """What became of the release that it brought, also after the period."""
     setbacks: str = ""
-    """What only its change knows of the time since, in the words of the change's account."""
+    """Later trouble that only its ChangeRequest records, such as a rejected sign-off, as text."""
     freezes: tuple[str, ...] = ()
     """The freezes that were active, and did not stop it."""
     guard_opened_by: tuple[str, ...] = ()
@@ -298,7 +298,7 @@ class RecordedChange:
 
     @property
     def reason(self) -> str | None:
-        """Why it was asked for, in the words of whoever did."""
+        """Why the promotion was requested, in the words of its requester."""
         return start.stated_reason if (start := self.start) else None
 
     @property
@@ -453,7 +453,7 @@ class _Tickets:
 
 
 def _happened_at(record: AuditRecord) -> datetime:
-    """When it was recorded. An activity that was recorded only after its schedule, as by an upgrade, has its start."""
+    """Return the record's time; for an activity that was recorded after its schedule, the start of that schedule."""
     spec = record.spec
     schedule = Started.of(spec).schedule if spec.action is AuditAction.STARTED else None
     if schedule and schedule.end < spec.instant:
@@ -597,7 +597,7 @@ class _Context:
         )
 
     def _setbacks(self, uid: str, end: Finished | None) -> str:
-        """Without what the records of the promotions tell more exactly, such as by cluster."""
+        """Describe a promotion's later trouble from its change, except what its own records tell more exactly."""
         if (use := self._uses.get(uid)) is None:
             return ""
         is_told = end is not None and end.phase is Phase.REJECTED

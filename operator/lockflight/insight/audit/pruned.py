@@ -71,7 +71,7 @@ def with_archived[T: Release | Promotion | ChangeRequest](
     own = [each for each in archived if isinstance(each, model)]
     by_uid = {each.metadata.uid: each for each in (*own, *in_cluster)}
     by_name: dict[tuple[str, str], T] = {}
-    # A promotion or change that has the name of an earlier one is still another one. A release is the same.
+    # A promotion or change that reuses a name is another object, so both are kept. Releases are merged.
     for each in (*(old for old in own if by_uid[old.metadata.uid] is old), *in_cluster):
         meta = each.metadata
         earlier = by_name.get((meta.namespace, meta.name))

@@ -98,7 +98,7 @@ class Checked:
     """With a ``survey``, only those that were needed."""
     findings: tuple[Finding, ...]
     sealed: SealedComparison | None = None
-    """The operator's own comparison with Helm's storage, if the user could not read all of that."""
+    """The operator's recorded comparison with Helm's storage. It is set if the user could not read all storage."""
     namespaces: frozenset[str] = frozenset()
     """The namespaces whose Helm storage was compared with the chain, by the user or by the operator."""
     pending: tuple[str, ...] = ()
@@ -147,9 +147,9 @@ def check_survey(
 ) -> Checked:
     """Verify a chain, of which only ``records`` were kept, and compare it with what was ``observed``, if anything.
 
-    Where the user could not read Helm's storage, the comparison that the operator sealed counts. ``ended`` is the end
-    of a period that is over: later deployments do not matter. Nor do those after ``due``, which the operator compares
-    soon. If the whole stack began after ``due``, what awaits its first comparison is ``pending`` instead of a finding.
+    Where the user could not read Helm's storage, the operator's recorded comparison counts. Deployments need no
+    comparison if they came after ``ended``, the end of a past period, or after ``due``, as the operator compares them
+    soon. In a stack that is newer than ``due``, namespaces that were never compared are ``pending``, not findings.
     """
     stack, findings = survey.stack, list(survey.flaws())
     if observed is None:
@@ -168,7 +168,7 @@ def check_survey(
     if not compared and not unread and survey.namespaces_in_use:
         text = f"no namespace belongs to {stack}, so nothing was compared with Helm's storage"
         findings.append(Finding(Flaw.NOT_COMPARED, "", text))
-    # The user can find the same as the operator.
+    # The user's comparison and the operator's may have the same findings.
     distinct = tuple(dict.fromkeys(findings))
     return Checked(stack, tuple(records), distinct, sealed if unread else None, compared, pending, survey)
 

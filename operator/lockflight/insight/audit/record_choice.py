@@ -25,7 +25,7 @@ from lockflight.policy.audit.events import (
 from lockflight.policy.audit.facts import USE_NEWER, UnreadableRecordError
 
 Choice = Callable[[AuditRecordSpec], bool]
-"""Whether a record is needed. It is asked in the order of the chain. One record of a promotion stands for all."""
+"""Tells whether a record is needed, asked in chain order. If one record of a promotion is, all are kept."""
 
 
 class ChosenRecords:
@@ -148,13 +148,13 @@ def about_change(namespace: str, name: str, *, with_outcomes: bool = False) -> C
 
 
 def _about_deployments(is_in_scope: Choice) -> Choice:
-    """Choose everything except the promotions outside the scope in which no person and no change took part."""
+    """Choose all records except those of promotions that are out of scope, and have no sign-off and no change."""
     targets: set[tuple[object, ...]] = set()
     with_setbacks: set[str] = set()
 
     def is_needed(spec: AuditRecordSpec) -> bool:
         if spec.action is AuditAction.DESCRIBED:
-            # No other record tells of these, nor that they have ended.
+            # Only these records tell of a later rejection or a replacement by hand, and of their end.
             if any(use.rejected or use.replaced_by_hand for use in Described.of(spec).used_by):
                 with_setbacks.add(spec.subject.uid)
             return spec.subject.uid in with_setbacks or ratification_debt(spec) is not None

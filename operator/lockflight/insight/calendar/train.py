@@ -141,7 +141,7 @@ class Passenger:
     steps: tuple[TrainStep, ...] = ()
     """Its next steps, after those of a late fix that asks for its place."""
     cause: str | None = None
-    """The reason of a step that ``why`` quotes."""
+    """The message that ``why`` quotes, so that tables do not repeat it beside a step."""
     start: datetime | None = None
     """When it went live, or can at the earliest."""
     change: str | None = None
@@ -397,7 +397,7 @@ class StackContent:
     freezes: Sequence[Any] = field(default=())
     environments: Sequence[Environment] = ()
     needs_forecasts: bool = field(default=True, kw_only=True)
-    """False is much quicker, and enough to know who is on the train: whatever waits for it is on track."""
+    """False skips forecasts, and calls each waiting release on track. That suffices to list the passengers."""
     trusts_statuses: bool = field(default=False, kw_only=True)
     """True takes the start that the operator has forecast for a release, if that is within the train's time."""
     steps_of: Callable[[Release], Sequence[NextStep]] = field(
@@ -406,7 +406,7 @@ class StackContent:
     deployment_records_of: Callable[[Release], Collection[str]] = field(
         default=lambda release: [each.name for each in release.status.environments], kw_only=True
     )
-    """Where a release has been. The outline of a release does not say that itself."""
+    """Returns the environments in which a release has been. Callers with shortened releases supply their own."""
 
     @cached_property
     def outcomes(self) -> Outcomes:
@@ -554,9 +554,9 @@ def _of_application(train: TrainStatus, content: StackContent, places: Sequence[
 
 
 def _is_overtaken(train: TrainStatus, content: StackContent, place: Place) -> bool:
-    """Whether a higher version went live before the train's time ended, and nobody plans with this one anymore.
+    """Whether a higher version went live before the train's time ended, so that the release is not listed.
 
-    An ordinary release with a change or a promotion stays on the list, because somebody has to take it off.
+    An ordinary release with a change or a promotion is still listed, because somebody has to take it off the train.
     """
     release, production = place.release, _production(content)
     name, application, own = release.metadata.name, release.spec.application, version_order(release.spec.version)
@@ -752,6 +752,7 @@ def _gives_way(release: Release, places: Sequence[Place], content: StackContent,
 
 
 def _is_meant(release: Release, content: StackContent, production: Sequence[str]) -> bool:
+    """Whether the release is meant for production: it has a promotion there, or an open change for it."""
     name = release.metadata.name
     promotions = _into(content, name, production)
     has_only_deployment_record = not promotions and _has_started(content, release, production)
@@ -763,6 +764,7 @@ def _is_meant(release: Release, content: StackContent, production: Sequence[str]
 
 
 def _into(content: StackContent, release: str, environments: Sequence[str]) -> list[Promotion]:
+    """Return the promotions that deploy the release to these environments, oldest first."""
     promotions = [
         p
         for p in content.promotions_by_release.get(release, ())
@@ -972,9 +974,9 @@ def _stored_start(way: Way) -> datetime | None:
 
 
 def _is_in_time(way: Way, steps: Iterable[NextStep]) -> bool:
-    """Whether the operator expects it to start with this train, once people have taken the usual steps.
+    """Whether the operator's stored forecast has the release start with this train, after the usual steps.
 
-    That says nothing about a release that lacks no step: "ready" also claims that nothing expires until then.
+    It is False if no step is missing: only a new forecast shows whether something expires before the start.
     """
     start, actions = _stored_start(way), {each.action for each in steps if each.action.needs_people}
     is_usual = bool(actions) and actions.isdisjoint(AFTER_TROUBLE)
@@ -1029,7 +1031,7 @@ class _Challenger:
     change: ChangeRequest
     release: Release | None
     rejection: str | None
-    """That the sign-off of its release was rejected."""
+    """A sentence that says that the sign-off of its release was rejected; None if it was not."""
 
 
 def _challengers(content: StackContent, candidate: Release) -> list[_Challenger]:
@@ -1115,7 +1117,7 @@ def _decisive_deployment(
 
 
 def _decisive_promotion(promotions: Sequence[Promotion], outcome: Outcome | None) -> Promotion | None:
-    """Return the last promotion, unless it ended without affecting an earlier one that went live: then that one."""
+    """Return the last promotion or, if that has ended without changing what runs, the one that went live before."""
     last = promotions[-1] if promotions else None
     if last is None or outcome is None or not last.status.has_ended:
         return last
@@ -1146,7 +1148,7 @@ def _obstacle(path: ReleasePath, train: TrainStatus) -> tuple[str, str | None]:
 
 
 def decisive_delay(path: ReleasePath, train: TrainStatus) -> Delay | None:
-    """What keeps the release out longest while the train still runs. That it takes a later train is only the result."""
+    """Return the delay that begins before the train ends, and lasts longest. Waits for a later train are ignored."""
     delays = (delay for stage in path.stages for delay in stage.delays)
     causes = (delay for delay in delays if delay.since < train.production_until and delay.gate != CADENCE)
     return max(causes, key=lambda delay: delay.until, default=None)

@@ -37,7 +37,7 @@ _SHARED_WORDS: Final = {
     StepAction.SUBMIT: "Its change waits for its requester",
     StepAction.END: "Cannot go on",
 }
-"""They name no release, so that all releases with the same step are one point."""
+"""The texts of steps. They name no release, so that all releases with the same step make one point."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -142,7 +142,7 @@ def _outcome(passenger: Passenger, now: datetime, zone: tzinfo) -> str:
 
 
 def _too_late(passenger: Passenger, path: ReleasePath, train: TrainStatus, now: datetime, zone: tzinfo) -> Row:
-    """Return the row of a release that will miss the train. Forecast messages speak from the future, so are unused."""
+    """Return the row of a release that will miss the train. It avoids messages, which assume a later date."""
     for stage in path.stages:
         if stage.blocked is not None:
             text = f"{verdict_headline(stage.blocked, now, zone).text} in {stage.environment}"

@@ -111,7 +111,7 @@ def state_of_promotion(promotion: Promotion | None, now: datetime) -> Headline |
 
 
 def state_of_change(change: ChangeRequest | None, *, has_started: bool) -> Headline:
-    """How far the approval is. The change of a release that ``has_started`` may be out of sight."""
+    """Return how far the change is approved. If the release ``has_started``, a missing change counts as approved."""
     if change is None:
         return _APPROVED if has_started else Headline("Not raised", Tone.PEOPLE)
     status = change.status

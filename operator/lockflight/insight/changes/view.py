@@ -61,7 +61,7 @@ class EnvironmentDiff:
     by_cluster: Mapping[str, TargetStatus | None] = field(default_factory=dict, kw_only=True)
     """What runs in each cluster, if they differ. ``running`` is then the release that came last."""
     is_elsewhere: bool = field(default=False, kw_only=True)
-    """Whether ``running`` is in another place than the one that the change is about."""
+    """Whether ``running`` is in another namespace or cluster than the change's target, as after a move."""
     absence: Departure | None = field(default=None, kw_only=True)
     """How the application has left, if it has."""
     is_used: bool = field(default=False, kw_only=True)

@@ -142,9 +142,9 @@ class Document:
     cover: Facts | None = None
     """What the cover says, beside title and subtitle; None: there is no cover."""
     opens_with_summary: bool = field(default=False, kw_only=True)
-    """Its first page is for checking it at a glance, so what a cover would say follows its content."""
+    """Whether the first page is a summary. What a cover would say then comes after the content."""
     is_prose: bool = field(default=False, kw_only=True)
-    """It is read from the beginning, and explains itself: contents, upright pages, and no guide to records."""
+    """Whether it is a text to read through: it gets a table of contents, upright pages, and no reading guide."""
 
     @property
     def cover_page(self) -> Facts | None:
@@ -260,11 +260,10 @@ def section(title: str, *blocks: Block | None) -> Section | None:
 def document(
     title: str, subtitle: str, *sections: Section | None, zone: ZoneInfo = _UTC, present: Collection[str] = ()
 ) -> Document:
-    """A document without empty sections, with times in ``zone``.
+    """Return a document without empty sections, with times in ``zone``, and an appendix of the shortened digests.
 
-    Digests are shortened, and an appendix lists them in full. The sections, columns, and facts that are named in
-    ``present`` get a remark that they follow the present. All else is about the past, and must not change later.
-    A name such as "Summary: Exceptions" means only that of this section.
+    ``present`` names the sections, columns, and facts that show today's state, and so get the remark "As of today". All
+    else is about the past, and must never change. "Summary: Exceptions" names a column or fact in only one section.
     """
     digests: dict[str, None] = {}
 
@@ -356,7 +355,7 @@ class Material:
     described_release: Release | None = None
     """What the audit trail has of the release of a deleted change."""
     archive_gaps: Sequence[Gap] = ()
-    """Without ``records``: those of the stack that the archive lacks."""
+    """The ranges of the stack's records that the archive lacks. Only set if ``records`` is None."""
 
     def __post_init__(self) -> None:
         """Build the lookup tables."""

@@ -50,7 +50,7 @@ def gaps_of_change(m: Material, change: ChangeRequest, own_records: Sequence[Aud
     known = {each.metadata.uid for each in _objects(m)}
     uses = (use for use in change.status.used_by if use.promotion_uid not in known)
     releases = [each for each in m.releases if each.metadata.name == change.spec.release]
-    # One that was rejected has not used the change, and has left no deployment record.
+    # A rejected promotion leaves no trace in the change or the release, so it may have been pruned unnoticed.
     may_lack_promotions = any(each.status.pruned for each in releases) and any(
         _was_pruned(m, name, change.metadata.creation_timestamp) for name in change.spec.environments
     )
@@ -220,7 +220,7 @@ def _has_successor(release: Release, deployment_record: DeploymentRecord, promot
 
 
 def _was_pruned(m: Material, environment: str, at: datetime | None) -> bool:
-    """Whether a promotion that ran there at this time can be among those that have left."""
+    """Whether a promotion that ran in the environment at this time may have moved to the archive."""
     pruned = next((each.status.pruned for each in m.environments if each.metadata.name == environment), None)
     return bool(at and pruned and pruned.promotions_until and at <= pruned.promotions_until)
 

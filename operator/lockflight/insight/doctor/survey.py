@@ -151,7 +151,7 @@ class ToolTarget:
     environment: str
     namespace: str
     applications: Collection[str]
-    """Those that have releases, and deploy to it."""
+    """The applications that have releases, and deploy to this namespace."""
     tool: Tool
     is_installed: bool
     is_recent: bool
@@ -160,7 +160,7 @@ class ToolTarget:
     project: Manifest
     """Its AppProject."""
     objects: Mapping[ToolKind, Sequence[Manifest]]
-    """Those that have its label."""
+    """The tool's objects, such as Applications, that are labeled for this target."""
     missing_rights: Sequence[str]
     argo_cd: ArgoSettings | None = None
     """None for Flux, and if the caller may not read them."""
@@ -196,7 +196,7 @@ class Survey:
     stamp: DryRun | None = None
     """An Environment without a creator, which admission has to fill in."""
     missing_rights: Sequence[str] = ()
-    """Before the installation, those of the caller; afterwards, those of the operator."""
+    """The rights that the caller lacks to install Lockflight or, once it is installed, that the operator lacks."""
     aws_auth: str = ""
     """``mapRoles`` of the ConfigMap aws-auth."""
     cluster_proxy: Manifest = field(default_factory=dict)
@@ -207,9 +207,9 @@ class Survey:
     unread: Sequence[str] = ()
     tool_targets: Sequence[ToolTarget] = ()
     last_backup: Answer | None = None
-    """What became of the operator's last attempt."""
+    """The result of the operator's last attempt to make a backup."""
     application_sets: Sequence[Manifest] = ()
-    """Those that generate Applications of ``tool_targets``."""
+    """The ApplicationSets that generate the Applications of ``tool_targets``."""
     limits_report: LimitsReport = field(default_factory=LimitsReport)
 
 

@@ -49,7 +49,7 @@ def delivery_document(stack: str, recent: Iterable[RecentFigures], gap: str) -> 
 
 
 def describe_gap(recorded: DeliveryRecords | None, since: datetime) -> str:
-    """What the figures of the time after ``since`` may lack; empty if nothing. None: the trail may not be read."""
+    """Return what the figures after ``since`` may lack, or nothing. ``recorded`` is None without the audit trail."""
     if recorded is None:
         return WITHOUT_TRAIL
     if recorded.has_unreadable:
