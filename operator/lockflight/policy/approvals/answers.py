@@ -25,7 +25,7 @@ class Deferral:
     entry: Approval
     answers: tuple[Submission, ...]
     decision: Approval | None = None
-    """The next decision of its author in that role. That is what they had put off, so it takes the deferral back."""
+    """The author's next decision in that role. Making the decision that was put off ends the deferral."""
     change: str | None = None
     """The change from which it is inherited."""
 
@@ -52,7 +52,7 @@ def all_deferrals(change: ChangeRequest) -> Iterator[Deferral]:
 
     def deferral(index: int, entry: Approval, start: int, source: str | None = None) -> Deferral:
         later = status.later_words(entry.on_behalf_of or entry.by or "", entry.role, start).values()
-        # A withdrawal that names a condition is about that.
+        # A withdrawal that names a condition takes back that condition, and leaves the deferral open.
         decisions = (each for each in later if not (each.takes_back and each.choice == "Withdrawn"))
         return Deferral(index, entry, answers_to(change, index), next(decisions, None), source)
 

@@ -19,7 +19,7 @@ from lockflight.policy.releases.routes.status import has_own_route
 
 
 def decide_by(change: ChangeRequest) -> datetime | None:
-    """When a decision is too late: at the end of its schedule, or else of its train's time."""
+    """Return when a decision is too late: at the end of the change's schedule, or else when its train has left."""
     period = change.spec.schedule or change.status.train
     return period.end if period is not None else None
 
@@ -46,7 +46,7 @@ def roles_to_accept_rejections(change: ChangeRequest) -> list[str]:
 
 
 def asks_again(change: ChangeRequest) -> bool:
-    """Whether the change has its approvals, and asks for one more. Then those who have approved are asked, too.
+    """Whether the change is approved, but needs a further approval, for which earlier approvers are asked, too.
 
     A standard change has its approval from its pattern, so it asks people for the first time, to override a freeze.
     """
@@ -112,7 +112,7 @@ def why_not_ready(change: ChangeRequest) -> str:
         return ""
     if spec.hold is not None:
         return f"On hold: {spec.hold.reason}"
-    # An approver can accept what a fix loses. Anything else takes other values, and so another plan.
+    # Lost values that an approver could accept are a matter for the decision. Other lost values need a new plan.
     for each in status.obstacles:
         if each.reason in reasons.LOST_VALUES and not awaiting_acceptance(change):
             return f"Values would not reach the chart in {each.environment}"

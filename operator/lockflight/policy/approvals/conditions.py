@@ -38,9 +38,9 @@ def remark_of(entry: Approval) -> str | None:
 
 
 def is_enforced_when_seen(change: ChangeRequest, entry: Approval) -> bool:
-    """Whether the condition of an approval that is seen now holds the change back.
+    """Whether an approval that the operator first sees now has a condition that holds the change back.
 
-    That of a ratification is too late.
+    The condition of a ratification does not, because the emergency has already been carried out.
     """
     is_used_emergency = change.spec.type is ChangeType.EMERGENCY and bool(change.status.used_by)
     approving_roles = {need.role for need in change.status.required_approvals or ()}
@@ -48,7 +48,7 @@ def is_enforced_when_seen(change: ChangeRequest, entry: Approval) -> bool:
 
 
 def enforced_conditions(change: ChangeRequest) -> Mapping[int, str]:
-    """The conditions by index of their approval, without those that an earlier version took as notes."""
+    """Return the conditions by the index of their approval, except those that an older operator took as mere notes."""
     seen = {each.index: bool(each.enforces_condition) for each in change.status.observed}
     return {
         index: text
@@ -58,7 +58,7 @@ def enforced_conditions(change: ChangeRequest) -> Mapping[int, str]:
 
 
 def conditions_to_count(change: ChangeRequest) -> Iterator[tuple[ApprovalCondition, int]]:
-    """Its own and its inherited conditions, each with the index of the first entry that can confirm it.
+    """Yield the change's own and inherited conditions, each with the index of the first entry that can confirm it.
 
     Only an entry that names a condition takes it back. A new approval or a withdrawal by itself does not.
     """

@@ -76,16 +76,16 @@ def approvals_in_status(change: ChangeRequest) -> Sequence[RecordedDecision]:
     entries = RecordedDecision.like_each({**entry.dump(), "index": index} for index, entry in status.decisions.items())
     standing = standing_approvals(entries, change.metadata.generation, status.plan_digest)
     standing = [each for each in standing if each.index not in uncounted and each.role in roles]
-    # Where one board approves and ratifies, only the time tells them apart.
+    # If one role both approves and ratifies an emergency, only those who decided before its start are approvers.
     if change.spec.type is ChangeType.EMERGENCY and (started_it := emergency_approvers(change)):
         standing = [each for each in standing if same_person(each.on_behalf_of or each.by or "") in started_it]
     return [each.as_inferred() for each in standing] if change.lacks_counted_approvals else standing
 
 
 def describe_count(change: ChangeRequest) -> str:
-    """Return the approvals as "1/2 cab". While something may still start under the change, that is the operator's.
+    """Return the approvals as "1/2 cab": the operator's summary while something may still start under the change.
 
-    After that, it counts the approvals that documents name. Earlier versions kept a text that could be outdated.
+    Afterward, ``approvals_in_status`` are counted, as in documents, because older operators left outdated summaries.
     """
     status = change.status
     if status.phase is None or not (status.phase.ended or status.phase is ChangePhase.REVIEW):

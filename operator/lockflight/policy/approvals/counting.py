@@ -145,21 +145,24 @@ class Ballot[E: Entry]:
     rejected_elsewhere: str = ""
     """What has rejected the current version without an entry, such as a ticket."""
     approved_persons: Persons | None = None
-    """If the entries decide who is one person: how that was before. They must suffice both ways."""
+    """For a baseline, the last approved ``identities``. The approvals must suffice under the old and the new ones."""
     conditions: Sequence[tuple[ApprovalCondition, int]] = ()
     """The conditions, each with the index of the first entry that can confirm it."""
     sealed: Collection[int] = ()
     """The indexes of the approvals that have put a rule in force. Their authors are not checked again."""
     unrelated: Collection[int] = ()
-    """The indexes of the entries that neither count nor replace another: the decisions on an edit of that rule, and
-    the withdrawals that somebody wrote for another person without a delegation."""
+    """The indexes of the entries that neither count nor replace another.
+
+    These are decisions on a waiting edit while the version in force is counted, and withdrawals that somebody wrote for
+    another person without a delegation.
+    """
 
     def questions(self, persons: Persons) -> Iterator[Question]:
         """The access reviews needed before counting, without those for entries that cannot count anyway."""
         for index, entry in enumerate(self.entries):
             if index in self.sealed:
                 continue
-            # Settings can attribute any other name to a person.
+            # Only programs are skipped: other settings for identities could make any other name a person's.
             user = _decider(entry) and (not self.people_only or not _is_program(_decider(entry), persons))
             if not user or not _approves(entry) or entry.generation != self.generation:
                 continue
@@ -199,8 +202,8 @@ class Ballot[E: Entry]:
         def would_suffice(length: int) -> bool:
             return self._tally(self.entries[:length], objections, rights.persons).complete
 
-        # If the approvals were never all valid at the same time, there were too few, and nothing expired. Only the
-        # time since the last withdrawal counts for that, or the next approval would make the others expire.
+        # The count has "expired" only if enough approvals were once valid at the same time; otherwise, there were just
+        # too few. Only the time since the last withdrawal is searched, or a new approval would revive an old quorum.
         since_withdrawal = takewhile(would_suffice, range(len(starts), 0, -1))
         return replace(
             count,
@@ -209,16 +212,14 @@ class Ballot[E: Entry]:
         )
 
     def _with_conditions(self, count: Count, rights: Rights) -> Count:
-        """Add the conditions to the count.
-
-        Each outlasts its approval: edits, new plans, and expiry do not remove it.
-        """
+        """Add the conditions to the count. A condition outlasts its approval, through edits, new plans, and expiry."""
         if not self.conditions:
             return count
         objections = {*self._objections(rights), *(e.index for e in count.uncounted if e.reason is _EXPIRED.reason)}
         conditions = tuple(self._confirmed(each, start, objections, rights.persons) for each, start in self.conditions)
         count = replace(count, conditions=conditions)
-        # A rollback does not wait for an inherited one, so only the gate knows whether that stops anything.
+        # Only the change's own conditions make the count incomplete. Inherited ones are left to the gate, because a
+        # rollback does not wait for them.
         if count.complete and any(each.change is None for each in count.unmet):
             return replace(count, complete=False, lacks_only_conditions=True, next_expiry=count.until)
         return count
@@ -261,7 +262,10 @@ class Ballot[E: Entry]:
                 yield entry, self.first_seen.get(index, now)
 
     def _still_stands(self, index: int, objections: Collection[int], persons: Persons) -> bool:
-        """Whether it is a valid approval that its person has not withdrawn. A later approval takes nothing back."""
+        """Whether the entry is a valid approval that its person has not withdrawn.
+
+        A later approval does not replace it.
+        """
         entry = self.entries[index]
         later = self._in_role(entry.role, index + 1)
         retracted_by = (_decider(each) for _, each in later if not _approves(each))
@@ -275,6 +279,7 @@ class Ballot[E: Entry]:
         return counted, tuple(f"{_author(self.entries[index])} {reason}" for index, reason in objections.items())
 
     def _tally(self, entries: Sequence[E], objections: Mapping[int, Objection], persons: Persons) -> Count:
+        """Count ``entries``, leaving out those with ``objections`` and repeated approvals by one person."""
         approvals = _standing_approvals(entries, objections, persons, self.unrelated)
         objections = {**objections, **_counted_before(entries, [i for i in approvals if i not in objections], persons)}
         valid = [index for index in approvals if index not in objections]
@@ -350,6 +355,7 @@ class Ballot[E: Entry]:
         return isinstance(entry, Decision) and entry.rejects(self.generation, self.plan_digest)
 
     def _bound(self, entry: E) -> bool:
+        """Whether the entry refers to the ballot's generation and, unless it is a review, to its plan."""
         if isinstance(entry, Review):
             return entry.generation == self.generation
         planned = self.plan_digest is not None and entry.plan_digest == self.plan_digest
@@ -369,17 +375,13 @@ class Ballot[E: Entry]:
         return min(first_seen, FOREVER - self.valid_for) + self.valid_for
 
     def _verb(self, entry: E, persons: Persons) -> str:
-        """The verb of the required right. Deputies and relay accounts, who write on behalf of somebody else, need a
-        different one.
-        """
+        """Return the verb of the required right. Deputies and relay accounts, who write for others, have their own."""
         if _on_behalf_of(entry) is None:
             return self.authority.verb
         return RELAY if _is_program(entry.by or "", persons) else DEPUTIZE
 
     def _delegation_objection(self, index: int, entry: E, rights: Rights) -> str | None:
-        """Why the author may not write the entry on behalf of somebody else; None if it is allowed or not on behalf
-        of anybody.
-        """
+        """Return why the author may not write the entry for somebody else; None if they may, or wrote their own."""
         name, author, seen_at = _on_behalf_of(entry), entry.by or "", self.first_seen.get(index)
         if name is None:
             return None
@@ -389,7 +391,7 @@ class Ballot[E: Entry]:
         for delegation in self._delegations(entry, rights.persons):
             if seen_at is None or not is_in_force(delegation, seen_at):
                 continue
-            # A deputy decides while whoever delegated still could.
+            # A deputy's decision only counts while the person who delegated still has the right to decide.
             lacking = self.authority.objection(*_principal(delegation), entry.role, self.authority.verb, rights)
             if lacking is None:
                 return None
@@ -413,7 +415,7 @@ class Ballot[E: Entry]:
 
 
 def appoints(delegation: Delegation, person: str, deputy: str, role: str, persons: Persons) -> bool:
-    """Whether it is from ``person`` to ``deputy`` for that role, in force or not."""
+    """Whether the delegation is from ``person`` to ``deputy`` for that role, in force or not."""
     spec = delegation.spec
     # The creator is stamped by the API server; spec.from is only a claim.
     is_own = all(is_certainly(name, person, persons) for name in (delegation.metadata.creator or "", spec.from_))
@@ -470,7 +472,7 @@ def _standing_approvals(
         if not _approves(new):
             return persons.same(_decider(new), _decider(old))
         if later in objections:
-            # What somebody may not write, for another person or under another name, leaves the decision as it is.
+            # An invalid approval only replaces an earlier one that the same user wrote under the same name.
             return not _on_behalf_of(new) and same_person(_decider(new)) == same_person(_decider(old))
         return is_certainly(_decider(new), _decider(old), persons)
 
@@ -495,7 +497,7 @@ def _describe_ignored[E: Entry](
 
 
 def _counted_before(entries: Sequence[Entry], valid: Sequence[int], persons: Persons) -> dict[int, Objection]:
-    """Objections to the valid approvals whose person has approved in that role: under another name, or as a deputy."""
+    """Return an objection to each approval whose person has approved in that role before, also as a deputy."""
     repeated: dict[int, Objection] = {}
     voter = _voters([entries[index] for index in valid], persons)
     for first, second in combinations(valid, 2):

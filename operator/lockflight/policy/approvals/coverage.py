@@ -74,11 +74,12 @@ def coverage(  # noqa: PLR0913
     lacked: Collection[str] = (),
     undone: UndoneDeployments | None = None,
 ) -> Coverage:
-    """What ``release`` brings where the versions ``running`` run. ``releases`` are those of its application.
+    """Return what ``release`` brings to an environment that runs the versions ``running``.
 
-    What ``previous`` says about releases that were deleted since is kept. At most ``limit`` versions and work items are
-    listed, but all authors. Of the versions in ``lacked``, only the authors are: in doubt, they are barred.
-    ``undone`` tells of builds that were pruned while they were in production.
+    ``releases`` are those of its application. ``previous`` is the last result, which still knows releases that were
+    deleted since. ``undone`` tells of builds that were pruned while they were in production. ``lacked`` are lower
+    versions that the release probably does not contain: they are not listed, but their authors stay barred. At most
+    ``limit`` versions and work items are listed.
     """
     earlier = (*filter(None, [previous]), *(undone.covers if undone else ()))
     everything = {**releases, release.metadata.name: release}
@@ -95,11 +96,13 @@ def coverage(  # noqa: PLR0913
     highest = {name: version for version in reversed(versions) for name in names_by_version.get(version, ())}
     authors = tuple(Contribution(name=name, versions=(version,)) for name, version in sorted(highest.items()))
     if len(authors) > MAX_AUTHORS:
-        # The release bars its own authors anyway, and --from-git adds to those whoever does not fit here.
+        # The release's own authors are barred anyway, so they are the first to be left out. With --from-git, they
+        # include whoever does not fit here.
         own = set(release.spec.source.authors if release.spec.source else ())
         authors = _fitted([each for each in authors if each.name not in own], [e for e in authors if e.name in own])
     if previous is not None and not previous.more_versions and previous.since == tuple(running):
-        # Where the application runs nowhere, no release remembers that a deleted one was a fix that this one lacks.
+        # A deleted version that ``previous`` did not list must have been lacked then. If the application runs nowhere,
+        # no other release remembers that.
         listable = {*previous.versions, *(each.spec.version for each in everything.values())}
         lacked = {*lacked, *(version for version in versions if version not in listable)}
     versions = [version for version in versions if version not in lacked]
@@ -179,11 +182,13 @@ def contributions_to_keep(
     is_furthest: bool,
     deciding: Collection[str],
 ) -> tuple[Contribution, ...]:
-    """Who made other releases of the application, for the status of ``release``, so that deleting one frees nobody.
+    """Return the authors of other versions to store in the status of ``release``, so that deleting one frees nobody.
 
-    A release that runs cannot be deleted, and keeps all that it lacks. Until the application ``is_in_production``, it
-    keeps all others. The one that ``is_furthest`` in the tiers also keeps an outline of what it contains, for the time
-    after a rollback. One that no longer runs keeps what it had of deleted releases, until a running one has that.
+    A release that ``runs`` cannot be deleted, and stores the authors of the versions that it does not contain; of all
+    versions until the application ``is_in_production``. The release that ``is_furthest`` in the tiers also stores an
+    outline (see ``_Steps``) of the versions that it contains, for the time after a rollback. A release that no longer
+    runs keeps the authors of deleted versions until a running one has them. ``deciding`` are the environments in which
+    people approve or sign off.
     """
     existing = {each.spec.version for each in releases.values()}
     steps = _Steps(releases.values(), deciding)
@@ -204,7 +209,7 @@ def contributions_to_keep(
     def shortened(versions: Sequence[str]) -> tuple[str, ...]:
         outline = steps.outline(versions)
         listed = [each for each in versions if each in outline or each not in contained]
-        # Too many: the outline bars the same people, and the rest of a deleted release is only shown.
+        # If the list is too long, keep the outline, which bars the same people, and then versions that still exist.
         listed.sort(key=lambda each: (each in outline, each in existing))
         return tuple(sorted(listed[-MAX_VERSIONS:], key=_order))
 
@@ -291,7 +296,7 @@ class _Lineage:
     fixes: frozenset[str] = frozenset()
     """Hotfixes and configuration releases that it is based on or declares to include, and itself."""
     bases: tuple[str, ...] = ()
-    """Itself, and what it is based on. It follows their earlier configurations, also those that were deleted."""
+    """The versions of the release and its bases. Their earlier +cfg.N versions are contained, even if deleted."""
 
     def contains(self, version: str) -> bool:
         """Whether the commits of that version are in the release."""
@@ -302,7 +307,7 @@ class _Lineage:
 
 
 def _lineage(release: Release, releases: Mapping[str, Release]) -> _Lineage:
-    """If the base of a hotfix is gone, the hotfix counts as a regular release: in doubt, it contains more."""
+    """Return the versions that the release contains. A hotfix whose base is gone is taken to contain all lower ones."""
     chain = [release]
     while (ref := chain[-1].spec.based_on) and (base := releases.get(ref.name)) and base not in chain:
         chain.append(base)
@@ -355,7 +360,7 @@ def _names_by_version(releases: Iterable[Release], recorded: Iterable[Contributi
 def _lacks_work_items(
     running: Sequence[str], brought: Collection[str], previous: Coverage | None, undone: UndoneDeployments | None
 ) -> bool:
-    """Whether what is known of the undone deployments does not reach back to what runs."""
+    """Whether work items may be missing, because rolled-back versions come again and their lists have a gap."""
     if undone is None:
         return previous is not None and bool(previous.lacks_work_items)
     again = [_order(each) for each in undone.versions if each in brought]

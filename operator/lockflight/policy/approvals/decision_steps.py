@@ -60,9 +60,9 @@ def confirmation_step(change: ChangeRequest, role: str, unmet: Sequence[Approval
 def review_step(
     change: ChangeRequest, release: Release | None, role: str, accepted: Sequence[Debt], now: datetime
 ) -> NextStep:
-    """The review, which accepts the debts that cannot be made up for.
+    """Return the step that reviews the change, and accepts the debts ``accepted``, which cannot be made up for.
 
-    A review ends the time in which the change covers a rollback, so it is not due before that, unless it is overdue
+    A review ends the time in which the change covers a rollback, so the step waits for that, unless a debt is due
     earlier.
     """
     owed = [each for each in open_debts(change) if each.gate != RATIFICATION]

@@ -161,7 +161,7 @@ def _ticket_for(
 
 
 def _connectors(change: ChangeRequest) -> frozenset[str]:
-    """The account that has written the tickets. ``_without_ticket`` limits what it can relay."""
+    """Return the accounts that have written the change's tickets. ``_without_ticket`` limits what they can relay."""
     return frozenset(ticket.by for ticket in change.status.tickets if ticket.by)
 
 

@@ -40,10 +40,10 @@ _AsAdverse = Callable[[ChangeRequest, HistoryEvent, int | None], AdverseEvent]
 
 
 def pause_events(change: ChangeRequest, release: Release, adverse: _AsAdverse) -> Iterator[AdverseEvent]:
-    """Yield the change's own pauses, lifted or not, and whether it has ended each inherited one.
+    """Yield the change's own pauses, lifted or not, and for each inherited one whether it was ended in this change.
 
-    Canceling a change lifts nothing. ``adverse`` makes the adverse event of a pause, which its index tells from the
-    others.
+    Canceling a change lifts nothing. ``adverse`` builds the adverse event from a pause and its index in
+    ``status.approvals``, which tells pauses of one type apart.
     """
     for event, index, state in (*_own_hold(change), *_own_conditions(change), *_own_deferrals(change)):
         yield adverse(change, event, index).with_fields(at=_ended_at(change), **state)
@@ -68,7 +68,7 @@ def _own_hold(change: ChangeRequest) -> _Shown:
         state = {"lifted": is_moot, "open_in": None if _is_over(change) else meta.namespace}
         yield event.with_fields(comment=hold.reason), None, dict(state)
     else:
-        # Only the last edit has a known author, and any earlier one that the status does not show may have ended it.
+        # The hold has ended. Who ended it is only known if exactly one edit was made since the status showed it.
         is_only_edit = has_unseen_end_of_hold(change) and change.status.observed_generation == meta.generation - 1
         yield event, None, {"lifted": True, "lifted_by": stamped(meta.last_editor) if is_only_edit else None}
 
@@ -86,7 +86,8 @@ def _own_conditions(change: ChangeRequest) -> _Shown:
     unmet = {each.index for each in status.unmet_conditions or ()}
     for index, text in enforced_conditions(change).items():
         entry, person = status.approvals[index], ended_by.get(index)
-        # Before version 0.6.0, the status did not say whether a later entry has ended it. Then the audit trail does.
+        # Before version 0.6.0, the status did not say whether a later entry had ended a condition. If it might have,
+        # yield nothing, so that the audit trail decides.
         if index in ended_by or index in unmet or all(e.role != entry.role for e in status.approvals[index + 1 :]):
             said = {"role": entry.role, "comment": text, "by": entry.on_behalf_of or entry.by, "deputy": entry.deputy}
             event = event_in_change(change, EventType.CONDITION).with_fields(**said)
@@ -111,7 +112,7 @@ def _ended_by(change: ChangeRequest, pause: InheritedPause) -> str | None:
 
 
 def _ended_at(change: ChangeRequest) -> datetime | None:
-    """The latest time at which its pauses can have been set, if an earlier version has not recorded that."""
+    """Return when an ended change last moved, to date its pauses if an older operator recorded no time for them."""
     has_ended = change.status.has_ended
     return max((each.last_transition_time for each in change.status.conditions if has_ended), default=None)
 
@@ -143,9 +144,10 @@ def _environments(change: ChangeRequest) -> list[str]:
 
 
 def with_ends_elsewhere(recorded: Mapping[str, AdverseEvent], shown: Iterable[AdverseEvent]) -> list[AdverseEvent]:
-    """The ``shown`` events, each pause once: lifted if its own change says so, or one that has inherited it.
+    """Return the events that changes show now, each pause once, and lifted if any change has ended it.
 
-    An end that is on record stays when the change is deleted in which somebody has ended it.
+    ``recorded`` are the events in the audit trail. ``lifted_in`` marks what a change says about an inherited pause. An
+    end that is recorded stays, even after the change in which somebody gave it is deleted.
     """
     shown = list(shown)
     words = [each for each in shown if each.lifted_in is not None]
@@ -169,7 +171,7 @@ def with_ends_elsewhere(recorded: Mapping[str, AdverseEvent], shown: Iterable[Ad
 
 
 def with_open_holds(events: Mapping[str, AdverseEvent], shown: Iterable[AdverseEvent]) -> dict[str, AdverseEvent]:
-    """``events`` by ID. The hold of an open change is about its release, even if that has other content by now."""
+    """Return ``events`` with each open change's hold moved to the digest that its release has now."""
     held = (each for each in shown if each.open_in)
     current = {each.id: {name: getattr(each, name) for name in ("open_in", "release_digest", "build")} for each in held}
     return {key: each.with_fields(**current[key]) if key in current else each for key, each in events.items()}
@@ -217,7 +219,7 @@ def with_inherited_pauses(
     if any(_rolls_back_under(each, change) for each in promotions):
         events = dict.fromkeys(events, ())
     standing = {each.id for stack in events for each in events[stack]}
-    # What somebody has ended here stays, because a confirmation can stop counting.
+    # A pause that somebody has ended in this change stays listed, because a confirmation can stop counting.
     confirmed = {number for entry in change.status.approvals for number in entry.confirms or ()}
 
     def is_gone(pause: InheritedPause) -> bool:
@@ -236,7 +238,7 @@ def _rolls_back_under(promotion: Promotion, change: ChangeRequest) -> bool:
 
 
 def as_it_stops(change: ChangeRequest, stack: str, environment: str, events: Sequence[AdverseEvent]) -> ChangeRequest:
-    """The change with the inherited pauses that stop planned work there, also those that its status lacks so far."""
+    """Return the change with only the inherited pauses for that environment, also those not yet in its status."""
     pauses = _joined(change, change.status.inherited_pauses or (), {stack: events})
     return _with_pauses(change, [each for each in pauses if each.stack == stack and environment in each.environments])
 
@@ -253,7 +255,7 @@ def _with_pauses(change: ChangeRequest, pauses: Sequence[InheritedPause]) -> Cha
 def _joined(
     change: ChangeRequest, known: Sequence[InheritedPause], events: Mapping[str, Sequence[AdverseEvent]]
 ) -> list[InheritedPause]:
-    """``known`` with the events that concern the change. One that returns gets a new number, and needs a new end."""
+    """Return the ``known`` pauses plus new ones from ``events``. A pause that returns has to be ended again."""
     pauses = {each.number: each for each in known}
     for stack, adverse in ((name, each) for name in events for each in events[name]):
         event = adverse.event

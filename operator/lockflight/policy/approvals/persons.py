@@ -173,6 +173,7 @@ class Identity:
 
 
 def _is_short_for(one: Identity, other: Identity) -> bool:
+    """Whether the ID of ``one`` is a form of ``other``, such as ``sam`` of ``sam@bank.example``."""
     # EKS writes the @ of a session name as -.
     forms = other.id, other.id.partition("@")[0], other.id.replace("@", "-"), other.display_name
     return bool(one.id) and one.id in forms
@@ -188,7 +189,7 @@ class Persons:
 
     @property
     def versions(self) -> tuple[Persons, ...]:
-        """This one, and those that have to agree with it."""
+        """These settings and the last approved ones. All of them have to agree before a name may decide."""
         return (self, *self.approved)
 
     def identify(self, name: str) -> Identity:

@@ -28,10 +28,10 @@ from lockflight.policy.releases.versions import version_order
 def releases_of_same_build(
     release: Release, siblings: Mapping[str, Release], production: Collection[str]
 ) -> list[Release]:
-    """The release, and the others whose rejections it inherits.
+    """Return the release, and the others whose rejections it inherits.
 
-    A Config release has the code of its bases, and so of their earlier Config releases. But once that code has gone
-    live, a "no" to one of those can only be about its values, and the next Config release is the answer to it.
+    A Config release has the code of its bases, and so of their earlier Config releases. Once that code has gone live,
+    the rejection of an earlier Config release can only be about its values, so the next one does not inherit it.
     """
     bases = config_bases(release, siblings)
     if not bases:
@@ -112,9 +112,9 @@ def _choices_of_author(rejection: SignOffRejection, entries: Iterable[SignOff], 
 
 
 def _takes_back_later(promotion: Promotion, rejection: SignOffRejection, persons: Persons) -> bool:
-    """Whether its author has taken it back in a promotion that came after the deleted one.
+    """Whether the rejection's author has taken it back in ``promotion``, after the rejected promotion was deleted.
 
-    A withdrawal means that only if it is their first word there. Otherwise, it takes back the word before it.
+    A withdrawal means that only if it is their first entry there. Otherwise, it takes back their entry before it.
     """
     created_at = promotion.metadata.creation_timestamp if promotion.restored is None else None
     is_later = created_at is not None and rejection.at is not None and created_at >= rejection.at

@@ -11,10 +11,10 @@ Planned = ChangeRequestStatus | RuleStatus | StandardChangeStatus
 
 
 def with_replanning[S: Planned](stored: Planned, status: S) -> S:
-    """``status``, which is about to replace ``stored``, with whether the object has had more than one plan.
+    """Return ``status``, which is about to replace ``stored``, with whether the object has had more than one plan.
 
-    That lasts, even if the first plan returns, because somebody may have read the other one. A plan that is only
-    missing for a while is no other plan. Of the time before an upgrade, only the decisions and tickets tell.
+    The mark stays even if the first plan returns, because somebody may have read the other one. A plan that is only
+    missing for a while does not count. Plans from before an upgrade are known only from decisions and tickets.
     """
     last = stored.plan_digest or stored.last_plan_digest
     tickets = stored.tickets if isinstance(stored, ChangeRequestStatus) else ()

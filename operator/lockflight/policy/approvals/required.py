@@ -77,7 +77,7 @@ class Count:
 
     @property
     def lacking(self) -> tuple[RoleCount, ...]:
-        """The quorums that are not reached. All of them if only one person's second role is the problem."""
+        """The roles that lack approvals. All roles, if each has enough but only because one person is counted twice."""
         short = tuple(need for need in self.needs if self._have(need) < need.count)
         return short if short or self.complete or self.lacks_only_conditions else tuple(self.needs)
 
@@ -103,7 +103,7 @@ class Count:
         return tuple((n.role, f"{min(self._have(n), n.count)} of {n.count}") for n in self.lacking)
 
     def missing_counts(self) -> tuple[RoleCount, ...]:
-        """How many approvals each role lacks. If only one person's second role is the problem, any role can help."""
+        """How many approvals each role lacks. If one person is counted in two roles, one more in any role helps."""
         roles = {role for role, _ in self.missing_roles()} if not self.rejected_by else set()
         missing = (n.with_fields(count=max(n.count - self._have(n), 1)) for n in self.needs if n.role in roles)
         return tuple(missing)[:MAX_ROLES]

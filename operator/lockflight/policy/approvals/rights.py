@@ -30,7 +30,7 @@ RESPOND: Final = ("respond", "promotions")
 ON_CALL_DUTIES: Final = "be on call (abort, roll back, hold, freeze, and raise emergencies)"
 DELIVER: Final = ("deliver", "promotions")
 BEYOND_ON_CALL: Final = (("create", "releases"), DELIVER)
-"""Whoever also has one of these, as developers and release managers do, is not bound by the limits of that job."""
+"""Rights of developers and release managers. Whoever has one of them is more than on call, and has no such limits."""
 
 
 def is_only_on_call(may: Callable[[str, str], bool | None]) -> bool:

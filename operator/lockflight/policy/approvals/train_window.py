@@ -83,7 +83,7 @@ def train_window_of_target(s: PartialInput, change: ChangeRequest, now: datetime
     if tier not in (Tier.UAT, Tier.PRODUCTION) or not waits_for_train(s, change):
         return None
     if change.spec.replaces is not None and not control.normal.valid_for_train:
-        # Its approval is needed at once, for the tests.
+        # A late fix has to be approved before its tests, so no approval is too early for its train.
         return None
     schedule = change.spec.schedule
     try:
@@ -102,13 +102,13 @@ def train_window_of_target(s: PartialInput, change: ChangeRequest, now: datetime
     # they were for a later one all along.
     if missed_at is not None and (earliest is None or earliest < missed_at):
         if any(use.environment == effective.name and use.at < missed_at for use in change.status.used_by):
-            # It went with its train, and the next one gives it no more time.
+            # The change was already used with that train, and the next one gives it no more time.
             return None
         boarded_at = missed_at
     opens, rule = row.production if tier is Tier.PRODUCTION else row.candidate, control.normal
     has_passed = any(each.name == effective.name and each.signed for each in release.status.environments)
     if has_passed and any(use.environment == effective.name and use.at < opens for use in change.status.used_by):
-        # It went as new values, which the release does not show while they are being verified.
+        # The change was used before the train, for new values. The release does not show that until they are verified.
         return None
     return TrainWindow(
         name=row.name,
