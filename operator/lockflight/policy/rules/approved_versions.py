@@ -149,7 +149,7 @@ def last_approved_digest(baseline: Environment) -> str:
 
 
 def _digest_in_use(rule: RuleObject, spec: dict[str, Any], content: Callable[[dict[str, Any]], object]) -> str:
-    """The digest of ``content(spec)``; in the former spellings if the first decision on this version refers to that."""
+    """Return the digest of ``content(spec)``, or the one with old field names if people have decided on that."""
     current = canonical_digest(content(spec))
     decided = [entry.plan_digest for entry in rule.status.approvals if entry.generation == rule.metadata.generation]
     if not decided or decided[0] == current:
@@ -164,7 +164,7 @@ def _approved_content(rule: RuleObject | StandardChange, identities: Identities)
 
 
 def _changed_servers(rule: RuleObject | StandardChange) -> dict[str, Any]:
-    """The servers of the chart, without the first metrics servers of a baseline: earlier versions approved none."""
+    """Return the chart's servers that an approval covers. The first metrics servers are exempt, for upgrades."""
     if not isinstance(rule, Environment):
         return {}
     servers = list(rule.status.metrics_servers or ())
@@ -197,7 +197,7 @@ def last_approved_spec(
     if not approved:
         return approved_spec
     rule = as_written(rule)
-    # Unlike a digest, it keeps large numbers as they are: this is what is deployed while an edit waits.
+    # The spec is dumped exactly, because it is what gets deployed while an edit waits. A digest alters large numbers.
     spec = rule.spec.model_dump(mode="json", by_alias=True, exclude_none=True, exclude_unset=True)
     content = _approved_content(rule, identities_approved_with(rule, digest)) | spec
     return json.dumps(content, sort_keys=True, ensure_ascii=False)
@@ -236,7 +236,7 @@ def rule_statuses(gate_input: GateInput, repair: Repair | None = None) -> tuple[
 
 
 def rule_status(s: GateInput, effective: EffectiveEnvironment, rule: RuleObject, repair: Repair | None) -> RuleStatus:
-    """A rule with its approvals. For a repair, those that have put it in force are enough."""
+    """Count the approvals of a rule. For a repair (see ``repairs.py``), those that once put it in force suffice."""
     needs, digest = required_rule_approvals(effective), _digest_for(s, effective, rule, None)
     status = RuleStatus(rule, digest, rule_approvals(rule, needs, digest, s.stack).count(s.observed.rights))
     if status.approved or repair is None:
@@ -247,6 +247,11 @@ def rule_status(s: GateInput, effective: EffectiveEnvironment, rule: RuleObject,
 
 
 def _digest_for(s: GateInput, effective: EffectiveEnvironment, rule: RuleObject, repair: Repair | None) -> str:
+    """Return the digest to which the rule's approvals must refer.
+
+    A rollback accepts the upstream environments that were approved. Any repair accepts the chart values that were
+    approved with a baseline, as long as the approved identities still apply.
+    """
     if not isinstance(rule, Environment):
         return rule_digest(as_approved(rule))
     in_force, persons = rule.status.in_force, s.observed.rights.persons

@@ -12,7 +12,7 @@ from lockflight.api.models import Rule
 
 
 def editor_since(meta: Meta, generation: int | None, editors: Iterable[str]) -> str | None:
-    """Who has made all edits after a generation that had these editors; None unless the stamps allow only one user."""
+    """Return who has made all edits since ``generation``, which had these ``editors``; None if that is not certain."""
     is_one_edit = generation == meta.generation - 1
     if meta.last_editor is not None and is_one_edit:
         return meta.last_editor

@@ -124,7 +124,7 @@ def merge_baseline(
         base = _over_defaults(tier, baseline.spec.model_dump_json(by_alias=True, exclude_none=True, exclude_unset=True))
     routes = _merge_routes(spec.routes, base.routes) if baseline else spec.routes
     merged = _merge_spec(spec, base, problems).with_fields(routes=routes).in_cluster(None)
-    # The tier's default is All, too, but only a baseline that speaks of the upstream environments is a limit.
+    # The tier's default is All, too. But Any is only refused if the baseline itself sets require or promotesFrom.
     limits_upstream = baseline is not None and (baseline.spec.require is not None or base.promotes_from is not None)
     if limits_upstream and spec.require is Require.ANY and base.require is Require.ALL:
         problems.refuse("require", spec.require, "All, as the baseline says")
@@ -181,7 +181,7 @@ def normal_change_approvals(rule: NormalChange, risk: RiskLevel) -> tuple[RoleCo
 
 
 def _bypassed(environment: Environment, stack: Sequence[Environment]) -> tuple[Environment, ...]:
-    """The bypassed environments, except new ones whose place on the path only waits for approval."""
+    """Return the lower environments that a release could skip, except new ones that join the path once approved."""
     bypassed = bypassed_environments(environment, stack, lambda e: upstream_environments(e, stack))
     if not bypassed or environment.status.in_force is None or not environment.status.in_force.approvals:
         return bypassed
@@ -235,7 +235,7 @@ def _merge_spec(spec: EnvironmentSpec, base: EnvironmentSpec, problems: _Problem
 
 
 def _merge_routes(own: RouteRules | None, base: RouteRules | None) -> RouteRules | None:
-    """Return the routes that both permit. More is no error, because ``stack init`` does not know the baseline."""
+    """Return the routes that both permit. Extra ones are no error, because ``stack init`` cannot see the baseline."""
     if own is None or base is None:
         return base
     needs = base.replacement_approvals
@@ -258,7 +258,7 @@ def _merge_applications(
     own: Mapping[str, ApplicationValues], base: Mapping[str, ApplicationValues]
 ) -> dict[str, ApplicationValues]:
     """The settings of each application; the Environment's own values override those of the baseline."""
-    # The author of a baseline was never asked for the right to read the Secrets of a stack.
+    # A baseline's valuesFrom is dropped: nobody has checked that its author may read the Secrets of this stack.
     merged = {name: settings.with_fields(values_from=None) for name, settings in base.items()}
     for name, settings in own.items():
         inherited = base.get(name, settings)
@@ -358,7 +358,7 @@ def _merge_normal(own: NormalChange | None, base: NormalChange | None, problems:
         problems.refuse("changeControl.normal.validFor", own.valid_for, f"at most {base.valid_for}")
     if own.valid_for_train and not base.valid_for_train:
         problems.refuse("changeControl.normal.validForTrain", "true", "false, as in the baseline")
-    # A limit of the environment's own also holds for trains, unless it says otherwise.
+    # An environment that sets validFor opts out of the baseline's validForTrain, unless it sets that, too.
     allows_train = own.valid_for is None if own.valid_for_train is None else own.valid_for_train
     periods = [each for each in (own.valid_for, base.valid_for) if each]
     return NormalChange(
@@ -466,6 +466,7 @@ def _check_upstream(
     problems: _Problems,
     new_tiers: _Problems,
 ) -> None:
+    """Report faults in the upstream path. A skipped tier that is newer than the approval goes to ``new_tiers``."""
     by_name = {e.metadata.name: e for e in stack}
     for name in upstream:
         upstream_environment = by_name.get(name)

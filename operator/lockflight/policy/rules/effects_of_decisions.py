@@ -43,6 +43,7 @@ class Voided:
     settings: tuple[str, ...]
     """The edited settings to which they are bound."""
     is_certain: bool
+    """False if the edit only voids the approvals in case it changes the rendered objects."""
 
     def __str__(self) -> str:
         meta = self.change.metadata
@@ -75,7 +76,7 @@ def voided_by_rule(
     changes: Iterable[ChangeRequest],
     releases: Mapping[tuple[str, str], Release],
 ) -> Iterator[Voided]:
-    """Whose approvals end once the current version of the rule has all of its own.
+    """Yield the changes whose approvals are voided once the rule's edit is approved.
 
     ``environments`` are the baselines in ``root``, and those of the changes' stacks. ``releases``: by stack and name.
     """

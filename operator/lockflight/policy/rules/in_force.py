@@ -18,9 +18,9 @@ from lockflight.policy.approvals.rights import Rights
 
 
 def with_seal(ballot: Ballot[Approval], in_force: InForce | None) -> Ballot[Approval]:
-    """The ballot of the version in force, if ``ballot`` is about the same content; otherwise ``ballot``.
+    """Return ``ballot`` with the approvals of the version in force sealed, if both have the same digest.
 
-    Decisions on an edit leave it alone. A withdrawal or a rejection of this very content still counts.
+    Decisions on an edit do not affect that version. A withdrawal or a rejection of this very content still counts.
     """
     if in_force is None or in_force.plan_digest != ballot.plan_digest:
         return ballot
@@ -39,9 +39,9 @@ def with_seal(ballot: Ballot[Approval], in_force: InForce | None) -> Ballot[Appr
 
 
 def count_as_sealed(ballot: Ballot[Approval], baseline: Environment | None, rights: Rights) -> Count:
-    """Count for an emergency or a rollback, for which it is enough to meet what the baseline required earlier.
+    """Count a rule's approvals for an emergency or a rollback, for which an earlier ``governance`` is enough.
 
-    That never makes up for an approval that was withdrawn.
+    That never makes up for a sealed approval that was withdrawn.
     """
     count = ballot.count(rights)
     if count.complete or not ballot.sealed or baseline is None:

@@ -11,9 +11,9 @@ from lockflight.api.governance import LONGEST, RemovedApprovals, approval_number
 from lockflight.api.models import Rule
 
 _KEPT_ENTRIES: Final = LONGEST // 2
-"""Up to this length, a list keeps its past, which pages and minutes show."""
+"""No decision is removed from a list up to this length, because pages and minutes show the old ones."""
 _KEPT_GROUP_BYTES: Final = 400_000
-"""The same for the groups in its entries: a third of what admission allows."""
+"""The same limit for the total size of the entries' user groups: a third of what admission allows."""
 
 
 def without_replaced_approvals(rule: Rule) -> dict[str, Any]:
@@ -71,7 +71,7 @@ def _replaced(rule: Rule) -> Iterator[int]:
         )
         stays = is_about_version_in_force or (in_force is not None and index in in_force.approvals)
         if generation >= rule.metadata.generation:
-            # Without it, an approval that it has taken back would count again.
+            # Every entry after an approval that stays must stay, too: it may be the withdrawal of that approval.
             stays = stays or follows_approval or is_rejection or entry.plan_digest == status.plan_digest
             follows_approval = follows_approval or (stays and entry.decision == "Approved")
         if not stays:

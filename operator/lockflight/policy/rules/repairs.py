@@ -28,7 +28,10 @@ from lockflight.policy.supply_chain.reviews.origin import source_of
 
 
 class Repair(Enum):
-    """A rollback relies on what ran in its target, but an emergency also on the path there, and on servers."""
+    """The kind of repair.
+
+    A rollback only relies on what ran before; an emergency also on upstream tests and servers.
+    """
 
     ROLLBACK = auto()
     EMERGENCY = auto()
@@ -61,7 +64,11 @@ def requested_repair(change: ChangeRequest, release: Release, environment: Envir
 def with_problems_for(
     repair: Repair | None, environment: Environment, effective: EffectiveEnvironment
 ) -> EffectiveEnvironment:
-    """Keep only the problems that stop this repair: a rollback takes no path, and an emergency the approved one."""
+    """Drop the environment's problems that do not stop a repair.
+
+    A rollback ignores all problems with the upstream path. An emergency ignores tiers that were added since the path
+    was approved.
+    """
     if repair is None or environment.status.in_force is None:
         return effective
     excused = effective.path_problems if repair is Repair.ROLLBACK else effective.new_tier_problems

@@ -50,7 +50,8 @@ def merge_drift_rules(
 
 
 def _refuse_more_additions(own: DriftRules, base: DriftRules, refuse: Callable[[str, object, str], None]) -> None:
-    # An accepted addition is an ignored difference, so a baseline that limits those limits additions, too.
+    # An addition to pods that is accepted is drift that is ignored, so a baseline with ``ignore`` limits additions,
+    # too.
     is_limited = base.additions is not None or base.ignore is not None
     if not own.additions or not is_limited:
         return
@@ -289,7 +290,7 @@ def hold_in_force(effective: EffectiveEnvironment, application: Release | str) -
 
 
 def check_branches(own: Entry, base: Entry, refuse: Refuse) -> None:
-    """An environment may admit no branch that its baseline does not, and those for fixes only for fixes."""
+    """Refuse branches that the baseline does not allow. Its branches for fixes may only be used for fixes."""
     if not base.branches:
         return
     # An empty list allows every branch.
@@ -323,7 +324,7 @@ def merge_reviews(own: Reviews | None, base: Reviews | None, refuse: Refuse) -> 
     inherited = {name.casefold() for name in base.exempt or ()}
     if others := [name for name in own.exempt or () if name.casefold() not in inherited]:
         refuse("entry.reviews.exempt", ", ".join(others), "accounts that the baseline exempts")
-    # Fewer branches are no stricter: a direct push to a branch that is left out needs only a later pull request.
+    # A shorter list is not stricter: a direct push to an omitted branch would pass after one later pull request.
     branches = DEFAULT_REVIEW_BRANCHES if base.branches is None else base.branches
     if own.branches is not None and set(own.branches) != set(branches):
         refuse("entry.reviews.branches", list(own.branches), f"{list(branches)}, as the baseline says")
@@ -350,7 +351,7 @@ def merge_reviews(own: Reviews | None, base: Reviews | None, refuse: Refuse) -> 
 
 
 def check_review_rules(entry: Entry | None, refuse: Refuse) -> None:
-    """Reviews prove nothing unless it is known where they count: anybody can merge into a fork or a branch."""
+    """Require repositories and branches along with reviews, because anybody can merge into a fork or a branch."""
     if entry is None or entry.reviews is None:
         return
     for name, allowed in (("repositories", entry.repositories), ("branches", entry.branches)):

@@ -144,7 +144,10 @@ def _settled_names(obj: Living) -> set[str]:
 
 
 def _names_at(value: Any, steps: Sequence[str]) -> Iterator[str]:
-    """The keys of a map are names if the path ends there."""
+    """Yield the names at a field path, through all lists and maps.
+
+    If the path ends at a map, its keys are the names.
+    """
     if isinstance(value, tuple | dict):
         for each in value.values() if isinstance(value, dict) and steps else value:
             yield from _names_at(each, steps)

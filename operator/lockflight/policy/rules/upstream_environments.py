@@ -11,7 +11,7 @@ from lockflight.api.environment import Environment
 
 
 def upstream_environments(environment: Environment, stack: Sequence[Environment]) -> tuple[str, ...]:
-    """The upstream environments in force: one beside or after the approved ones counts once that is approved, too."""
+    """Return the upstream environments in force. One that was added since the approval only counts after a new one."""
     declared, in_force = declared_upstream(environment, stack), environment.status.in_force
     approved = in_force.promotes_from if in_force and environment.spec.promotes_from is None else None
     if approved and (set(approved) <= set(declared) or set(approved) <= lower_at_approval(environment, stack)):
@@ -20,7 +20,7 @@ def upstream_environments(environment: Environment, stack: Sequence[Environment]
 
 
 def lower_at_approval(environment: Environment, stack: Sequence[Environment]) -> set[str]:
-    """The lower environments that existed when this one was approved. One created again may have another tier."""
+    """Return the environments of lower tiers that were created before this one was approved."""
     status = environment.status
     sealed = status.in_force.approvals if status.in_force else ()
     approved_at = min((row.at for row in status.observed if row.index in sealed), default=None)
