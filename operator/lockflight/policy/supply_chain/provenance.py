@@ -193,9 +193,9 @@ class _Judge:
         return next((each for each in rows if each.trust == self._trust_digest), None)
 
     def _unknown(self, artifact: Artifact) -> Verdict | None:
-        """Why there may be more signatures than the status shows; None if there were none.
+        """Return a verdict if the artifact may have more signatures than the status shows; None if all are known.
 
-        A promotion is neither denied nor skipped on what the registry said before it was created.
+        The registry is asked again for each promotion, so that none is denied or skips the gate on an older answer.
         """
         if self._is_full:
             return waiting(
@@ -233,7 +233,10 @@ class _Judge:
         return new_version(self._inputs.request, self._inputs.release.spec.application, first)
 
     def _mismatch(self, artifact: Artifact, built: Release, signatures: Sequence[ArtifactSignature]) -> Verdict:
-        """Denied, unless the right provenance may be unread, or the release of that commit may still be checked."""
+        """Return the verdict for provenance that names another commit than the release does.
+
+        It is denied, unless the right provenance may be unread, or the release of that commit may still be checked.
+        """
         claims = (
             (signature.origin, release)
             for signature in signatures

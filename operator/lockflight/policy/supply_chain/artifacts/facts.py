@@ -43,7 +43,7 @@ def trust_digest(trust: Trust, named_roots: Mapping[str, str]) -> str:
 
 
 def facts_about(release: Release, artifact: Artifact) -> tuple[ArtifactFacts, ...]:
-    """Return what was found in its repository, with whatever trust."""
+    """Return the stored facts about the artifact, for all trusts with which it was checked."""
     rows = release.status.artifacts or ()
     return tuple(each for each in rows if each.digest == artifact.digest and each.artifact == artifact)
 

@@ -85,10 +85,10 @@ def normal_name(name: str) -> str:
 def original_names(
     artifact: Artifact, release: Release, mirrors: Mapping[str, str], has_rule: Callable[[str], bool]
 ) -> tuple[str, ...]:
-    """Return the names that rules are matched against. A mirror does not change which rule applies.
+    """Return the names under which rules are matched against the artifact. A mirror does not change the rule.
 
-    There are several if the same image stands for those of several registries. Of those that share its mirror, one
-    with a rule is enough.
+    For example, mirror.example/hub/nginx may stand for docker.io/library/nginx. If several registries share one mirror,
+    the names that have a rule are returned, or all if none has.
     """
     deployed = normal_name(artifact.name)
     if artifact.kind == "Chart":

@@ -14,7 +14,7 @@ def head_before(merge: Merge) -> str | None:
 
 
 def merged_head(merge: Merge) -> str | None:
-    """The commit with which a pull request has brought other commits. None for copies, such as a squashed commit."""
+    """Return the last commit that a pull request merged. None if its commits were copied, as by a squash."""
     pull = merge.pull_request
     if pull is None or merge.parents is None:
         return None
@@ -24,7 +24,7 @@ def merged_head(merge: Merge) -> str | None:
 
 
 class Ancestry:
-    """The ancestors of each commit, as a number with one bit for each. In ``merges``, each precedes its parents."""
+    """The ancestors of each commit, stored as a bit set. ``merges`` must list each merge before its parents."""
 
     def __init__(self, merges: Sequence[Merge]) -> None:
         listed = {commit for merge in merges for commit in merge.commits}
@@ -57,7 +57,7 @@ class Ancestry:
         return bool(own) and self._reach([head]) & own == own
 
     def carrier_of(self, commit: str) -> Merge | None:
-        """The merge with which the commit has reached ``line``."""
+        """Return the merge that brought the commit to the release's own branch (``line``)."""
         own = self._reach([commit])
         return next((merge for each, merge in reversed(self.line.items()) if self._ancestors[each] & own == own), None)
 

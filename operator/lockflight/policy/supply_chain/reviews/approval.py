@@ -47,7 +47,7 @@ def judge_merge(merge: Merge, rule: Reviews, branches: Collection[str], persons:
         return MergeVerdict(ReviewState.REVIEWED, tuple(counted))
     if _are_exempt((pull.opener, *(pull.pushers or ())), rule) and pull.pushers:
         others = [name for name in (*merge.authors, *pull.authors) if not is_exempt_author(name, rule.exempt or ())]
-        # A reading with only first parents keeps its verdict.
+        # Earlier versions stored only first parents, and did not check the authors. Such a merge stays exempt.
         if not others or merge.parents is None:
             return MergeVerdict(ReviewState.EXEMPT, tuple(counted), f"is by {pull.opener}, who is exempt")
         ignored.insert(0, f"{pull.opener} is exempt, but {others[0]} is not")

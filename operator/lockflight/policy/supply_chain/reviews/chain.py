@@ -1,8 +1,9 @@
 """Works out which commits a release adds to an earlier commit, from the stored answers of the Git server.
 
 Each Release keeps such answers in its status as a "reading", often only for the commits since the release before. This
-joins the readings of an application's releases into one ``Chain``. A "gap" is a part that is not known. Releases share
-readings, so a reading may grow, but never change. A frozen one would leave a lasting gap after a deletion or a
+joins the readings of an application's releases into one ``Chain``. A ``Merge`` is what one pull request or direct push
+added, a ``Join`` is the server's comparison with one earlier commit, and a "gap" is a part that is not known. Releases
+share readings, so a reading may grow, but never change. A frozen one would leave a lasting gap after a deletion or a
 rollback.
 """
 
@@ -25,24 +26,27 @@ from lockflight.policy.supply_chain.reviews.ancestry import merged_head
 from lockflight.policy.supply_chain.reviews.graph import Node, merges_of, nodes_in, walk
 
 _MAX_WITH_COMMIT_AUTHORS: Final = MAX_SOURCE_AUTHORS * 3 // 4
-"""The rest is kept for the accounts that the server vouches for."""
+"""Authors named in commits are listed up to this length. The rest is for accounts that the server vouches for."""
 
 
 @dataclass(frozen=True, slots=True)
 class Chain:
-    """The commits that ``revision`` adds to ``since``. With a gap, these may not be all."""
+    """The commits that the commit ``revision`` adds to the earlier commit ``since``.
+
+    With a gap, some may be missing.
+    """
 
     revision: str
     since: str
     base: str
-    """Where the first parents end."""
+    """The commit at which the walk along first parents ends."""
     merges: tuple[Merge, ...] = ()
-    """Those of the first parents, newest first."""
+    """The merges along the first parents, newest first."""
     gap: GapCause | None = None
     readings: tuple[SourceReading, ...] = ()
-    """Those that were joined, the release's own first."""
+    """The readings that were joined, the release's own first."""
     added: tuple[Merge, ...] = field(default=(), kw_only=True)
-    """Those of all commits, each before its parents."""
+    """The merges of all added commits, each before its parents."""
     dropped: tuple[str, ...] = field(default=(), kw_only=True)
     """Commits of ``since`` that the revision lacks."""
     undoing: tuple[str, ...] = field(default=(), kw_only=True)
@@ -132,6 +136,7 @@ class CommitHistory:
         return self._commits[True].nodes.get(commit) or self._commits[False].nodes.get(commit)
 
     def _after(self, since: str) -> tuple[list[str], _Commits] | None:
+        """Return the commits after ``since``, and the readings that have them; None unless every path is known."""
         join = self.join(since)
         ends = {since} if join is None else set(join.bases or (join.base,))
         formats = {each.bases is not None for each in ([join] if join else self._reading.joins)} or {True}
@@ -143,7 +148,7 @@ class CommitHistory:
         return None
 
     def _needs_no_join(self, commits: Sequence[str], known: _Commits) -> bool:
-        """Whether the commits, whose paths all end at one, can be judged without asking the server about that one."""
+        """Whether the commits, whose paths all end at one earlier commit, can be judged without a Join with that."""
         nodes = [known.nodes[commit] for commit in commits]
         pulls = (node.merge.pull_request for node in nodes if merged_head(node.merge))
         is_from_elsewhere = any(pull and branch_ref(pull.branch) not in self._reading.refs for pull in pulls)
@@ -156,7 +161,10 @@ class CommitHistory:
 
     @cached_property
     def _commits(self) -> Mapping[bool, _Commits]:
-        """By whether they have all parents. The release's own reading comes first, then one with a pull request."""
+        """The known commits: under True those stored with all parents, under False those with only the first.
+
+        For each commit, the release's own reading is preferred, and then one that names a pull request.
+        """
         commits = {True: _Commits(), False: _Commits()}
         for reading in (self._reading, *self._others):
             for commit, node in nodes_in(reading.ranges):
@@ -208,7 +216,7 @@ def authors_in(merges: Iterable[Merge]) -> Iterator[str]:
 
 
 def missing_authors(reading: SourceReading, merges: Sequence[Merge]) -> list[str]:
-    """What ``authors`` of the reading lacks. Anybody can put any number of names into commits, so those are cut."""
+    """Return the authors of ``merges`` that the reading does not list yet. Names in commits are limited in number."""
     pulls = (merge.pull_request for merge in merges if merge.pull_request)
     listed = dict.fromkeys(reading.authors)
     names = listed | dict.fromkeys(name for pull in pulls for name in (pull.opener, *(pull.pushers or ())))

@@ -1,7 +1,8 @@
 """Decides for each commit that a release adds whether it was reviewed, and through which pull request. See ADR 0296.
 
-A pull request reviews its own commits, but not those that it only carries from another named branch, such as a direct
-push to develop. ``undoing`` and ``dropping`` are merges that may take back earlier changes without reviewers seeing it.
+A ``Merge`` is what one pull request or direct push added. A pull request reviews its own commits, but not those that it
+only "carries" from another named branch, such as a direct push to develop: their review was "due" there. ``undoing``
+and ``dropping`` are merges that may take back earlier changes without reviewers seeing it.
 """
 
 from collections import defaultdict
@@ -37,9 +38,11 @@ def judge_commits(
     persons: Persons = BUILT_IN,
     undoing: Collection[str] = (),
 ) -> dict[str, JudgedCommit]:
-    """By commit, in the order of ``merges``, in which each precedes its parents. Reviews count in ``branches``.
+    """Return the verdict on each commit, in the order of ``merges``, in which each precedes its parents.
 
-    ``undoing`` is that of their Join.
+    Reviews count in ``branches``. The merges are judged oldest first, and each pull request decides about its own
+    commits. A clean merge that only carries other commits then needs no review of its own. Last, ``undoing`` is
+    checked: the merges that may have taken back changes of the release's branch.
     """
     graph, judged = Ancestry(merges), dict[str, JudgedCommit]()
     due: dict[str, list[str]] = defaultdict(list)
@@ -91,7 +94,10 @@ def _unseen_losses(
     graph: Ancestry,
     judge: Callable[[Merge], MergeVerdict],
 ) -> Iterator[tuple[str, JudgedCommit]]:
-    """The commits with which the release's branch has lost changes. Only a pull request into it shows such a loss."""
+    """Yield as unreviewed the commits that may undo changes of the release's branch, unless reviewers saw that.
+
+    Only a pull request into that branch shows such a loss. The "carrier" is the merge that brought the loss there.
+    """
     for merge, hiding, own in _with_own_commits(undoing, judged):
         head = merged_head(merge)
         carrier = graph.carrier_of(head) if head else None
@@ -125,10 +131,10 @@ def _splits_a_pull_request(brought: Collection[str], judged: Mapping[str, Judged
 
 
 def _was_due(merge: Merge, branches: Collection[str]) -> bool:
-    """Whether it has entered a branch that the rules name, or nobody knows what it has entered.
+    """Whether a merge needed a review: it entered a branch that the rules name, or its branch is not known.
 
-    Branches that only a pattern stands for are short-lived, and often get commits before the pull request that merges
-    them.
+    Branches that only match a pattern do not count. They are short-lived, and often get commits before the pull request
+    that merges them.
     """
     entered = (*(merge.branches or ()), *([merge.pull_request.branch] if merge.pull_request else ()))
     return merge.problem is not None or any(branch in branches for branch in entered)

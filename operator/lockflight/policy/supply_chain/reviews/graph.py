@@ -50,7 +50,7 @@ def walk(
             children[parent] -= 1
             if parent in parents and not children[parent]:
                 ready.append(parent)
-    # A pack is untrusted, and may describe a circle.
+    # The commits may come from an evidence pack, which is untrusted, and may describe a cycle.
     return commits, [*ends, *(parents.keys() - set(commits))]
 
 
