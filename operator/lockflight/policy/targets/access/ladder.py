@@ -37,6 +37,7 @@ _CLUSTERS_OWN: Final = (
     "system:monitoring",
     "system:kube-proxy",
 )
+"""The groups of the cluster's own components and administrators."""
 _ADMINISTRATORS: Final = frozenset(
     {
         # As which API servers connect to kubelets.

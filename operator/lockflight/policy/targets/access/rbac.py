@@ -71,7 +71,7 @@ _OF_ON_CALL: Final = frozenset(
         ("batch", "jobs", "create"),
     }
 )
-"""With the first of these, a policy limits the others to routine work."""
+"""The permissions of people on call. Together they count as Operate, as a policy limits them to routine work."""
 
 OPERATORS_CONTROLLER: Final = "-argocd-application-controller"
 """How the name of Argo CD's controller ends if an operator has installed it, such as OpenShift GitOps."""
@@ -128,7 +128,7 @@ class Holding:
     binding: str
     """Kind and name of the binding, such as RoleBinding developers."""
     of_tool: bool = field(default=False, compare=False)
-    """Whether an operator has given it to the Argo CD that deploys the namespace."""
+    """Whether Argo CD's own operator has granted this access to the Argo CD that deploys the namespace."""
 
     @property
     def cluster_wide(self) -> bool:
@@ -143,7 +143,7 @@ class Holding:
 
     @property
     def from_argo_cds_operator(self) -> bool:
-        """Whether it is named like those that a namespace gets for the label ``MANAGED_BY_LABEL``."""
+        """Whether the binding is named like those that Argo CD's operator creates in the namespaces it manages."""
         is_argo_cd = self.subject.kind == "ServiceAccount" and self.subject.name.endswith(_OPERATORS_ACCOUNTS)
         return is_argo_cd and self.binding == f"RoleBinding {self.subject.name}"
 

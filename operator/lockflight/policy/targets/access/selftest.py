@@ -142,9 +142,10 @@ def compare_policies(
 def _compare_files(
     shipped: Mapping[Names, str], registered: Mapping[Names, str], static: StaticPolicies
 ) -> tuple[set[Names], dict[str, Names]]:
-    """The policies that are in force because the API server loaded them from files, and what is wrong with the files.
+    """Return the policies that the API server loaded from files, and what is wrong with those files.
 
-    Each folder has all policies of its kind, so what the API shows besides is not needed, but still compared.
+    One digest covers all validating policies, and one all mutating ones. A policy that the API shows as well is left
+    out of the result, so that the caller still compares it.
     """
     fakes = {
         f"{kind} {name} was created through the API": (kind, name)

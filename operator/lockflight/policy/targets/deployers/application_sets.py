@@ -82,7 +82,10 @@ def _deletes_resources(application: Manifest) -> bool:
 
 
 def _pinned_fields(site: Site, application: Manifest, spec: Manifest) -> Iterator[str]:
-    """Where a pin makes the Application differ from the template. Before the pin, it shows what placeholders become."""
+    """Yield the JSON pointers at which a pin makes the Application differ from the set's template.
+
+    The Application is checked too, because before the pin, it shows what the template's placeholders become.
+    """
     template = at(spec, "template", "spec") or {}
     wanted = {"repoURL": site.tool.repository, "path": "."}
     sources = [each.get("source") or {} for each in (template, application["spec"])]

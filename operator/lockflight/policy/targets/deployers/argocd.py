@@ -207,9 +207,10 @@ class Application(FoundObjects):
         return Pending(cause.message)
 
     def _claim_sync(self, request: ApplyRequest) -> Patch | None:
-        """End a sync that has not been reported as begun, instead of replacing it: Argo CD may have read it already.
+        """Return a patch that ends a requested sync which Argo CD has not reported as begun, but may have read.
 
-        The policy would refuse its report of a replaced sync, and Argo CD would repeat that forever.
+        If the sync were replaced instead, the policy would refuse Argo CD's report of it, which it would repeat
+        forever.
         """
         operation = self.obj.get("operation")
         if not operation or self._end_sync() is not None:
