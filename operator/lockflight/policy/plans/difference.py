@@ -124,7 +124,8 @@ def compare_with_plan(
 ) -> PlanDifference:
     """Compare what is running with ``plan``. ``before`` (may be empty) and ``after`` are application versions.
 
-    ``takeovers`` say whose it is so far, if it is not the running application. ``absence`` says how it has left.
+    ``takeovers`` describe what the release takes over from others. ``absence`` says how the application was removed or
+    handed over, if it now returns.
     """
     if plan.hands_over:
         running = ()
@@ -177,7 +178,7 @@ def _reach(
     *,
     with_removed: bool = False,
 ) -> Reach:
-    """The objects that ``select`` names."""
+    """Return the objects that ``select`` picks from a footprint, divided into changed and unchanged ones."""
     before, after = ({identity for part in parts.values() for identity in select(part)} for parts in (old, new))
     changed = {}
     for each in changes:

@@ -110,7 +110,10 @@ def candidates(expected: Iterable[Manifest], recorded: Sequence[Objects], target
 def allowed_replacements(
     release: Release, revisions: Sequence[Revision], by_digest: Mapping[str, Release]
 ) -> frozenset[str]:
-    """What a release may replace: what it names, and to return to it, what the releases since then named."""
+    """Return the objects that may be replaced: those in the release's ``spec.replace``, and in that of later ones.
+
+    A rollback has to replace again what the releases since then have replaced.
+    """
     digest, allowed = short_digest(release.status.digest or ""), set(release.spec.replace or ())
     own = {
         r.helm_release: r.revision for r in sorted(revisions, key=lambda r: r.revision) if r.release_digest == digest

@@ -123,7 +123,7 @@ class Revision:
     artifact: str = ""
     """First 40 hexadecimal digits of the digest that was pinned in the tool's object."""
     earlier_status: HelmStatus | None = field(default=None, compare=False, kw_only=True)
-    """What ``status`` hides: ``failed``, ``uninstalling``, or ``deployed`` after a removal that deleted nothing."""
+    """The status that an uninstall overwrote: ``failed``, ``uninstalling``, or ``deployed`` if it deleted nothing."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -206,7 +206,7 @@ class RenderedObject:
     name_again: str = ""
     """Its name in a second rendering, if that differs."""
     may_be_random: bool = False
-    """It has been deployed by a chart with random values, and it is not known which fields have them."""
+    """Whether it was deployed by a chart with random values, and it is not known which fields have them."""
     is_hook: bool = False
     is_test: bool = False
     events: tuple[str, ...] = ()
@@ -249,7 +249,7 @@ class Footprint:
     upgrade: Footprint | None = None
     """What an upgrade applies instead, if the chart renders differently then."""
     with_new_values: Footprint | str | None = None
-    """Of what runs: what its chart makes of a plan's values, or why that is not known; None if nobody has asked."""
+    """For a running release: its chart rendered with a plan's values, or why that failed; None if not asked for."""
     further_objects: frozenset[str] = frozenset()
     """``Kind/namespace/name`` of the objects in further namespaces."""
     wildcard_roles: frozenset[str] = frozenset()
@@ -322,7 +322,7 @@ class Plan:
     def irreversible(self) -> tuple[str, ...]:
         """Names of the components and steps that cannot be rolled back."""
         charts = [component.name for component in self.components if not component.reversible]
-        # With a Helm release its history goes.
+        # A removal is irreversible, because Helm's history is deleted with the Helm release.
         charts += [
             f"the handover of {row.helm_release}" if self.hands_over else row.helm_release for row in self.removes
         ]

@@ -90,10 +90,10 @@ def with_kept(obj: Manifest, kept: Iterable[KeptValue]) -> Manifest:
 
 
 def values_to_keep(obj: Manifest, live: Manifest, refused: Sequence[str], *, is_data: bool) -> list[KeptValue]:
-    """The fields in which a rollback to ``obj`` would change the live object, and need not.
+    """Return the fields that a rollback to ``obj`` would change in the live object, but may leave as they are.
 
-    ``refused`` are the fields that the API server has named. It may name a whole spec, or a field that follows from
-    the one in the manifest, so there can be more than are needed. If the object ``is_data``, it is never replaced,
+    ``refused`` are the fields that the API server has named. It may name a whole spec, or a field that follows from the
+    one in the manifest, so the result can have more than are needed. If the object ``is_data``, it is never replaced,
     so any field may stay.
     """
     identity = identity_of(obj)
@@ -102,12 +102,12 @@ def values_to_keep(obj: Manifest, live: Manifest, refused: Sequence[str], *, is_
 
 
 def retaining_volumes(stateful_set: Manifest) -> KeptValue:
-    """What lets a rollback take pods from a StatefulSet without deleting their volumes."""
+    """Return the value with which a rollback can scale a StatefulSet down without deleting its volumes."""
     return KeptValue(identity_of(stateful_set), _namespace(stateful_set), _WHEN_SCALED, "Retain")
 
 
 def retaining_fields(definition: Manifest, live: Manifest) -> KeptValue | None:
-    """What lets a CRD return without erasing the fields that were added since; None if there are none."""
+    """Return the value with which a CRD is rolled back without erasing fields added since; None if there are none."""
     if versions_with_later_fields(definition, live) is None:
         return None
     versions = _kept_value(definition, live, _VERSIONS)

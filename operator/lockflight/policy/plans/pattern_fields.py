@@ -46,7 +46,7 @@ def chart_effects(running: Sequence[Footprint], plan: Plan) -> ChartEffects:
 
 
 def uncovered_fields(may_change: Sequence[str], changes: PlanDifference, charts: ChartEffects) -> Iterator[str]:
-    """What changes although no value does it, as text: by a new chart, or because a tag has moved."""
+    """Yield, as text, the changes that no value causes: those from a new chart, or from a tag that has moved."""
     for change in charts.objects:
         if change.old is None or change.new is None:
             yield str(change)
@@ -93,7 +93,7 @@ def _is_allowed_version(may_change: Iterable[str], image: FieldDifference) -> bo
 
 
 def _image_owner(pointer: str) -> frozenset[str] | None:
-    """The words in the pointer to an image or its version that say whose it is; None for other values."""
+    """Return the words that say whose image a pointer is about: "metrics" for /metrics/image. None for other values."""
     *parents, last = (_words(segment) for segment in pointer.split("/"))
     is_version = last == {"version"} and "image" in parents[-1]
     if not is_version and (last.isdisjoint(_IMAGE_WORDS) or last & {"pull", "registry", "repository"}):
