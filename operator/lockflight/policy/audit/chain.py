@@ -174,7 +174,7 @@ _OF_EDITS: Final = (AuditAction.DESCRIBED, AuditAction.RULES_CHANGED, AuditActio
 
 
 def with_earliest_time(entry: AuditEntry, outage_since: datetime | None) -> AuditEntry:
-    """After an outage, the entry of what a person did says since when nobody could have seen it."""
+    """Add the start of the operator's outage to the entry of a person's action, which may date from any time since."""
     if outage_since is None or not (entry.by or entry.action in _OF_EDITS):
         return entry
     return replace(entry, facts=(entry.says(Event) | Event(not_before=outage_since)).dump())

@@ -250,9 +250,9 @@ def soak_entry(promotion: Promotion, analysis: Analysis) -> AuditEntry:
 
 
 def abort_entry(promotion: Promotion) -> AuditEntry | None:
-    """The audit entry for who has aborted a promotion. Earlier versions wrote none, so it is never missed.
+    """Return the audit entry that says who aborted a promotion, once it has ended, as an abort can come too late.
 
-    It is due at the end, because an abort can come too late.
+    Earlier versions wrote none, so its absence is never reported as a flaw.
     """
     if not promotion.spec.abort or promotion.status.phase is not Phase.ABORTED:
         return None

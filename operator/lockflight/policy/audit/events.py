@@ -370,12 +370,12 @@ class Described(Event):
 
     @property
     def debts(self) -> tuple[RecordedDebt, ...]:
-        """Those of the change, without the cost of reading all of it."""
+        """The change's debts, without the cost of reading the whole change."""
         return self._status.debts
 
     @property
     def used_by(self) -> tuple[Use, ...]:
-        """The same for its uses."""
+        """The promotions that have used the change, without the cost of reading the whole change."""
         return self._status.used_by
 
     @property
@@ -408,7 +408,7 @@ class Operated(Event):
 
 
 class Unauthorized(ListEntry, Operated):
-    """A finding of a change by hand. Who made it is what managed fields say, which is nobody's word."""
+    """A change by hand that was found. Its author is taken from managedFields, which proves nothing."""
 
     first_seen: Time | None = None
 
@@ -603,7 +603,7 @@ class RolledBack(PromotionEvent):
 
 
 class Measured(PromotionEvent):
-    """The result of a soak or a watch period, or that the rollback after one waits. That has no times."""
+    """The result of a soak or a watch period, or a note without times that the rollback after one is blocked."""
 
     period: str = ""
     state: str = ""
@@ -642,7 +642,7 @@ class Finished(PromotionEvent):
     reason: str | None = None
     message: str | None = None
     clusters: Mapping[str, str] = {}
-    """The state of each, if its environment has several."""
+    """The state of each cluster, if the environment has several."""
     steps: tuple[_Unread, ...] = ()
     canaries: tuple[_Unread, ...] = ()
     attestations: tuple[_Unread, ...] = ()
@@ -652,9 +652,9 @@ class Finished(PromotionEvent):
     left_changes: bool | None = None
     uncounted_sign_offs: tuple[int, ...] = ()
     analyses: tuple[_Unread, ...] = ()
-    """Unless they are in a record Verified."""
+    """The analyses of metrics, unless a Verified record has them."""
     verdicts: tuple[RecordedVerdict, ...] = ()
-    """Unless they are in a record Applied."""
+    """The verdicts of the gates, unless an Applied record has them."""
 
     @property
     def is_uninstall_rollback(self) -> bool:

@@ -90,7 +90,10 @@ class Facts:
         return dict(self._json)
 
     def if_readable(self, name: str) -> Any:
-        """A fact in its type; None if it is damaged, or is missing without a default. For what must not stop at it."""
+        """Return a fact, or None if it is damaged or missing without a default.
+
+        For callers that must not fail on it.
+        """
         try:
             return getattr(self, name)
         except UnreadableRecordError:
@@ -129,9 +132,10 @@ class Facts:
                 self._check(name)
 
     def salvaged(self) -> Self:
-        """A copy without the facts, and the entries of lists, that cannot be read.
+        """Return a copy without the facts, and the entries of lists, that cannot be read.
 
-        It is for what only tells the past, or reports the damage itself. Never let it decide what restricts.
+        Use it only to show the past, or to report the damage. Never use it in a decision: a dropped fact may be a
+        restriction.
         """
         cls: Any = type(self)
         names, kept = _names_by_key(cls), dict(self._json)

@@ -248,6 +248,7 @@ class _Planner:
         return Owing(key, owed_by(change), _with_lost_writes(manifest))
 
     def _unsettled_promotions(self) -> dict[tuple[str, str, str], str]:
+        """Return why a result in the backup is in doubt, by stack, release, and environment."""
         unsettled: dict[tuple[str, str, str], str] = {}
         for event in of_promotions(self._trail.later):
             if (spec := event.record).subject.uid not in self._refused:

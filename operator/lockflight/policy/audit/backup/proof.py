@@ -198,7 +198,10 @@ class TrailDivider:
         return found
 
     def without_lost_links(self) -> Backup:
-        """The backup, in which a chain whose last link is lost begins with the records that this link stood for."""
+        """Return the backup with an earlier start for each chain that has lost its last link (an Archived record).
+
+        Such a chain then begins with the records that the link stood for.
+        """
         chains = dict(self._backup.chains)
         for stack in self.gaps().keys() & chains.keys():
             chains[stack] = replace(chains[stack], first=min(chains[stack].first, self._linked.get(stack, 0) + 1))
