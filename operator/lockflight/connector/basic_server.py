@@ -59,7 +59,7 @@ class BasicServer:
         return commits
 
     async def _merged(self, repository: Repository, base: str, merge: str, parent: str) -> list[Commit]:
-        """The first parents of a merged branch. Those of the merge that it lacks end at one of its ancestors."""
+        """Return the first parents of the branch that ``merge`` has merged, from ``parent`` back to ``base``."""
         lacking = await self.first_parents(repository, parent, merge)
         if not lacking or not lacking[-1].parents:
             return []

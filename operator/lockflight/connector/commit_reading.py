@@ -209,7 +209,7 @@ class CommitReader:
                 self._follow_line(each, commits, branch)
 
     async def _inherited(self, line: Sequence[str], target: str) -> Sequence[str]:
-        """The oldest commits of a fast-forward into ``target``, which another branch has got without the newest."""
+        """Return the oldest commits of a fast-forward into ``target`` that another branch already had."""
         await self._follow_branches()
         for index, sha in enumerate(line[1:], 1):
             for branch in (self._branches[sha] & self._heads.keys()) - {target}:

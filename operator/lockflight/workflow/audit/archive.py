@@ -1,11 +1,11 @@
 """Copies audit records to the archive, deletes old ones from the cluster, and posts checkpoints of the chains.
 
-Each stack has a hash chain of records. Years of them do not belong in etcd, but the chain has to stay verifiable. So
-records are deleted only from its start, after they were read back from the archive. Before that, a record of the type
-Archived is appended. It names the last record to go, and keeps what is needed to avoid recording anything twice.
-
-It also repeats the failed evidence in the deleted records, or the same content could be released again. It does not
-repeat older failures, because the whole list would outgrow a record.
+Each stack has a hash chain of records. Its "span" is the part in the cluster, and its "head" is the last record's
+number and hash. Years of records do not belong in etcd, but the chain has to stay verifiable. So records are deleted
+only from its start, after they were read back from the archive. Before that, a record of the type Archived is appended:
+the "link" to the archived part. It names the last record to go, and keeps what is needed to avoid recording anything
+twice. It also repeats the failed evidence in the deleted records, or the same content could be released again. It does
+not repeat older failures, because the whole list would outgrow a record.
 """
 
 import asyncio
@@ -225,7 +225,7 @@ class Archiver:
         return head
 
     async def _last_archived(self, stack: str, span: Span) -> Head:
-        """The last record up to which the archive is complete, from the first one in the cluster on."""
+        """Return the record up to which the archive has no gap, counting from the cluster's first record."""
         last_sequence = span.first - 1
         for number in await archived_numbers(self.archive, stack, last_sequence):
             if number > _following(last_sequence, span) or last_sequence == span.head.sequence:
@@ -243,6 +243,7 @@ class Archiver:
         return before
 
     async def _prune(self, stack: str, span: Span) -> None:
+        """Delete the stack's oldest records from the cluster, once they are old enough and safely in the archive."""
         now, oldest = self.deps.clock.now(), await self._record(stack, span.first)
         link = span.link.up_to.sequence if span.link else 0
         slack = _SLACK if oldest.spec.sequence > link else timedelta()
@@ -254,7 +255,7 @@ class Archiver:
             return
         records, summary = await self._first_records(stack)
         leaves = records_to_archive(records, now - self.retention.cluster)
-        # The record Archived has limited room for what they say, so the others leave in the next round.
+        # A link has limited room for the facts that it repeats about releases, so the rest leaves in the next round.
         if (last := summary.releases.last_to_link()) is not None:
             leaves = leaves[: max(last - span.first + 1, 1)]
         # An earlier process may have stopped after recording the deletion, but before it was complete.
@@ -353,7 +354,7 @@ class Archiver:
         return record
 
     async def _first_records(self, stack: str) -> tuple[Sequence[AuditRecord], ChainSummary]:
-        """As many records as can leave in one round and one more, with a summary of all."""
+        """Return as many of the oldest records as can leave in one round and one more, with a summary of all."""
         first: list[AuditRecord] = []
         summary, size = ChainSummary(), 0
         async for record in stream_records(self.deps.hub, self.deps.options.root_namespace, f"{STACK_LABEL}={stack}"):

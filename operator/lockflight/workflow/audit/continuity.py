@@ -65,7 +65,7 @@ class ContinuityCheck:
     checked_at: datetime | None = None
     _listed_at: datetime | None = None
     _next: int = 0
-    """Where the next part begins. It stays at a part with a fault."""
+    """The number of the record at which the next part begins. It stays at a part with a fault."""
 
     def is_due(self, now: datetime) -> bool:
         """Whether it is time for a check, although neither a backup nor retention has asked for one."""
@@ -181,9 +181,9 @@ async def each_record(deps: Deps, archive: Archive) -> AsyncIterator[tuple[str, 
 
 
 async def find_gaps(deps: Deps, archive: Archive, spans: Mapping[str, Span]) -> dict[str, list[Gap]]:
-    """By stack, everything that is missing and not accepted yet. This reads all records. Raises like ``each_record``.
+    """Return, by stack, the missing records and files whose loss is not accepted yet. Raises like ``each_record``.
 
-    Files are written before the record that names them, so those of the ``spans`` are listed if they exist.
+    This reads all records. A file is written before the record that names it, so the listing lacks none of ``spans``.
     """
     paths = set(await archive.names(RELEASES_FOLDER))
     finders = {stack: GapFinder() for stack in spans}

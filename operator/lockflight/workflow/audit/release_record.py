@@ -51,10 +51,11 @@ async def adverse_events(deps: Deps, release: Release, change: ChangeRequest | N
 
 
 def _forerunners(deps: Deps, release: Release, change: ChangeRequest) -> list[Release]:
+    """Return the earlier releases whose pauses pass to this one, such as the release that its change replaces."""
     store, stack = deps.store, release.metadata.namespace
     if release.spec.type is not ReleaseType.CONFIG and change.spec.replaces is None and release.status.route is None:
         return []
-    # Only those that are found wake the change, not every new build.
+    # Only the releases that are found cause another reconciliation of the change, not every new build.
     with store.without_tracking():
         found = forerunners(release, change.spec.replaces, store.siblings(stack, release.spec.application))
     return [each for one in found if (each := store.get(Release, stack, one.metadata.name))]
@@ -138,7 +139,7 @@ async def earlier_passages(deps: Deps, release: Release) -> tuple[EarlierDeploym
 
 
 async def used_versions(deps: Deps, release: Release) -> tuple[UsedVersion, ...]:
-    """The content that has reached UAT under the version of the release.
+    """Return each content (by digest) that has reached UAT under the release's version number.
 
     Releases are asked, too, because earlier versions of Lockflight have not kept that when they archived records.
     """

@@ -87,7 +87,7 @@ from lockflight.workflow.runtime.keys import Key, key_of
 
 @dataclass(slots=True)
 class _Chain:
-    """What is known of one chain."""
+    """What is known of one stack's chain. ``link`` is the record that stands for those that are only archived."""
 
     head: Head
     first: int = 0
@@ -170,7 +170,7 @@ class _Chain:
         return lost_record(subject, action, sequence, self.began) if self.began else None
 
     def _join(self, spec: AuditRecordSpec) -> None:
-        """Add what the record says about earlier records, which are only in the archive."""
+        """If the record is a link, take over what it says about the earlier records, which are only in the archive."""
         try:
             link = link_of(spec)
         except ValueError as error:
@@ -272,8 +272,7 @@ class AuditTrail:
         chain.releases.problems = {number: each for number, each in chain.releases.problems.items() if number >= first}
 
     async def resume(self, stack: str, head: Head, entry: AuditEntry) -> bool:
-        """Continue after a head that is only in the archive, with ``entry``. Returns False if the chain is already
-        that long.
+        """Append ``entry`` after a head that is only in the archive. Returns False if the chain is that long already.
 
         Raises PortError.
         """
@@ -324,7 +323,8 @@ class AuditTrail:
                 if (content := await self._limit.call(partial(self._archive.get, called))) is not None:
                     return read_record(called, content)
             except (PortError, ValueError) as error:
-                # Only a "no" is worth waiting for. A rule could be edited again before its version is on record.
+                # Wait for the archive only if the record may block a release, such as a rejection. For a rule, waiting
+                # would let it be edited again before this version is on record.
                 if kind in (Release.__name__, RELEASE_DIGEST_KIND, IMAGE_DIGEST_KIND):
                     raise UnreachableError(str(error)) from error
             return chain.stand_in(kind, namespace, name)
@@ -355,11 +355,7 @@ class AuditTrail:
                 chain.add(await self._taken(stack, spec.sequence))
 
     async def _compare(self, stack: str, chain: _Chain) -> None:
-        """Check that the archive has no later records before the first entry is added, so that the chain cannot
-        fork.
-
-        Raises PortError.
-        """
+        """Check that the archive has no later records, so that the chain cannot fork. Raises PortError."""
         while self._archive is not None:
             try:
                 later_records = await self._archived_after(self._archive, stack, chain.head.sequence)
@@ -546,10 +542,9 @@ async def _seal_rejected_releases(deps: Deps, change: ChangeRequest) -> None:
 
 
 async def seal_rule(deps: Deps, obj: AnyObject) -> None:
-    """Record the current version of a rule object, its diff to the last one, and decisions about it. Raises
-    PortError.
+    """Record a rule object's version, its diff to the last one, and decisions about it. Raises PortError.
 
-    No effect for other kinds.
+    A rule object is one that governs promotions, such as an Environment. Other kinds are ignored.
     """
     meta = obj.metadata
     if isinstance(obj, AuditRecord) or obj.kind not in RULE_KINDS:

@@ -144,7 +144,7 @@ class Assessment:
     """What ``delta`` compares the plan with."""
 
     def own_rules(self, effective: EffectiveEnvironment) -> EffectiveEnvironment:
-        """The rules of the environment for its release, with the images of all clusters."""
+        """Return the environment's rules as they apply to this release and its images in all clusters."""
         plans = (each.plan for each in self.by_cluster.values() or (self,))
         return effective.for_release(self.release, (i for plan in plans for i in (*plan.images, *plan.other_images)))
 
@@ -174,7 +174,7 @@ class Assessment:
 
 
 async def pattern_targets(deps: Deps, assessment: Assessment) -> list[PatternTarget]:
-    """``assessment.targets`` with what new charts change, for which the running ones are rendered."""
+    """Return ``assessment.targets``, plus what the new charts change. That takes rendering the running ones."""
 
     async def completed(target: PatternTarget, each: Assessment) -> PatternTarget:
         running = await with_running_charts(
@@ -189,7 +189,7 @@ async def pattern_targets(deps: Deps, assessment: Assessment) -> list[PatternTar
 async def judge_patterns(
     deps: Deps, assessment: Assessment, effective: EffectiveEnvironment
 ) -> AsyncIterator[tuple[StandardChange, Verdict]]:
-    """Each StandardChange of the stack, by name, and whether it would cover a change that is not raised yet."""
+    """Yield each StandardChange ("pattern") of the stack, with whether it would cover a change for this release."""
     control, release = effective.spec.change_control, assessment.release
     if control is None or control.standard is None:
         return
@@ -223,9 +223,9 @@ async def assess(  # noqa: PLR0913
     removal: RemovalOptions | None = None,
     change: ChangeRequest | None = None,
 ) -> Assessment | PlanProblem:
-    """Assess one environment. ``ignored_promotions`` are UIDs of promotions to leave out of the failure history.
+    """Assess one environment. ``ignored_promotions`` are the UIDs of those that carry out the change itself.
 
-    The plan keeps the digest ``stored`` if that is still its digest by an earlier computation.
+    They do not count as earlier failures. The plan keeps the digest ``stored`` if an earlier formula still gives it.
     """
     if removal is not None and removal.left_in:
         environment = environment.for_removal(release.spec.application, removal)
@@ -286,9 +286,10 @@ def _combine(
     recorded: Mapping[str, RecordedDeployment],
     removed: Mapping[str, str] | None = None,
 ) -> Assessment | PlanProblem:
-    """One assessment of all clusters. Its digest is the one that a promotion to them has.
+    """Combine the clusters' assessments into one, whose digest is the one that a promotion to all of them has.
 
-    ``recorded``: clusters that do not answer, and in which nothing is left to do. ``removed``: see ``_removed_so_far``.
+    ``recorded`` has the clusters that do not answer, but already run the release. ``removed`` has the plan digests of
+    the clusters that a removal under way has emptied.
     """
     needed = without_nothing_to_remove(
         {c: a for c, a in found.items() if c not in recorded}, lambda a: isinstance(a, Assessment) and a.plan.is_gone
@@ -647,9 +648,9 @@ _PROBLEM: Final = 512
 async def add_field_changes(
     deps: Deps, change: ChangeRequest, plans: Sequence[ChangePlan], assessed: Mapping[str, Assessment | PlanProblem]
 ) -> tuple[ChangePlan, ...]:
-    """``plans`` with the changed fields of each environment.
+    """Return ``plans`` with the changed fields of each environment.
 
-    They are kept while the plan stays the same and, until the change is used, also what is running.
+    Stored fields are reused while the plan is the same and, until the change is deployed, the same release runs.
     """
     before = {plan.environment: plan for plan in change.status.plans}
     limit = min(_MAX_FIELDS_PER_ENVIRONMENT, max(1, _MAX_FIELDS_PER_CHANGE // max(1, len(plans))))
@@ -690,7 +691,10 @@ async def changes_or_problem(deps: Deps, assessment: Assessment) -> Sequence[Who
 
 
 def _with_changes(plan: ChangePlan, changes: Sequence[WholeChange], limit: int, room: int) -> ChangePlan:
-    """The plan with ``limit`` changes. If that leaves something out, also all of them, in ``room`` characters."""
+    """Return the plan with up to ``limit`` changes listed.
+
+    If that cuts any, all are packed into ``room`` characters.
+    """
     listed = limit_changes(map(shortened, changes), limit)
     is_cut = listed.more or any(change.is_long for change in changes)
     packed = pack(changes, room) if is_cut else None

@@ -73,7 +73,7 @@ async def with_past(deps: Deps, change: ChangeRequest, status: ChangeRequestStat
         for release in () if change.spec.removes else releases:
             recorded += await _adverse_events(deps, change, release)
         if not change.spec.removes and await _needs_trail(deps, change, releases):
-            # Of two accounts of one event, the later one counts.
+            # If both sources have an event, the later entry in this list counts.
             recorded = [*await _recorded_events(deps, planned, releases), *recorded]
         current += await _predecessor_setbacks(deps, planned, releases)
     except PortError as error:
@@ -116,6 +116,7 @@ def _train_holds(deps: Deps, change: ChangeRequest, releases: Sequence[Release])
 
 
 def _lost_companions(deps: Deps, change: ChangeRequest) -> Iterator[HistoryEvent]:
+    """Yield an event for releases that were meant to go together with this one, and no longer do."""
     if former := former_companions(change):
         stack = change.metadata.namespace
         members = (deps.store.get(Release, stack, name) for name in (*former, *(change.spec.together or ())))
@@ -158,8 +159,8 @@ async def _adverse_events(deps: Deps, change: ChangeRequest, release: Release) -
 async def _needs_trail(deps: Deps, change: ChangeRequest, releases: Sequence[Release]) -> bool:
     """Whether the audit trail has to be read for the history. Raises PortError.
 
-    That is so until it was read once with a plan, and if a change that is now deleted had rejected the release. All
-    other events are seen in the objects, and kept in the status.
+    It is read once when the change has a plan, and again if it has a rejection of the release that the history lacks,
+    for example by a deleted change. All other events are seen in the objects, and kept in the status.
     """
     history = change.status.history
     if history is None or history.incomplete is not None or change.status.plan_digest is None:

@@ -131,7 +131,10 @@ async def summarize_scans(
     assessed: Mapping[str, Assessment | PlanProblem],
     effective_environments: Mapping[str, EffectiveEnvironment],
 ) -> tuple[ScanSummary, ...] | None:
-    """A summary for each environment that requires scans. The last one stays once it is used or has no plan."""
+    """Return a summary for each environment that requires scans.
+
+    It is kept where the change was used or has no plan.
+    """
     stored = {summary.environment: summary for summary in change.status.scans or ()}
     used = {use.environment for use in change.status.used_by}
     if change.status.observed_generation != change.metadata.generation:

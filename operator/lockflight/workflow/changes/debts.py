@@ -91,7 +91,7 @@ def _in_words(step: NextStep) -> str:
 
 
 def debts_of_rollback(deps: Deps, change: ChangeRequest, promotion: Promotion) -> tuple[Debt, ...]:
-    """The lapsed tests that an emergency owes again, if the promotion rolls back to their release."""
+    """Return the lapsed debts that are owed again because an emergency rolls back to their release."""
     if promotion.spec.action is not Action.ROLLBACK or not change.is_emergency:
         return ()
     earlier = _changes_of(deps, change.metadata.namespace, promotion.spec.release_ref.name)
@@ -214,7 +214,7 @@ def _evaluate_debt(row: Debt, s: PartialInput, now: datetime, *, only_reviews: b
 
 
 def _as_owed[Input: PartialInput](debt: Debt, s: Input) -> Input:
-    """The input with the commits and images that the debt is about, if any, whatever runs by now."""
+    """Return the gates' input with the commits and images that the debt is about, instead of those that run now."""
     images = debt.images or ()
     # A full list may lack some, so their scans cannot settle the debt.
     s = with_owed(s, images=images if len(images) < MAX_OWED_IMAGES else None)

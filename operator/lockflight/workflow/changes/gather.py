@@ -99,7 +99,8 @@ async def gather_change(deps: Deps, change: ChangeRequest) -> ChangeInputs:
         deps, change, release, assessed, effective, unreachable_environments(deps, change, release), being_removed
     )
     if release is not None and release.status.is_unseen and planned.status.plan_digest is None:
-        # Nobody has to remove that cause. The change says that it is being planned.
+        # The release is new and not reconciled yet. That is no problem to show: the change says that it is being
+        # planned.
         problems = ()
     train = train_of(deps, change)
     planned = _with_surroundings(deps, planned, release, effective, train)
@@ -131,7 +132,7 @@ async def gather_change(deps: Deps, change: ChangeRequest) -> ChangeInputs:
         pattern=await _evaluate_standard_change(deps, planned, assessed, effective),
         ratification=ratification,
         next_debt_check=next_debt_check,
-        # The gates read all releases and promotions of the application, each of which would wake it until its review.
+        # Skip the gates if only the review is left: each release and promotion that they read would wake the change.
         targets=() if awaits_only_review(change, promotions) else await gather_targets(deps, change),
         change_systems=change_systems_of(deps, effective.values(), change),
         train=train,
@@ -141,7 +142,7 @@ async def gather_change(deps: Deps, change: ChangeRequest) -> ChangeInputs:
 
 
 def _with_finished_uses(change: ChangeRequest, promotions: Sequence[Promotion]) -> ChangeRequest:
-    """Mark the uses as finished that have just succeeded with the stored plan, so that it is not computed again."""
+    """Mark each use whose promotion has just succeeded with the stored plan as finished, to skip planning it again."""
     planned = {(plan.environment, plan.digest) for plan in change.status.plans if plan.more_changes is not None}
     uses = tuple(
         use.with_fields(finished=True) if now.finished and (use.environment, use.plan_digest) in planned else use
@@ -159,7 +160,7 @@ async def with_plans(  # noqa: PLR0913
     other_problems: Sequence[str],
     kept_environments: Collection[str] = (),
 ) -> tuple[ChangeRequest, tuple[str, ...]]:
-    """The change with its current plans and what it covers in the status, and why some plans cannot be made."""
+    """Return the change with its current plans and the releases that it covers, and why some plans cannot be made."""
     if _was_rejected(change) or change.debts_only:
         # A new plan must not overtake a rejection that the operator has not seen yet. After a restore, people ratify
         # the plan that was carried out.
@@ -291,7 +292,7 @@ def _with_last_known(
     assessed: Mapping[str, EnvironmentAssessment | PlanProblem],
     order: Sequence[str],
 ) -> tuple[ChangePlan, ...]:
-    """``plans``, with the stored ones where the plan or what runs cannot be read at the moment.
+    """Return ``plans``, with the stored plan for each environment that cannot be assessed at the moment.
 
     Approvals stay bound to what people saw. Nothing starts on a stored plan: the gates compare it with a new one.
     """
@@ -528,7 +529,7 @@ def plans_of(
 
 
 def _environments_being_removed(change: ChangeRequest, promotions: Iterable[Promotion]) -> frozenset[str]:
-    """Environments in which it is removing the release, or has done so: there is nothing left to plan."""
+    """Return the environments from which the change is removing the release, or has: nothing is left to plan there."""
     return frozenset(
         p.spec.environment_ref.name
         for p in promotions
@@ -540,10 +541,10 @@ def _environments_being_removed(change: ChangeRequest, promotions: Iterable[Prom
 
 
 def _plan_for_environment(change: ChangeRequest, assessment: EnvironmentAssessment, *, controlled: bool) -> ChangePlan:
-    """The plan of one environment.
+    """Return the plan of one environment for the change's status. Only a ``controlled`` one gets a risk.
 
-    Once the change is in use there, base and risk are kept, and so is the description of the plan that was deployed.
-    A plan that differs from that one, as after a failed attempt, is approved anew, and so has to be described anew.
+    Once the change is used there, its risk and ``base``, the digest of what ran before, are kept. So is the summary,
+    unless the plan has changed, as after a failed attempt: then it is approved anew, and has to be described anew.
     """
     row = ChangePlan(environment=assessment.environment, digest=assessment.plan.digest, summary=assessment.summary)
     row = with_version(change, row.with_fields(rollback=assessment.rollback), assessment.plan.digest_version)
@@ -573,9 +574,9 @@ async def _evaluate_standard_change(
     assessed: Mapping[str, EnvironmentAssessment | PlanProblem],
     effective_environments: Mapping[str, EffectiveEnvironment],
 ) -> Verdict | None:
-    """Whether its StandardChange permits it in all environments; None for other types of change.
+    """Return whether the change's StandardChange permits it in all environments; None for other types of change.
 
-    Environments in which it was already used are not checked again.
+    Environments in which the change was already used are not checked again.
     """
     if change.spec.type is not ChangeType.STANDARD:
         return None

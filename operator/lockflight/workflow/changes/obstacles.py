@@ -56,7 +56,7 @@ async def set_obstacles(deps: Deps, change: ChangeRequest) -> tuple[ChangeReques
 
 
 def _still_to_start(deps: Deps, change: ChangeRequest, release: Release) -> list[str]:
-    """The environments in which it has not begun, or in which a promotion waits after an attempt that has failed."""
+    """Return the environments in which the change has not begun, or a promotion waits after a failed attempt."""
     used, finished = used_environments(change), {use.environment for use in change.status.used_by if use.finished}
     return [
         name

@@ -52,7 +52,7 @@ async def with_undone_fixes(deps: Deps, change: ChangeRequest) -> ChangeRequest:
         undone += (each.row for each in values if spec.releases or each.row.roles or not each.stops)
         stopping = (each for each in values if each.stops and not spec.releases)
         obstacles += (_as_obstacle(change, each) for each in stopping)
-    # What holds it back is never cut off for what does not.
+    # Blocking entries come first, so that they stay if the list is cut.
     listed = tuple(sorted(undone, key=lambda each: not each.blocks))
     status = status.with_fields(undoes=listed or None, how_to_accept_loss=how_to_accept(change, listed))
     return change.with_fields(status=status.with_fields(obstacles=tuple(obstacles)))

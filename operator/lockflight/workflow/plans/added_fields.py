@@ -32,7 +32,7 @@ async def find_removed_fields(
     planned: Planned,
     revisions: tuple[Revision, ...],
 ) -> tuple[Removal, ...]:
-    """Return one entry for each such object. Nothing is read if the last drift check found nothing."""
+    """Return an entry for each object that loses fields. Nothing is read if the last drift check found nothing."""
     drift = environment.drift_of(application)
     digest = (drift.digest if drift is not None else None) or ""
     if not digest and drift_mode(spec) is not DriftMode.OFF:

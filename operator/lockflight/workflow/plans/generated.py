@@ -53,7 +53,7 @@ async def read_generated(deps: Deps, target: str, revisions: Iterable[Revision])
 
 
 async def find_outcomes(deps: Deps, planned: Planned, revisions: Sequence[Revision]) -> GeneratedOutcomes | None:
-    """What the plan does with generated values; None if that does not depend on live Secrets."""
+    """Return whether the plan keeps or replaces each generated value; None if no live Secret matters for that."""
     target, components = planned.plan.namespace, planned.plan.components
     numbers = {each.name: revision_for_charts(tuple(revisions), each.helm_release) for each in components}
     pairs = await asyncio.to_thread(_planned_secrets, planned, numbers)
@@ -64,7 +64,7 @@ async def find_outcomes(deps: Deps, planned: Planned, revisions: Sequence[Revisi
         return None
     running = {name: obj for each in deployed for name, obj in (await _recorded(deps, target, each)).items()}
     generated = merged(known, *(dict(each.generated) for each in components))
-    # A key that is new to the release may have been left behind.
+    # Find the Secrets that may hold generated values. A key that is new to the release may already exist, too.
     suspects = {
         name: obj
         for name, obj in (running | secrets).items()

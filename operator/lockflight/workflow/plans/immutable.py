@@ -55,10 +55,10 @@ async def find_immutable_changes(
     fresh: bool,
     rollback: bool = False,
 ) -> tuple[ImmutableChange, ...]:
-    """The objects that would have to be replaced, first those that may not be. In a ``rollback``, also those
-    of which fields stay as they are.
+    """Return the objects that would have to be deleted and created again, first those for which that is not allowed.
 
-    An object is not reported if the API server does not answer, or refuses it for another reason.
+    For a ``rollback``, the result also has the objects that keep their live value of an immutable field instead. An
+    object is not reported if the API server does not answer, or refuses it for another reason.
     """
     found = await asyncio.gather(
         *(
@@ -130,6 +130,7 @@ def _new_objects(approval: PackedApproval, recorded: Sequence[Objects], target: 
 def _candidates(
     approval: PackedApproval, stand_ins: StandIns, recorded: Sequence[Objects], moved: Sequence[Objects], target: str
 ) -> tuple[Candidate, ...]:
+    """Return the planned objects that need a dry run. ``moved`` are those that come from another component."""
     if not recorded and not any(moved):
         return ()
     upgrade = approval.of(2)
@@ -186,7 +187,7 @@ async def _dry_run(
 async def _in_rollback(
     deps: Deps, namespace: str, obj: Manifest, refusal: RefusedUpdate, change: ImmutableChange
 ) -> ImmutableChange:
-    """What a rollback does with an object that no release allows to be replaced. Raises PortError."""
+    """Decide whether a rollback keeps the refused fields, or replaces the object anyway. Raises PortError."""
     kept = () if deps.options.helm_program else await find_kept_values(deps, namespace, obj, refusal)
     if kept:
         fields = shown((each.status.field for each in kept), MAX_FIELDS)
@@ -194,11 +195,11 @@ async def _in_rollback(
     return change.with_fields(replacement=ReplacementPolicy.ALLOWED) if is_replaced_to_return(refusal.live) else change
 
 
-# Find out by dry runs which fields of an object a rollback has to leave as they are.
+# Dry runs also show which fields of an object a rollback has to leave as they are.
 
 
 async def find_kept_values(deps: Deps, namespace: str, obj: Manifest, refusal: RefusedUpdate) -> Sequence[KeptValue]:
-    """The fewest values with which the API server accepts ``obj``; empty if none will do. Raises PortError."""
+    """Return the fewest live values that ``obj`` must keep to be accepted; empty if none will do. Raises PortError."""
 
     async def is_accepted(values: Sequence[KeptValue]) -> bool:
         try:

@@ -80,7 +80,7 @@ async def _digest_of_version_1(
 
 
 def activity_plan(change: ChangeRequest, activity: Activity, effective: EffectiveEnvironment) -> ChangePlan:
-    """The plan for one environment, with the stored digest if that is still its digest by an earlier computation."""
+    """Return an activity's plan for one environment, with its stored digest if an earlier formula still gives that."""
     rules = rules_of(effective)
     plan = activities.activity_plan(change, activity, effective, rules)
     is_stored = any(each.digest == plan.digest for each in change.status.plans)
@@ -96,7 +96,7 @@ def activity_plan(change: ChangeRequest, activity: Activity, effective: Effectiv
 
 
 def with_version(change: ChangeRequest, plan: ChangePlan, version: int = DIGEST_VERSION) -> ChangePlan:
-    """The new ``plan`` of the change with the version of its digest, and the stored digest that could not be kept."""
+    """Return ``plan`` with the version of its digest formula, and with the stored digest if that was not kept."""
     stored = change.stored_digest(plan.environment)
     former = stored.digest if stored is not None and stored.digest != plan.digest else None
     return plan.with_fields(digest_version=version, former_digest=former)

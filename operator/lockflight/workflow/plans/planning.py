@@ -71,7 +71,7 @@ class GivenValues:
 
     sources: Sequence[Source]
     is_complete: bool = False
-    """Whether they also take the place of the values in the Release and the Environment."""
+    """Whether the sources also replace the values in the Release and the Environment."""
 
 
 def why_not_planned(release: Release, environment: str) -> PlanProblem | None:
@@ -97,14 +97,11 @@ async def plan_for(  # noqa: PLR0913
     kept_images: Collection[str] = (),
     given: Mapping[str, GivenValues] | None = None,
 ) -> Planned | PlanProblem:
-    """The plan, from the cache if no input has changed. Raises PortError if the cluster does not answer.
+    """Return the plan, from the cache if no input has changed. Raises PortError if the cluster does not answer.
 
-    ``secrets``: whether the environment's Secrets may be read. That requires that gate Order is open for the
-    release.
-
-    ``kept_images``: those of a deployment that has begun, which it continues to name by tag.
-
-    ``given``: plan only these components, with these values.
+    ``secrets`` says whether the environment's Secrets may be read, which requires that gate Order is open for the
+    release. ``kept_images`` are the images that a deployment under way names by tag, and that must not be resolved to
+    digests now. With ``given``, only those components are planned, with those values.
     """
     if (misfit := why_not_planned(release, environment.metadata.name)) is not None:
         return misfit
@@ -419,7 +416,7 @@ def _data_of_verifications(effective: EffectiveEnvironment) -> Iterator[DataUse]
 
 
 def _for_tool(planned: Planned, tool: Tool, cause: str) -> Planned:
-    """The plan with its deployer, and with what that cannot deploy."""
+    """Return the plan marked for Argo CD or Flux. ``cause`` names what that tool cannot deploy, if anything."""
     own = tool.without_repository
     parts = (replace(p, tool=own, upgrade=p.upgrade and replace(p.upgrade, tool=own)) for p in planned.plan.parts)
     return replace(
@@ -430,7 +427,7 @@ def _for_tool(planned: Planned, tool: Tool, cause: str) -> Planned:
 
 
 async def cluster_scope(deps: Deps, environment: Environment, target: str) -> ClusterScope:
-    """What decides whether charts may contain an object beyond their namespace. Raises PortError."""
+    """Return the facts that decide whether a chart may have objects outside its namespace. Raises PortError."""
     further = {namespace.name: namespace.resources for namespace in environment.further_namespaces}
     owners = {deps.options.root_namespace: "Lockflight"}
     for name in further:
@@ -525,7 +522,7 @@ def planned_removal(
 
 
 def used_no_secrets(deps: Deps, target: str, revision: Revision) -> bool:
-    """Whether the promotion that deployed it to ``target`` still exists and used no values from Secrets there."""
+    """Whether the promotion that deployed the revision still exists, and used no values from Secrets in ``target``."""
     promotion = deps.store.promotion(revision.promotion_uid)
     plan = promotion.status.plan_at(target) if promotion is not None else None
     return plan is not None and not plan.uses_secrets

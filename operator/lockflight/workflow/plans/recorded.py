@@ -25,7 +25,7 @@ from lockflight.workflow.runtime.deps import Deps
 
 @dataclass(frozen=True, slots=True)
 class StoredRevision:
-    """A revision with its contents."""
+    """A Helm revision with its contents. ``footprint`` has them in the form that is compared with a plan."""
 
     revision: Revision
     recorded: Recorded
@@ -50,7 +50,7 @@ class StoredRevision:
 
 
 async def read_revision(deps: Deps, target: str, revision: Revision, contents: str) -> StoredRevision | PlanProblem:
-    """The revision in the namespace ``target``. ``contents``: the digest of what Lockflight has stored, if known."""
+    """Read the revision in the namespace ``target``. ``contents`` is the digest that it should have, if known."""
     name = revision.helm_release
     recorded = await deps.revision_cache.recorded(deps.helm, target, revision)
     footprint = await deps.revision_cache.footprint(deps.helm, deps.store, target, revision)

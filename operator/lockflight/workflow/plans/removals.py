@@ -44,9 +44,10 @@ async def find_removals(  # noqa: PLR0913
     fresh: bool,
     own_promotions: Collection[str] = (),
 ) -> tuple[Removal, ...] | PlanProblem:
-    """What the promotion and its rollback remove. Only a deployment has to wait if that cannot be found out.
+    """Return what the promotion and its rollback delete. Only a deployment has to wait if that cannot be found out.
 
-    ``own_promotions``: the UIDs of those that carry it out. What one has just generated is no reason to stop halfway.
+    ``own_promotions`` are the UIDs of the promotions that carry out the plan. A value that one of them has just
+    generated does not count as lost, or it would stop halfway.
     """
     if planned.plan.hands_over:
         return ()
@@ -88,7 +89,7 @@ async def find_removals(  # noqa: PLR0913
 async def read_uninstallation(
     deps: Deps, release: Release, target: str, in_place: Sequence[Revision], leaving: Collection[str]
 ) -> tuple[Transition, LiveData]:
-    """What the plan of a removal is made from, for one of the Helm releases that are ``leaving``. Raises PortError."""
+    """Read the recorded and live objects of one of the Helm releases that are ``leaving``. Raises PortError."""
     running = await _read_records(deps, release, target, in_place)
     transition = Transition(target, Action.REMOVE, running, (), (), stateless=deps.options.stateless_kinds)
     return transition, await _read_live(deps, transition, leaving)

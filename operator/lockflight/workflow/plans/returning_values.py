@@ -25,9 +25,9 @@ ByComponent = Mapping[str, Values]
 def current_values(
     release: Release, effective: EffectiveEnvironment, sources: Sequence[Source]
 ) -> tuple[ByComponent, ByComponent]:
-    """Today's values of the release, and the same with those from Secrets masked.
+    """Return today's values of the release by component, twice: as they are, and with secret values masked.
 
-    An adopted release never gets those of the environment. For that, they are returned without its own.
+    An adopted release never gets the environment's values. For such a release, only those are returned, not its own.
     """
     parts = release.spec.parts(effective.name)
     if release.spec.adopts is not None:
@@ -47,7 +47,10 @@ async def read_values_over_time(
     revisions: Sequence[Revision],
     current: tuple[ByComponent, ByComponent],
 ) -> list[ValuesOverTime]:
-    """``targets``: by component, the revision that a rollback restores. Raises PortError."""
+    """Return each component's values in the revision to restore (``targets``), now, and as configured today.
+
+    Raises PortError.
+    """
 
     async def read(revision: Revision) -> Footprint:
         found = await deps.revision_cache.footprint(deps.helm, deps.store, namespace, revision)

@@ -196,10 +196,10 @@ class _Planner:
         return await read_revision(self._deps, self._target, revision, contents)
 
     async def _compare(self, part: ChartComponent, way: Return, stored: StoredRevision | None) -> _Component:
-        """How the secret values of the revision to return to differ from those that run."""
+        """Compare the secret values that run with those of ``stored``, the revision to return to, if there is one."""
         running = self._running.get(way.helm_release)
         if stored is None:
-            # All components get the environment's Secrets, so the others tell for one that does not run.
+            # All components get the same Secrets, so for one that does not run, the others show the secret values.
             intact = [each for each in ([running] if running else self._running.values()) if each.is_intact]
             deployed = [await self._values_of(each, part, None) for each in intact]
             secrets = {path: value for each in deployed for path, value in each.secret.items()}
@@ -296,9 +296,9 @@ class _Planner:
     async def _assemble(
         self, components: Sequence[_Component], keeping: Sequence[_Component], cause: SecretsOutcome | None
     ) -> Planned | PlanProblem:
-        """The plan that renders ``keeping`` and whatever has no revision, and restores the rest.
+        """Return the plan that renders the components in ``keeping`` or without a revision, and restores the others.
 
-        ``cause``: why that brings back earlier secret values, if it does.
+        ``keeping`` keep the secret values that run. ``cause`` says why earlier secret values come back, if they do.
         """
         release, kept = self._release, {each.part.name for each in keeping}
         from_charts = [each for each in components if each.stored is None or each.part.name in kept]
@@ -366,6 +366,7 @@ class _Planner:
         return way.with_fields(skips_hooks=True) if skips_hooks else way
 
     async def _part(self, each: _Component, rendered: Planned, cause: SecretsOutcome | None) -> PlannedPart:
+        """Return one component's plan: from ``rendered`` if its chart was rendered, or else from its revision."""
         name = each.part.name
         if each.stored is not None and name not in rendered.charts:
             cluster = await planning.cluster_scope(self._deps, self._environment, self._target)
@@ -394,7 +395,7 @@ class _Planner:
     async def _checked(
         self, planned: Planned, components: Sequence[_Component], keeping: Sequence[_Component]
     ) -> Planned | PlanProblem:
-        """The plan, unless applying ``keeping`` would be refused. From the cache if possible, with its dry runs."""
+        """Return the plan, unless a component in ``keeping`` cannot be applied. A cached plan keeps its dry runs."""
         stored = [each.stored.recorded.contents if each.stored else "" for each in components]
         key = canonical_digest(["rollback", self._release.metadata.uid, planned.plan.digest, stored])
         cached = self._deps.plan_cache.get(key)
@@ -514,10 +515,10 @@ def unplanned_images(planned: Planned, component: str, objects: Objects, ignored
 
 
 async def objects_without_secrets(deps: Deps, release: Release, planned: Planned) -> Objects:
-    """The objects of a plan whose text may be shown, as far as they can be had.
+    """Return the plan's objects as rendered with made-up secret values, except those of charts that fail to render.
 
     A chart can transform a secret value beyond recognition. So of a revision that had any, people only see the lines
-    that its chart also renders with stand-ins.
+    that these objects have, too.
     """
     objects = list[Manifest]()
     parts = {each.name: each for each in release.spec.parts()}

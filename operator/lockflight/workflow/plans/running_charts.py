@@ -54,9 +54,9 @@ async def with_running_charts(
 async def _render(
     deps: Deps, release: Release, environment: str, planned: Planned, component: PlannedComponent
 ) -> Mapping[str, RenderedObject] | str | None:
-    """What the chart of ``release`` renders instead of ``component``, or why it does not; None if it is the same chart.
+    """Render the chart of the running ``release`` with the planned values of ``component``. Raises PortError.
 
-    Raises PortError.
+    Returns the objects, a text that says why there are none, or None if the plan has the same chart.
     """
     parts = release.spec.parts(environment)
     part = next((p for p in parts if p.helm_release(release.spec.application) == component.helm_release), None)

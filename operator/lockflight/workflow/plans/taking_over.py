@@ -35,7 +35,7 @@ _FLUX_LABEL: Final = "helm.toolkit.fluxcd.io/name"
 
 @dataclass(frozen=True, slots=True)
 class Claim:
-    """An object that is marked as that of another application's Helm release."""
+    """An object marked as another application's. ``is_let_go`` says that its owner no longer needs it."""
 
     ref: Ref
     owner: str

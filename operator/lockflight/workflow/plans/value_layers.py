@@ -69,6 +69,7 @@ def layers_of(
 
 
 def _tiers_elsewhere(context: ReadContext, stack: str, releases: Iterable[Release], name: str) -> set[Tier] | None:
+    """Return the tiers of other stacks' environments with this name; None if this stack has or had one, too."""
     store = context.store
     if store.get(Environment, stack, name) is not None or had_environment(context, stack, name):
         return None

@@ -65,9 +65,10 @@ async def read_removed_fields(
     *,
     with_changed: bool = False,
 ) -> list[tuple[Manifest, tuple[Path, ...]]]:
-    """The live objects of a revision from which the next one removes fields of others, with those. Raises PortError.
+    """Return each live object of ``manifests`` with the fields that others added and a deployment removes.
 
-    ``with_changed``: also the fields of the manifest that others have changed. The next one may not have them.
+    ``with_changed`` adds the manifest's own fields that others have changed, because the next revision may not have
+    them. Raises PortError.
     """
     objects = {ref_of(obj, namespace): obj for obj in manifests if not is_temporary(obj)}
     live = (await deps.target.live(namespace, tuple(objects), pods=False)).objects if objects else {}

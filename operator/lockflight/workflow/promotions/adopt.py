@@ -52,7 +52,7 @@ async def adopt(run: Run, gathered: Gathered, *, resumed: bool) -> datetime | No
     run.status = run.status.with_fields(deployed_at=now)
     until = await finish_cluster(run, gathered.gate_input.environment)
     if until is None:
-        # The way back only leads to what has this time.
+        # A rollback only returns to a deployment that has ``verifiedAt``.
         run.status = run.status.with_fields(verified_at=now)
         release, environment = run.promotion.spec.release_ref.name, run.promotion.spec.environment_ref.name
         await _end(run, Phase.SUCCEEDED, f"{release} is adopted as the starting point of {environment}")

@@ -193,7 +193,7 @@ async def check_images(run: Run) -> Failure | None:
 
 
 def _history(run: Run) -> History:
-    """Without deleted promotions: only a promotion has its plan, and so the images that it has brought."""
+    """Return the target's history without deleted promotions, whose plans, and so whose images, are unknown."""
     stack, name = run.promotion.metadata.namespace, run.promotion.spec.environment_ref.name
     place = target_value(run.application, name)
     return History(name, run.deps.store.by_index(Promotion, Index.PROMOTIONS_INTO_TARGET, stack, place))
@@ -243,7 +243,10 @@ async def begin_to_stop(run: Run) -> None:
 
 
 async def settle(run: Run, goal: Goal) -> list[str]:
-    """Wait until all canaries have stopped, or run what was rolled back. Returns the problems. Raises PortError."""
+    """Wait until all canaries have reached the goal: stopped, or back at the earlier version. Raises PortError.
+
+    Returns the problems.
+    """
     reached = {component.name for component in run.status.components if component.state != "Pending"}
     canaries = [c for c in run.status.canaries or () if c.component in reached or c.state is not CanaryState.PENDING]
     problems = await _reach(run, canaries, goal)

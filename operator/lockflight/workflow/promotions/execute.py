@@ -239,7 +239,7 @@ async def _apply_and_test(run: PlannedRun, gathered: Gathered, *, resumed: bool)
 async def _finish(
     run: Run, s: PartialInput, release: Release, effective: EffectiveEnvironment
 ) -> Failure | Pause | None:
-    """Continue once our own verifications have passed in this cluster: with the next, with others, or to the end."""
+    """After the operator's own verifications in one cluster, go on to the next, to external ones, or to the end."""
     if failure := await canaries.check_images(run) or await _check_that_it_ran(run, s, [cluster_of(run.namespace)]):
         return failure
     watch = None
@@ -447,7 +447,7 @@ async def _note_deployed(
 ) -> Failure | None:
     """Note the digest of what Helm stored, which is checked before anything rolls back to that revision.
 
-    Returns a failure if that is not what was approved.
+    Returns a Failure if the stored objects differ from the approved plan.
     """
     recorded = await run.deps.helm.recorded(run.namespace, component.helm_release, revision)
     contents = recorded.contents if recorded is not None else None
@@ -526,7 +526,10 @@ async def _apply_component(
 async def _action_for(
     run: PlannedRun, component: PlannedComponent, target: Revision | None, interrupted: Interrupted | None
 ) -> HelmJob | Rollback | str:
-    """How to get to ``target`` or, without one, to the plan; or why that would not be what was approved."""
+    """Return the Helm action that restores the revision ``target`` or, without one, applies the plan.
+
+    A text instead says why that would not be what was approved. An ``interrupted`` attempt is resumed if possible.
+    """
     if interrupted is not None:
         earlier = tuple(each for each in run.revisions if each != interrupted.revision)
         first_attempt = await _action_after(run, component, target, earlier)
@@ -612,7 +615,7 @@ async def _begin_verification(run: PlannedRun) -> None:
     run.status = status
     rows = verification_rows(run, now)
     if rows:
-        # When it is resumed, it keeps saying what has interrupted it, or each attempt would cause the next at once.
+        # A resumed promotion keeps its ``waitsFor``. Otherwise, each attempt's write would cause the next at once.
         waits_for = status.waits_for if status.phase is Phase.VERIFYING else None
         status = enter_phase(status, Phase.VERIFYING, now, "applied; verifying")
         await run.save(status.with_fields(verification=rows, waits_for=waits_for))

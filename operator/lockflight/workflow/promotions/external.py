@@ -74,8 +74,10 @@ ExclusiveTarget = Callable[[], AbstractAsyncContextManager[bool]]
 
 
 async def run_step(run: PlannedRun, step: PlannedStep) -> Failure | Pause | None:
-    """Reconcile an external step once. Returns None if it is done, a Failure, or a Pause while it is open. Raises
-    PortError."""
+    """Check an external step once. Returns None if it is done, a Failure, or a Pause while it is open.
+
+    Such a step is work between two components that people or a pipeline do, and then report. Raises PortError.
+    """
     if run.promotion.spec.action is Action.ROLLBACK:
         # A rollback does not repeat external steps. Whoever carried them out undoes them.
         return None
@@ -151,8 +153,7 @@ async def _ask_for_step(run: PlannedRun, row: StepStatus, step: PlannedStep, now
 
 
 async def begin_verification(run: Run) -> datetime | None:
-    """Ask for the external verifications, once our own have passed. Returns when to check again; None if there are
-    none."""
+    """Ask for the external verifications. Returns when to check again; None if there are none."""
     if run.effective is None:
         return None
     rows = _start_verifications(run.deps, run.promotion, run.status.verification, run.effective)
@@ -185,7 +186,7 @@ def _verification_message(waiting: Rows, ignored: tuple[str, ...], calendar: Rel
 
 
 def _with_command(promotion: Promotion, status: PromotionStatus) -> str:
-    """What it waits for, and how to report the first result, for a condition or an event."""
+    """Return what the promotion waits for, and the command that reports the first result."""
     return add_command(status.waits_for or "", reports(promotion.with_fields(status=status)))
 
 
@@ -327,7 +328,7 @@ def _has_new_sign_off(s: PartialInput) -> bool:
 
 
 async def _find_replacement(deps: Deps, s: PartialInput) -> str | None:
-    """What shows that people may have tested something else, in any cluster. Raises PortError."""
+    """Return why people may have tested something else than the release, in any cluster. Raises PortError."""
     status = s.request.status
     if s.environment is None or s.effective is None or status.plan is None:
         return None

@@ -88,7 +88,7 @@ def begin_watch_of_cluster(
 
 
 def soaking_promotions(deps: Deps, release: Release) -> Iterator[Promotion]:
-    """The promotions with which the release runs somewhere that a later environment wants to see healthy."""
+    """Yield the promotions that brought the release to an environment whose metrics a later one requires."""
     for deployment_record in release.status.environments:
         if deployment_record.running_since is not None and _soak_checks(
             deps, release.metadata.namespace, deployment_record.name
@@ -114,13 +114,13 @@ async def monitor(deps: Deps, promotion: Promotion) -> datetime | None:
 
 
 def _later_promotions(deps: Deps, promotion: Promotion) -> list[Promotion]:
-    """Those that have begun to change the same target since, the first one first."""
+    """Return the promotions that have begun to change the same target since this one, oldest first."""
     peers = deps.store.others_into_target(promotion)
     return sorted((peer for peer in peers if deployed_after(peer, promotion)), key=start_order)
 
 
 def _lasting_promotions(deps: Deps, promotion: Promotion) -> list[Promotion]:
-    """The later ones that were not undone."""
+    """Return the later promotions into the same target that were not undone."""
     return [each for each in _later_promotions(deps, promotion) if not is_undone(each)]
 
 
@@ -200,7 +200,7 @@ def _undone_at(promotion: Promotion) -> datetime | None:
 
 
 def _interrupted_watch(deps: Deps, promotion: Promotion, watch: WatchStatus, later: Promotion) -> WatchStatus:
-    """The watch period, measured up to the start of a later promotion, according to what has become of that one."""
+    """Resume, pause, or end a watch period that the promotion ``later`` has interrupted, by how that one went."""
     name, now = later.metadata.name, deps.clock.now()
     if (undone_at := _undone_at(later)) is not None:
         environment = _environment_of(deps, promotion)
@@ -214,7 +214,7 @@ def _interrupted_watch(deps: Deps, promotion: Promotion, watch: WatchStatus, lat
 
 
 async def _unless_replaced(deps: Deps, promotion: Promotion, passed: WatchStatus) -> WatchStatus | None:
-    """The watch period without a result if it may have measured another release. None while that is not known."""
+    """Return ``passed``, without its result if another release may have been measured; None while that is unknown."""
     environment, now = _environment_of(deps, promotion), deps.clock.now()
     if environment is None or _lasting_promotions(deps, promotion):
         return passed
@@ -275,7 +275,7 @@ async def _hold_instead(deps: Deps, promotion: Promotion, watch: WatchStatus, ca
 
 
 async def report_blocked_rollback(deps: Deps, s: PartialInput, decision: Wait | Finish) -> datetime | None:
-    """Tell people, who expect it, if an automatic rollback does not start. Returns when to look again."""
+    """Record that an automatic rollback does not start, so that people are told. Returns when to look again."""
     unhealthy, created_at = (
         cause_of_rollback(s.request.actual_promotion, s.objects.other_promotions),
         s.request.actual_promotion.metadata.creation_timestamp,
@@ -294,7 +294,7 @@ async def report_blocked_rollback(deps: Deps, s: PartialInput, decision: Wait | 
 
 
 def _soak_checks(deps: Deps, stack: str, upstream: str) -> tuple[SoakCheck, ...]:
-    """What the environments that follow ``upstream`` require."""
+    """Return the metrics that the environments after ``upstream`` require of a release's soak time there."""
     following = (effective_environment(deps, each) for each in deps.store.list(Environment, stack))
     return tuple(check for each in following if upstream in each.promotes_from for check in soak_checks(each.spec))
 
@@ -346,7 +346,7 @@ def _deployment_record_of(promotion: Promotion, release: Release | None) -> Depl
 
 
 def _interrupted(deps: Deps, analysis: Analysis, later: Sequence[Promotion]) -> Analysis:
-    """Canceled once it has measured everything up to a later promotion. What it has not covered by then is missing."""
+    """Cancel a soak analysis that a later promotion has cut short, once all measurements up to then are taken."""
     ended_at = _start_of_first(later)
     if ended_at is None or not is_running(analysis) or expected_end(analysis) <= ended_at:
         return analysis

@@ -100,7 +100,7 @@ async def permission_revoked(deps: Deps, promotion: Promotion) -> str | None:
         revoked = (
             row.gate in _GATES_DECIDED_BY_PEOPLE and verdict.reason not in _NOT_A_REVOCATION
         ) or verdict.reason in _REVOCATION_REASONS
-        # An emergency skips nothing while its plan is in doubt, but what it lacked at its start was not taken back.
+        # A gate that an emergency skipped at its start may show as closed now, but nobody has revoked anything.
         skip = GATES[row.gate].skip
         was_skipped = skip is not None and skip.owed_as in skipped and verdict.reason in skip.reasons
         if revoked and not verdict.open and not was_skipped:
@@ -114,7 +114,7 @@ def enter_phase(status: PromotionStatus, phase: Phase, now: datetime, message: s
         return status
     entry = HistoryEntry(phase=phase, at=now, message=truncate(message, 512))
     entered = status.with_fields(phase=phase, history=(*status.history, entry))
-    # Once it has started, each phase is news for its environment and its release. ``protect`` frees it afterward.
+    # A started promotion stays in use until its environment and release show this phase; ``protect`` then frees it.
     return entered.with_fields(in_use=status.execution is not None or is_active(entered))
 
 
@@ -156,8 +156,7 @@ def progress_conditions(  # noqa: PLR0913
     generation: int,
     now: datetime,
 ) -> tuple[Condition, ...]:
-    """The conditions Succeeded, Reconciling, and Stalled. ``stalled``: it will never succeed; waiting does not
-    count."""
+    """Return the conditions Succeeded, Reconciling, and Stalled. ``stalled`` means that it will never succeed."""
     parts = [
         condition(reasons.SUCCEEDED, succeeded, reason, message, generation=generation, now=now),
         condition(reasons.RECONCILING, succeeded is None, reason, message, generation=generation, now=now),

@@ -107,8 +107,7 @@ _TRANSIENT_REASONS: Final = (
 
 
 async def reconcile(deps: Deps, promotion: Promotion) -> datetime | None:
-    """Reconcile a promotion once. Returns when to check again; None if only an event can change anything. Raises
-    PortError."""
+    """Reconcile a promotion once. Returns when to check again; None if only an event can help. Raises PortError."""
     phase = promotion.status.phase
     if phase is None or not phase.executing or promotion.metadata.deletion_timestamp is not None:
         deps.executions.forget_paused(promotion.metadata.uid)
@@ -168,7 +167,7 @@ async def _reconcile_waiting(deps: Deps, promotion: Promotion) -> datetime | Non
             cluster_of(target[0]),
             queued=partial(_show_queued, deps, promotion),
             size=deps.large_work.size_in(target[0]),
-            # Its phase would stay the same, and its change shows that it is approved.
+            # Do not report the queue: the phase would stay Waiting, and the change shows that it is approved.
             quiet=promotion.status.phase is Phase.WAITING and _requires_change(gate_input),
             alone=gate_input.objects.bulk_change is not None or gate_input.objects.standard_change is not None,
         )
@@ -177,7 +176,7 @@ async def _reconcile_waiting(deps: Deps, promotion: Promotion) -> datetime | Non
             if not has_slot:
                 return deps.clock.now()
             async with _sole_writer(deps, promotion, gate_input):
-                # It was kept again if the promotion showed that it is queued.
+                # Drop the cached observations, which were stored again if the promotion reported that it is queued.
                 deps.last_seen.take_observed(promotion.metadata.uid)
                 checked = await check_companions(deps, gate_input)
                 retry_at = await _decide_from_fresh_reads(deps, promotion, may_start=True, checked=checked)
@@ -269,7 +268,7 @@ async def _decide_from_fresh_reads(
     waited = current_work().waited
     read = await gatherer.gather_fresh(deps, promotion)
     if current_work().waited > waited + LONG_SECONDS:
-        # It had to be planned anew, and has waited for that after the rules were read. The plan is cached now.
+        # Planning took so long that the rules may have changed since. Read again: the plan is cached now.
         read = await gatherer.gather_fresh(deps, promotion)
     if may_start:
         read = with_checked_gates(read, checked or {})
@@ -315,7 +314,7 @@ async def _keep_waiting(
 
 
 def _hurry_those_in_the_way(deps: Deps, gate_input: PartialInput) -> None:
-    """If this promotion is urgent, give the same priority to those that it waits for in its target."""
+    """If this promotion is urgent, give the same priority to the promotions that it waits for in its target."""
     if current_work().is_urgent:
         with deps.store.without_tracking():
             peers = deps.store.others_into_target(gate_input.request.actual_promotion).open
@@ -367,8 +366,7 @@ async def _end_without_deploying(
 
 
 async def _start(deps: Deps, read: Gathered, verdicts: tuple[NamedVerdict, ...]) -> datetime | None:
-    """Record the use of the approval, then the intent, then run Helm. Each step is in the cluster before the next
-    begins."""
+    """Record the use of the approval, then the intent, then run Helm. Each is stored before the next begins."""
     gate_input, planned = read.gate_input, read.planned
     if planned is None:
         msg = "all gates are open, but there is no plan"
@@ -646,7 +644,6 @@ def interrupt(deps: Deps, promotion: Promotion, aborted_by: str = "") -> None:
 
 @asynccontextmanager
 async def _exclusive_target(deps: Deps, promotion: Promotion, target: tuple[str, str]) -> AsyncIterator[bool]:
-    """Reserve the target for this promotion. Yields False if another one in this process already starts or executes
-    there."""
+    """Reserve the target for this promotion. Yields False if another one in this process has reserved it."""
     with deps.executions.reserve(*target, promotion.metadata.uid) as reserved:
         yield reserved

@@ -72,7 +72,7 @@ _HANDED_OVER: Final = "HandedOver"
 
 
 async def remediate(run: Run, failure: Failure | None) -> None:
-    """Back out because of ``failure``; None if another process had begun to.
+    """Back out because of ``failure``, which is None if another process has begun the back-out.
 
     If the target namespace was deleted or does not belong to the stack anymore, nothing in it is changed. Raises
     PortError.
@@ -180,7 +180,7 @@ async def _with_donors(run: Run, way: WayBack) -> tuple[ComponentStatus, ...]:
 
 
 async def _settle_objects(run: Run, kept: list[str], *, is_back: bool) -> list[str]:
-    """Delete what only the failed release had, if the one before is ready again. Returns the problems."""
+    """Delete what only the failed release had, if the earlier release ``is_back``. Returns the problems."""
     try:
         kept += await settle(run, deletes=is_back)
     except RefusedError as error:
@@ -210,7 +210,7 @@ async def _describe_what_is_left(run: Run, left: tuple[RunningComponent, ...], *
 
 
 def _gives_way(run: Run, failure: Failure) -> bool:
-    """Whether it only ends because an urgent promotion replaces its release."""
+    """Whether the promotion only ends because an urgent one is about to replace its release."""
     return failure.aborted and bool(run.running.gives_way_to) and not run.promotion.spec.abort
 
 
@@ -299,8 +299,7 @@ async def _write_intent(run: Run, failure: Failure, remediation: Remediation) ->
 
 
 async def _remediate_components(run: Run, remediation: Remediation, kept: list[str]) -> list[str]:
-    """Back out all components, the last one first, and clear locks of interrupted Helm actions. Returns the
-    problems."""
+    """Back out all components, the last first, and clear locks of interrupted Helm actions. Returns the problems."""
     problems: list[str] = []
     rows = list(reversed(run.status.components))
     if remediation == "Rollback":

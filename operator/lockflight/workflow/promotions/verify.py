@@ -186,7 +186,7 @@ def _record_result(run: PlannedRun, check: Verification, state: str, result: _Re
 
 
 def verification_rows(run: PlannedRun, now: datetime) -> tuple[VerificationStatus, ...]:
-    """The status of every verification: as it is known, else Running for the first of our own, and Pending."""
+    """Return the status of every verification. A new one is Pending, or Running if it is the first test or Job."""
     recorded = {row.name: row for row in run.status.verification}
     own = [
         recorded.get(check.name)

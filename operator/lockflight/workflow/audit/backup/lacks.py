@@ -85,7 +85,7 @@ async def _missing_sources(deps: Deps, obj: Living, *, has_namespace: bool) -> A
 
 
 def _sources(obj: Living, root: str) -> Iterator[tuple[str, str, Sequence[str]]]:
-    """Kind and name of each object that ``obj`` needs, and the keys of which it must have one."""
+    """Yield kind and name of each ConfigMap or Secret that ``obj`` needs, and the keys of which it must have one."""
     if isinstance(obj, Environment) and obj.metadata.namespace != root:
         yield from ((source.kind, source.name, (source.key,)) for source in obj.spec.all_sources())
     elif isinstance(obj, Notifier):

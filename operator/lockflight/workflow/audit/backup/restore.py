@@ -102,7 +102,7 @@ class Restore:
         trail, hub_uid = _trail(self.deps), await _hub_uid(self.store)
         counts = Counter(manifest["metadata"]["namespace"] for manifest in self.plan.manifests())
         notes = self.plan.all_notes()
-        # Every chain gets one, so that no list of losses from the archive is its last.
+        # Every chain gets a record Restored, so that its last list of losses is not an unsigned one from the archive.
         stacks = {self.backup.root, *self.backup.chains, *await trail.spans(), *(n.stack for n in notes)}
         for stack in sorted(stacks):
             entry, chain = self._entry(stack, hub_uid, counts[stack]), self.backup.chains.get(stack)
@@ -208,12 +208,13 @@ def _trail(deps: Deps) -> AuditTrail:
 
 
 async def _hub_uid(store: BackupStore) -> str:
-    """What distinguishes this cluster from others into which the same backup was restored."""
+    """Return the UID of the operator's namespace, which tells apart clusters that got the same backup."""
     metadata = await store.manifests.namespace(store.deps.options.root_namespace)
     return str((metadata or {})["uid"])
 
 
 async def _backup(store: BackupStore, order: BackupOrder, unfinished: str, spans: Mapping[str, Span]) -> Backup:
+    """Return the backup to restore: the partly restored one, the ordered one, or for a snapshot the current objects."""
     if order.backup == SNAPSHOT and not spans:
         msg = "this cluster has no audit records, so it is not a snapshot of the hub: leave out --snapshot"
         raise BackupError(msg)

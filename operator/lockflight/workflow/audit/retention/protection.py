@@ -48,6 +48,7 @@ async def protect(deps: Deps, before: AnyObject) -> None:
 
 
 def _is_listed(deps: Deps, promotion: Promotion) -> bool:
+    """Whether the statuses of its environment and releases already show the promotion, so that it may be deleted."""
     store, stack = deps.store, promotion.metadata.namespace
     environment = store.get(Environment, stack, promotion.spec.environment_ref.name)
     if environment is None:

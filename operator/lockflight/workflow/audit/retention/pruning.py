@@ -156,7 +156,7 @@ class ReleasePruner:
         return legal_hold is not None
 
     async def _archive(self, stack: str, leaving: Leaving) -> tuple[Leaving, PrunedEntry] | None:
-        """Put the objects into the archive. None if one has changed, or if something about it is not on record yet."""
+        """Put the objects into the archive. Returns None if one has changed, or still lacks an audit record."""
         deps, stored = self.deps, leaving.objects
         for each in stored.objects:
             if not isinstance(each, Release) and await trail.has_unsealed_entries(deps, each):
