@@ -36,7 +36,7 @@ _FAILURES: Final = (EventType.FAILED, EventType.BACKED_OUT)
 _IN_PROMOTIONS: Final = (*_FAILURES, EventType.UNHEALTHY, EventType.SIGN_OFF_REJECTED)
 _IN_PRODUCTION: Final = (*_IN_PROMOTIONS, EventType.ABORTED)
 _PAUSES: Final = (*PAUSES, EventType.ABORTED)
-"""These say "not yet", so they void no approval."""
+"""Events that only mean "not yet", and so void no approval."""
 _DESCRIPTIONS: Final = {
     EventType.REJECTED: "that was rejected in change {change}",
     EventType.HELD: "that was put on hold in change {change}",
@@ -70,7 +70,8 @@ def events_in_objects(
     def adverse(source: ChangeRequest | Promotion, event: HistoryEvent, detail: int | None = None) -> AdverseEvent:
         is_change = isinstance(source, ChangeRequest)
         environments = source.spec.environments if isinstance(source, ChangeRequest) else (event.environment or "",)
-        # A change names a release, which may be created again with other content. Its events stay with the first.
+        # A release may be created again with other content. The ID of a change's event leaves out the digest, so that
+        # the event is not recorded again for the new content.
         content = (release.metadata.namespace, release.metadata.name) if is_change else digest
         return AdverseEvent(
             id=short_digest(canonical_digest([source.metadata.uid, content, event.type.value, detail]))[:16],
@@ -96,7 +97,7 @@ def events_in_objects(
         tier = tiers.get(promotion.spec.environment_ref.name)
         if is_deployment and tier is not Tier.LOCAL:
             kinds = _IN_PRODUCTION if tier is Tier.PRODUCTION else _IN_PROMOTIONS
-            # Of several rejections, the first.
+            # Keep only the first event of each type, such as the first of several rejections.
             events = {each.type: each for each in reversed([*promotion_events(promotion, release)])}
             yield from (adverse(promotion, event) for kind, event in events.items() if kind in kinds)
     for outcome in setbacks:
@@ -146,7 +147,7 @@ def _may_be_about(event: AdverseEvent, release: Release, names: Sequence[str]) -
 
 
 def _news(recorded: Mapping[str, AdverseEvent], shown: Iterable[AdverseEvent]) -> Iterator[AdverseEvent]:
-    """The events that are not on record as the objects show them."""
+    """Yield the events that need an audit record: new ones, and those that were lifted, reopened, or widened."""
     for event in with_ends_elsewhere(recorded, shown):
         known = recorded.get(event.id)
         if known is None and not event.lifted:
@@ -193,7 +194,7 @@ def standard_objection(
         kind = each.event.type
         # Test environments are there for failures, and for rehearsing a rollback.
         is_routine = kind in (*_FAILURES, EventType.ROLLED_BACK) and not _concerns(each, [environment])
-        # It has no approvals that an event could void.
+        # The standard change's own events only count where they would void the approvals of a normal change.
         is_left_to_change = change is not None and _is_own(each, change) and not _voids(each, change)
         if not (is_routine or is_left_to_change or was_deployed_since(release, environment, each.at)):
             details = {"change": each.event.change, "environment": each.environments[0], "comment": each.event.comment}
@@ -214,9 +215,10 @@ def was_deployed_since(release: Release, environment: str, instant: datetime | N
 
 
 def with_voiding_events(change: ChangeRequest, events: Mapping[str, Sequence[AdverseEvent]]) -> ChangeRequest:
-    """The change with the events that void its approvals among its known failures. ``events`` are by stack.
+    """Return the change with the events that void its approvals added to ``status.knownFailures``.
 
-    Those from before the change are left out, so that a plan that comes back after a rejection has the same digest.
+    ``events`` are by stack. Those from before the change are left out, so that a plan which is proposed again after a
+    rejection has the same digest.
     """
     status = change.status
     if change.spec.removes or not events:
@@ -233,20 +235,27 @@ def with_voiding_events(change: ChangeRequest, events: Mapping[str, Sequence[Adv
 
 
 def _voids(adverse: AdverseEvent, change: ChangeRequest) -> bool:
+    """Whether the event voids the change's approvals.
+
+    A rejected sign-off always does. So does any event from outside the change, except a rollback in a test environment
+    that the change does not name.
+    """
     kind = adverse.event.type
-    # Those of a bulk change may have the stack before them.
+    # A bulk change may write its environments as ``stack/environment``.
     environments = {name.rpartition("/")[2] for name in change.spec.environments}
     if kind is EventType.SIGN_OFF_REJECTED:
         return True
     if not _is_own(adverse, change):
         return kind is not EventType.ROLLED_BACK or _concerns(adverse, environments)
-    # Gate ChangeControl knows what the change's own uses mean for their environment, but not for the others.
+    # The change's own failures are judged by gate ChangeControl where they happened. They only void the approvals for
+    # its other environments.
     has_other_environments = not environments.issubset(adverse.environments)
     is_bad_release = kind is EventType.UNHEALTHY or (kind is EventType.ROLLED_BACK and adverse.in_production)
     return is_bad_release and has_other_environments
 
 
 def _concerns(adverse: AdverseEvent, environments: Iterable[str]) -> bool:
+    """Whether the event happened in production, or in one of these environments."""
     return adverse.in_production or not set(environments).isdisjoint(adverse.environments)
 
 

@@ -71,6 +71,7 @@ def why_pattern_waits(change: ChangeRequest) -> str | None:
 
 
 def _said(change: ChangeRequest) -> tuple[str, str]:
+    """Return the reason and the message of the change's condition Approved; empty if it has none."""
     approved = find(change.status.conditions, reasons.APPROVED)
     return (approved.reason, approved.message) if approved else ("", "")
 

@@ -85,7 +85,7 @@ def review_waits_until(change: ChangeRequest) -> datetime | None:
 
 
 def uses_with_setbacks(change: ChangeRequest, promotions: Sequence[Promotion]) -> tuple[Use, ...]:
-    """The uses, with rollbacks and what went wrong marked, so that both are known after a promotion is deleted."""
+    """Return the change's uses with rollbacks and failures marked, so that this outlasts the deletion of promotions."""
     if change.status.has_ended:
         return change.status.used_by
     rollbacks = {p.metadata.uid for p in promotions if p.spec.action is Action.ROLLBACK}
@@ -160,7 +160,8 @@ def changes_for_rollback(
     # If the release itself was deployed last, the rollback can only be one of its values.
     came_last = any(all(own_at > at for at, _ in deployments) for own_at in own_deployments)
     if came_last or not deployments:
-        # The last change of values may still cover the return to the values before. A used one permits nothing else.
+        # The last change for this release may have changed its values, and then still covers restoring the earlier
+        # ones.
         of_release = {use.at: change for use, change in uses if change.spec.release == name}
         latest = of_release[max(of_release)] if of_release else None
         ends_at = back_out_until(latest, history.promotions.rollbacks) if latest else None
@@ -270,7 +271,7 @@ def _is_deploying(s: PartialInput, deployed: Collection[str]) -> bool:
 
 
 def _without_failed_rollbacks(s: PartialInput, deployed: Collection[str]) -> PartialInput:
-    """Leave out what a failed rollback under the change has written: the ``deployed`` promotions are not undone yet."""
+    """Return the input without the Helm revisions of the change's failed rollbacks, which have undone nothing."""
     uses = s.change.status.used_by if s.change else ()
     if not (failed := {use.promotion_uid for use in uses if use.rollback and not use.finished}):
         return s

@@ -200,7 +200,8 @@ def emergency_approvers(change: ChangeRequest, needs: Sequence[RoleCount] = ()) 
 def count_without_ratifiers(change: ChangeRequest, ballot: Ballot[Approval], rights: Rights, now: datetime) -> Count:
     """Count the approvals for a start. If an emergency's earlier approvers are still enough, only they count.
 
-    Where one board approves and ratifies, the others have ratified, and a second start must not take that away.
+    If one role both approves and ratifies, later approvals are ratifications. Counting them for a second start would
+    make their authors approvers, who may not ratify.
     """
     if change.is_emergency and (approvers := emergency_approvers(change, ballot.needs)):
         ratifying = {
@@ -300,7 +301,7 @@ def passed_since(row: Debt, newer: Promotion | None) -> str | None:
     if newer is None or newer.status.deployed_at is None or newer.status.deployed_at <= row.since:
         return None
     if row.replaced_commits is not None:
-        # The reviews of a newer release begin after the emergency's commits.
+        # This debt is for unreviewed commits. A newer release is only checked for the commits after them.
         return None
     if gate == Bypass.METRICS:
         return f"replaced by {newer.spec.release_ref.name}, which was measured" if _was_measured(newer) else None

@@ -35,7 +35,7 @@ class Departure:
 
     description: str
     is_undone: bool = False
-    """Whether what ran before it runs again."""
+    """Whether the target is back to what ran before the release."""
     successor: str | None = None
     """The later release that runs instead, and may contain its code."""
 
@@ -67,7 +67,7 @@ def departure_of(s: PartialInput, change: ChangeRequest) -> Departure | None:
 
 
 def _is_at_rest(promotions: Sequence[Promotion], used: set[str]) -> bool:
-    """Whether nothing is under way, and whatever changed the target last has succeeded and is through its watch."""
+    """Whether no promotion is under way, and the last one that changed the target succeeded and cannot back out."""
     # A use is recorded a moment before its promotion starts.
     begun = (each for each in promotions if each.status.execution is not None or each.metadata.uid in used)
     if any(not each.status.has_ended for each in begun):
@@ -117,14 +117,14 @@ def is_step_to_settle(s: GateInput, owing: ChangeRequest, debt: Debt) -> bool:
         return False
     is_same_release = request.release == (debt.release or owing.spec.release)
     if debt.environment != request.environment:
-        # On the way to the environment of the debt.
+        # A promotion elsewhere helps, unless it takes the owing release further, beyond the debt's environment.
         return debt.environment not in s.objects.upstream or not is_same_release
     if request.action is not Action.DEPLOY:
         return request.action is Action.REMOVE or not is_same_release
     running, _ = targets_and_copies(s.environment, s.objects.other_promotions, s.objects.releases_by_name)
     already_runs = any(each.release == request.release for each in running if s.environment.concerns(each))
     is_tested = not s.adopts and not (change is not None and change.is_emergency)
-    # The reviews of a later release begin after the emergency's commits.
+    # A later release cannot settle a debt for unreviewed commits: it is only checked for the commits after them.
     return is_tested and not is_same_release and not already_runs and debt.replaced_commits is None
 
 

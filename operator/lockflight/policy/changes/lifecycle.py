@@ -162,13 +162,13 @@ def change_state(  # noqa: PLR0913
     reversals: Sequence[Reversal],
     replaced: str | None,
 ) -> ChangeState:
-    """Return the state of a change. ``production`` says whether it applies to tier Production.
+    """Return the state of a change.
 
-    ``zone_name`` is the time zone for messages; None for UTC. ``reversals`` say which rollback plans are possible.
-
-    ``promotions`` are those that used it, and ``problems`` say why it has no plan. ``pattern`` is the verdict on a
-    standard change, and ``emergency`` the one on an emergency; None for other changes. ``replaced`` says which
-    release has taken the place of its own.
+    - ``promotions`` are those that used it, and ``problems`` say why it has no plan.
+    - ``pattern`` is the verdict on a standard change, and ``emergency`` that on an emergency; None for other types.
+    - ``production`` says whether it applies to tier Production. ``zone_name`` is for messages; None means UTC.
+    - ``reversals`` say for each target which rollback plans are possible.
+    - ``replaced`` is the message that a late fix has taken its release's place on the train, if one has.
     """
     if pattern is not None and pattern.open:
         # The pattern is approved already, so the change needs no approvals of its own.
@@ -431,14 +431,14 @@ def _used(  # noqa: PLR0913
     # A canceled, rejected, or expired change cannot be used again, but what was deployed still needs a review.
     has_expired = count.expired and change.spec.type is not ChangeType.STANDARD
     is_spent = bool(change.spec.cancel or count.rejected_by or has_expired or change.debts_only)
-    # Without all its approvals, it only waits for them as long as it covers its rollback.
+    # A change that lacks approvals for its remaining environments waits for them only while it covers a rollback.
     continues = bool(remaining) and not is_spent and (count.complete or not is_over)
     if continues or any(map(_delays_review, promotions)):
         return _in_implementation(
             change, count, _describe_remaining(remaining, promotions), until, now, continues=continues
         )
     setbacks = "; ".join((*_setbacks(uses), *_doubts(change, uses)))
-    # Closing it earlier would end the cover for its rollback.
+    # A standard change is not closed earlier, because that would end the time in which it covers a rollback.
     if is_over and needs_no_review(change, uses):
         message = "the standard change succeeded"
         return ChangeState(ChangePhase.CLOSED, reasons.CLOSED, message, approved=True, outcome=ReviewOutcome.SUCCESSFUL)
@@ -448,7 +448,7 @@ def _used(  # noqa: PLR0913
     cover = f"; {_ONLY_DEBTS}" if change.debts_only else cover
     state = _in_review(change, release, covers_until, outcome + cover, now, persons)
     if state.phase is ChangePhase.REVIEW and remaining and not count.complete:
-        # The gates of its other environments, and pipelines, take this condition for a permission.
+        # Gates and pipelines would take Approved=True as permission for the remaining environments.
         return replace(state, approved=None)
     actual = outcome_of_uses(uses, is_complete=not remaining)
     # No review can make a success of a release that did not stay, or did not get everywhere.

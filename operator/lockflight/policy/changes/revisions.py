@@ -53,9 +53,10 @@ def revisions_of(change: ChangeRequest) -> tuple[Revision, ...]:
 def with_revisions(
     history: ChangeHistory, change: ChangeRequest, settings: Iterable[BoundSettings], now: datetime
 ) -> ChangeHistory:
-    """The next ``history`` of a change, which has its next plan and its former history.
+    """Return ``history`` with the edit or the new plan that has happened since the last pass, if any.
 
-    ``settings`` are those of the environments in which it is still planned.
+    ``change`` already has its new plan, but still its old history. ``settings`` are those of the environments in which
+    it is still planned.
     """
     status, before = change.status, change.status.history or ChangeHistory()
     seen, revisions = _seen(change, before.seen, list(settings)), list(before.revisions or ())
@@ -81,7 +82,7 @@ def with_former_covers(change: ChangeRequest, status: ChangeRequestStatus) -> Ch
         former.append(
             FormerCoverage(decisions=decisions, covers=covers if len(covers) <= MAX_FORMER_ENVIRONMENTS else ())
         )
-        # The oldest lose their content, but still say which decisions were about something else than today's.
+        # To save space, the oldest entries lose their covers, but keep their count of decisions.
         while len(former) > MAX_FORMER_COVERS or len(json.dumps([each.dump() for each in former])) > _MAX_BYTES:
             count = 1 if former[0].covers else 2
             former[:count] = [FormerCoverage(decisions=former[count - 1].decisions)]
@@ -102,7 +103,7 @@ def covers_at(change: ChangeRequest, decision: int) -> tuple[Coverage, ...]:
     status = change.status
     if former := [each for each in _former_covers(change) if decision < each.decisions]:
         return former[0].covers
-    # Earlier versions noted neither former covers nor what was required, but they noted what ran at a decision.
+    # Older operators kept no former covers. Today's are only right if the same releases still run as at the decision.
     bases = {each.base for each in status.observed if each.index == decision and each.required is None}
     return status.covers if bases <= {None, change_base(status.plans, {})} else ()
 
@@ -115,6 +116,7 @@ def covers_on_record(change: ChangeRequest) -> tuple[Coverage, ...]:
 
 
 def _seen(change: ChangeRequest, before: SeenVersion | None, settings: list[BoundSettings]) -> SeenVersion:
+    """Return what the next pass compares with: the spec, the plan's digest, and a digest for each input of the plan."""
     meta, status = change.metadata, change.status
     spec = json.dumps(change.spec.dump(), ensure_ascii=False, separators=(",", ":"), sort_keys=True)
     seen = SeenVersion(generation=meta.generation, spec=spec if len(spec) <= MAX_SEEN_SPEC else None)

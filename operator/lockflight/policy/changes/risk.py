@@ -142,7 +142,8 @@ def failure_history(history: History, environment: str, ignored_promotions: Coll
 
 
 def _counts_as_failure(each: Deployment) -> bool:
-    # Versions that sealed no authorization did not count watch periods, and a higher risk would void approvals.
+    # Operators that recorded no authorization did not count failed watch periods. Counting those now would raise the
+    # risk, and void approvals.
     is_old = each.promotion is not None and each.promotion.status.authorization is None
     return each.phase in FAILED_PHASES if is_old else each.has_failed
 
@@ -156,9 +157,9 @@ def failed_watch_in(
 ) -> bool:
     """Return whether the release failed a watch period in the environment, and has not passed one since.
 
-    ``promotions`` are those into the environment, and ``recorded`` their records. They show whether the same content
-    has failed under another name. That is not asked of the target's history, because a failure sticks to the content:
-    it also counts if it was in an earlier Environment of this name, which is no part of that history.
+    The watch period is the time after a deployment in which its metrics are observed. ``promotions`` into the
+    environment and their records, ``recorded``, show whether the same content has failed under another name. The
+    target's history is not used, because it omits failures in a deleted Environment of the same name.
     """
     deployment_record = next((each for each in release.status.environments if each.name == environment), None)
     if (
@@ -184,8 +185,7 @@ def rollback_rehearsals(
 ) -> tuple[str, ...]:
     """Return the environments of lower tiers in which this release was rolled back, automatically or by people.
 
-    This asks whether its way back was tried, not what became of a deployment. So a rollback counts even if a later
-    release ran by then, and no history of one target is asked.
+    What matters is that a rollback was tried, so it counts even if a later release ran by then.
     """
     deployment_records: tuple[EarlierDeploymentRecord | DeploymentRecord, ...] = (
         *(release.status.earlier_passages or ()),

@@ -41,6 +41,7 @@ class Reversal:
     """What decides how a deployment to one target can be taken back."""
 
     way: WayBack
+    """The Helm revisions and the release to which a rollback would return."""
     is_empty: bool
     """Whether Helm's history has no revision at all."""
     irreversible: Sequence[str]
@@ -89,12 +90,13 @@ class Reversal:
 
     @classmethod
     def expected(cls, history: HelmHistory, deploys: Release, environment: Environment) -> Reversal:
-        """Build it for people, who know Helm's history only from the environment's status for one cluster."""
+        """Predict the facts without Helm's storage, from the environment's status for one cluster, as commands must."""
         shown, installed = history.shown, deploys.spec.helm_releases(history.environment)
         is_empty = is_target_empty(deploys, environment)
         before = history.releases.get(shown.release) if shown is not None and shown.verified_at else None
         before = before or next(iter(history.verified_releases()), None)
-        # What returns to an old copy, or follows a hotfix under test, says nothing about the order of versions.
+        # Clear ``higher_than``: a return to an old copy, or past a hotfix under test, is no fault in the order of
+        # versions.
         way = WayBack({}) if is_empty else replace(way_back(history, before, installed=installed), higher_than=None)
         last = history.last_change()
         is_unverified = before is None and last is not None and last.status.phase in (Phase.FAILED, Phase.ABORTED)
@@ -168,6 +170,7 @@ class Reversal:
 
 
 def _is_foreign(history: HelmHistory, helm_release: str) -> bool:
+    """Whether somebody other than Lockflight has installed the oldest known revision of this Helm release."""
     own = (each for each in history.revisions if each.helm_release == helm_release)
     oldest = min(own, key=lambda each: each.revision, default=None)
     return oldest is not None and not oldest.promotion_uid

@@ -112,7 +112,7 @@ class PatternTarget:
     deleted_data: str = ""
     """The data that it deletes or may delete, as text."""
     objection: str = ""
-    """What has happened to the release that people have to decide about: see ``adverse.standard_objection``."""
+    """An event that needs a person's decision, as text: see ``standard_objection`` in ``adverse_events.py``."""
     charts: ChartEffects = field(default_factory=ChartEffects)
 
 
@@ -143,7 +143,7 @@ def check_pattern(  # noqa: PLR0913
         message = f"{approved.message}; or create a normal change"
         if approved.is_behind_blockers:
             return replace(approved, message=message)
-        # The requester can do that alone, and does not have to wait for the approval of another pattern.
+        # Advise a normal change, which the requester can raise without waiting for the pattern to be repaired.
         return unfit(approved.reason, message)
     if isinstance(changes, str):
         message = f"it is not known what would change in {target.environment}: {changes}"
@@ -259,5 +259,6 @@ def is_missing_use(standard: StandardChange, use: StandardUse) -> bool:
 
 
 def _has_left(standard: StandardChange, use: StandardUse) -> bool:
+    """Whether the use is old enough to have been dropped from the full list in the status."""
     until = standard.status.uses_removed_until
     return until is not None and use.at <= until

@@ -150,7 +150,8 @@ def change_status(  # noqa: PLR0913
         reversals=reversals,
         replaced=replaced,
     )
-    # A change from before a service has left must not bring it back. A used one still needs its review.
+    # If the application was removed since the change was raised, cancel the change, unless it was used and needs a
+    # review.
     if not (verdict.phase.ended or used_by) and (left := _why_service_is_gone(change, release, effective_environments)):
         message = f"{left}: to bring it back, create another change"
         verdict = ChangeState(ChangePhase.CANCELED, reasons.NO_LONGER_MANAGED, message, approved=False)
@@ -221,9 +222,10 @@ def change_status(  # noqa: PLR0913
 
 
 def _with_delegations_checked(change: ChangeRequest, ballot: Ballot[Approval], persons: Persons) -> ChangeRequest:
-    """The change with whether those who wrote for somebody else had a delegation.
+    """Return the change with a note on each entry for somebody else, saying whether its author had a delegation.
 
-    Once one was found, that is final. Otherwise, revoking or deleting it would bring a withdrawn approval back.
+    Once a delegation was found, that is final. Otherwise, revoking or deleting it would bring a withdrawn approval
+    back.
     """
     observed = tuple(
         each.with_fields(delegation=None if ballot.was_delegated(each.index, persons) else "Missing")
@@ -288,7 +290,7 @@ def _open_decisions(
     asks = state.awaits_approval or (state.phase is ChangePhase.IMPLEMENT and state.approved is None)
     missing = count.missing_counts() if asks and may_start else ()
     if ratified is not None and owes_ratification(change):
-        # An approval of the emergency itself has counted, although it is no ratification.
+        # Whoever approved the emergency itself is barred from ratifying, but must not be told that this did not count.
         own = {need.role for need in count.needs}
         uncounted = (e for e in ratified.uncounted if e.reason is not UncountedReason.BARRED or e.role not in own)
         return merge_role_counts([missing, ratified.count.missing_counts()])[:MAX_ROLES], tuple(uncounted)
@@ -326,7 +328,7 @@ def with_gates(change: ChangeRequest, status: ChangeRequestStatus, gates: Verdic
 def with_unseen_crashes(
     change: ChangeRequest, status: ChangeRequestStatus, promotions: Iterable[Promotion]
 ) -> ChangeRequestStatus:
-    """Ask in ``status`` for the further approval that gate Soak demands of one of these promotions."""
+    """Ask for one more approval if gate Soak demands it, because the release has crashed since it was approved."""
     if status.missing_approvals or status.phase not in (ChangePhase.SCHEDULED, ChangePhase.IMPLEMENT):
         return status
     waiting = (each.status for each in promotions if each.status.phase in (Phase.WAITING, Phase.ON_HOLD))
@@ -501,7 +503,7 @@ def with_entries_seen(change: ChangeRequest, now: datetime, not_before: datetime
     observed = observed_approvals(change, now, not_before) if status.plans else status.observed
     reviews = first_seen(status.review, status.observed_reviews, now, not_before)
     answers = status.observed_answers
-    # Only while one is asked for: earlier versions have seen answers without noting when.
+    # Date answers only while one is awaited, or old answers that no operator has dated would get today's time.
     if status.how_to_submit is not None:
         submissions = first_seen(status.submissions, answers or (), now, not_before)
         answers = tuple(each for each in submissions if status.submissions[each.index].answers) or None
@@ -556,7 +558,7 @@ def _plan_digest_is_required(
 
 
 def _base_changed_condition(change: ChangeRequest, count: Count, base: str, now: datetime) -> list[Condition]:
-    """Return the condition BaseChanged, once somebody has approved the change."""
+    """Return the condition BaseChanged, which says whether what runs (``base``) has changed since an approval."""
     approved = {index for index, entry in enumerate(change.status.approvals) if entry.decision == "Approved"}
     if not approved or change.status.plan_digest is None:
         return []

@@ -33,7 +33,7 @@ def required_systems(environments: Iterable[EffectiveEnvironment]) -> tuple[str,
 
 
 def current_ticket(change: ChangeRequest) -> TicketRecord | None:
-    """The record for the current generation and plan. It has no ``id`` while the ticket is being created.
+    """Return the ticket's record for the current generation and plan. It has no ``id`` while it is being created.
 
     Only the last record counts, even if an earlier plan comes back: the connector cancels the tickets of the others.
     """

@@ -53,7 +53,7 @@ def finding_of(difference: Difference) -> UnauthorizedWrite:
 
 
 def continued_finding(difference: Difference, recorded: Collection[UnauthorizedWrite]) -> UnauthorizedWrite:
-    """Return the finding for a difference: the one in ``recorded`` if an earlier version found it, in its words."""
+    """Return the finding for a difference. If an older operator recorded it in other words, return that one."""
     finding = finding_of(difference)
     if finding in recorded:
         return finding

@@ -42,11 +42,11 @@ def account_of(  # noqa: PLR0913
     persons: Persons = BUILT_IN,
     stack: str | None = None,
 ) -> Account:
-    """The account of a change, with times in ``zone``.
+    """Return the account of a change, with times in ``zone``.
 
-    The change alone is enough, because the operator keeps the way of its releases in its status. A reader who also has
-    the ``release`` and its ``promotions`` gets their latest state, and with ``outcomes``
-    what became of its deployments after the change had ended. For a bulk change, ``stack`` leaves out the other stacks.
+    The change alone is enough, because the operator keeps the tests of its releases in its status. ``release`` and its
+    ``promotions`` add their latest state, and ``outcomes`` how its deployments fared after the change had ended. For a
+    bulk change, ``stack`` leaves out the other stacks.
     """
     story = story_of(change, stack)
     all_stages = stages_of(change, [release] if release and promotions is not None else [], promotions or ())

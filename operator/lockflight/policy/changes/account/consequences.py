@@ -83,9 +83,9 @@ class Order:
     current_values: bool = False
     earlier_secrets: bool = False
     also_in: Sequence[str] = ()
-    """The other environments in which the same is asked for."""
+    """The other environments for which the same action is ordered."""
     values_change: str | None = None
-    """The change that has only changed values, and covers restoring them, if the order goes back further."""
+    """Set if the last change only changed values, and covers restoring them, but this order goes back further."""
 
     @property
     def application(self) -> str:
@@ -202,7 +202,7 @@ class _Target:
         return _consequence(kind, self.around.stack, self.order.environment, message, command, release)
 
     def _same_for(self, application: str, environment: str) -> str:
-        """The command that takes back another application, or the same one elsewhere."""
+        """Return the command that orders the same rollback or removal for another application or environment."""
         order, place = self.order, f"{application} --env {environment}"
         verb = "remove" if order.action is Action.REMOVE and not order.uninstalls else "rollback"
         if order.is_emergency:
@@ -309,6 +309,7 @@ class _Target:
 
     @property
     def _only_values(self) -> bool:
+        """Whether the order keeps the running release, so that only its values can change."""
         release = self.order.result
         return release is not None and self.running is not None and release.metadata.name == self.running.release
 

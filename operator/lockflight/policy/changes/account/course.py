@@ -131,6 +131,7 @@ def _train_holds(change: ChangeRequest, records: Iterable[AuditRecordSpec]) -> I
 
 
 def _with_ends(acts: Sequence[Act], hold: str, end: str) -> Iterator[Act]:
+    """Yield the acts, giving each one called ``hold`` the next act called ``end`` as its end."""
     for index, act in enumerate(acts):
         ends = (End(f"ended by {each.who}", each.seen) for each in acts[index:] if each.what == end)
         yield replace(act, ends=tuple(islice(ends, 1))) if act.what == hold else act
@@ -145,7 +146,7 @@ def descriptions_of(change: ChangeRequest, records: Iterable[AuditRecordSpec]) -
 
 
 def _edit_acts(versions: Iterable[tuple[ChangeRequest, Seen]]) -> Iterator[Act]:
-    """Yield what each recorded version has changed. Of edits before the first, only a hold or a cancellation shows."""
+    """Yield what each recorded version has changed. For the first version, only a hold or a cancellation is known."""
     before: ChangeRequest | None = None
     since: datetime | None = None
     for change, recorded in versions:
@@ -277,7 +278,7 @@ def _objections(stage: StageResult, sign_offs: _SignOffs) -> Iterator[Act]:
 
 
 def with_recorded_covers(change: ChangeRequest, records: Iterable[AuditRecordSpec]) -> ChangeRequest:
-    """The change with what it covered at its last decision, if an earlier version has only left that in its records."""
+    """Return the change with the releases that it covered at its last decision, if only audit records have those."""
     decisions = len(change.status.approvals)
     if not decisions or covers_on_record(change):
         return change

@@ -64,7 +64,7 @@ class End:
     """Such as "withdrawn by alice"."""
     seen: Seen | None
     is_use: bool = False
-    """Whether this end is the result of a deployment, or says that an approval has served its purpose."""
+    """Whether this is the result of a deployment, or says that an approval was used, instead of being voided."""
 
     def describe(self, zone: tzinfo | None) -> str:
         return f"{self.cause}, {self.seen.describe(zone)}" if self.seen else self.cause
@@ -102,10 +102,10 @@ def times_of(observed: Iterable[SeenDecision]) -> dict[int, Seen]:
 def decision_acts(
     change: ChangeRequest, submitted: Mapping[int, Seen] | None = None, overridden: Mapping[int, str] | None = None
 ) -> Iterator[Act]:
-    """Who has submitted it, and each decision on it with its answers, in the order in which they were written.
+    """Yield the change's submissions, and then each decision with its answers, in the order of writing.
 
     ``submitted`` has the times of submissions from the audit trail. The status only has those of answers.
-    ``overridden`` has the freeze that an approval has let it pass, by the index of the approval.
+    ``overridden`` maps the index of an approval to the freeze that it has overridden.
     """
     status, decided = change.status, times_of(change.status.observed)
     submitted = {**times_of(status.observed_answers or ()), **(submitted or {})}
@@ -179,7 +179,7 @@ def _later_decision(change: ChangeRequest, index: int) -> int | None:
     """Return the index of the same person's next decision in that role, skipping a deputy's void entries."""
     status, entry = change.status, change.status.approvals[index]
     own = _person(entry), entry.role
-    # What a deputy may not write leaves the decision as it is.
+    # A void entry that a deputy has written does not replace the person's decision.
     void = {each.index for each in status.void_approvals or () if status.approvals[each.index].on_behalf_of}
     later = (n for n, each in status.decisions.items() if n > index and (_person(each), each.role) == own)
     return next((n for n in later if n not in void), None)
@@ -204,7 +204,7 @@ def _end_with_change(change: ChangeRequest, index: int) -> Iterator[End]:
             yield End("not among the approvals that started it", None)
         return
     uncounted = next((each.reason for each in status.uncounted_approvals or () if each.index == index), None)
-    # Canceling is the last edit. Without a plan, nothing says that the next will be another one.
+    # Canceling raises the generation, too, but does not count as an edit. A missing plan is not a different one.
     is_edited = (entry.generation or change.metadata.generation) < change.metadata.generation - (
         change.spec.cancel is not None
     )

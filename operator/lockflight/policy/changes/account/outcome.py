@@ -67,7 +67,7 @@ def outcome_statements(
 def untold_setbacks(outcomes: Iterable[Outcome], story: Story) -> list[Outcome]:
     """Return the rollbacks and removals that the change's history lacks, because that stops when the change ends."""
     told = {concern.event.promotion for concern in story.concerns}
-    # Audit records give an outcome no promotion.
+    # An outcome that comes from audit records names no promotion, so it is matched by type, place, and time.
     moments = {(each.event.type.value, each.event.environment, each.event.at) for each in story.concerns}
     taken_back = (e for e in outcomes if e.is_taken_back and (e.state.value, e.environment, e.at) not in moments)
     return [outcome for outcome in taken_back if outcome.ended_by is None or outcome.ended_by.metadata.name not in told]
@@ -130,17 +130,18 @@ def use_result(use: Use, stage: StageResult | None) -> str:
 
 
 def _as_approved(change: ChangeRequest, zone: tzinfo | None, stack: str | None) -> Iterator[str]:
-    """Compares the plan of each deployment with the change's plan for that environment.
+    """Yield for each deployment whether its plan was the change's plan for that environment.
 
     Approvals are bound to one digest of all these plans, which therefore differs from each of them. A change keeps the
-    plan that has succeeded. After a failed attempt, it may get another plan, and the earlier one is only on record.
+    plan that has succeeded. After a failed attempt, it may get another plan, and only the audit trail has the earlier
+    one.
     """
     status, pattern = change.status, change.spec.standard_change_ref
     plans = {plan.environment: (plan.digest, plan.former_digest) for plan in status.plans}
     deployed: set[str] = set()
     for use in (each for each in status.used_by if is_in_stack(each.environment, stack)):
         if use.rollback and use.environment in deployed:
-            # It takes the change back, on the approvals of the deployment.
+            # This rollback undoes the change's own deployment, and runs under that deployment's approvals.
             if use.secrets is not None:
                 yield f"its rollback in {use.environment} {use.secrets.describe()}"
             continue

@@ -213,9 +213,9 @@ def people_statements(change: ChangeRequest, zone: tzinfo | None) -> Iterator[St
 
 
 def risk_caveat(change: ChangeRequest, story: Story) -> str:
-    """What a reader would expect to raise the level, such as "but it skipped uat"; empty for most changes.
+    """Return what a reader might expect to raise the risk level, such as "but it skipped uat"; usually empty.
 
-    The points only measure what changes. They stay as they are, because a higher level would void approvals.
+    The risk's points only measure what the plan changes. They are not raised, because that would void approvals.
     """
     status = change.status
     if status.risk is None or status.risk.effective is RiskLevel.HIGH:

@@ -21,9 +21,9 @@ def revision_statements(change: ChangeRequest, zone: tzinfo | None) -> Iterator[
     """Yield what has voided approvals of the change: failures, new plans, and each edit."""
     status, revisions = change.status, revisions_of(change)
     approvals = [each for each in status.approvals if each.decision == "Approved"]
-    # Without a plan, nothing says that it will be another one.
+    # While the change has no plan, no approval counts as outdated: the same plan may come back.
     outdated = [each for each in approvals if status.plan_digest not in (None, each.plan_digest)]
-    # The digest of a plan includes what is known against its release. Then nothing else is deployed than before.
+    # A reported failure changes the plan's digest, but not what is deployed, so it gets a statement of its own.
     for failure in (each for each in revisions if each.causes == (FAILURES,)):
         if voided := [each for each in outdated if each.plan_digest == failure.former_plan]:
             text = f"{_FAILURE} {_after(voided)}{_time(failure, zone)}"

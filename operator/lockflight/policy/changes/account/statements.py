@@ -151,9 +151,9 @@ def by_label(statements: Iterable[Statement]) -> list[Statement]:
 
 
 def within(statements: Sequence[Statement], max_lines: int) -> tuple[list[Statement], list[Statement]]:
-    """The statements in about that many lines, and once more those that had to be cut for this.
+    """Return the statements cut to about ``max_lines`` lines and, as a second list, those that were cut, in full.
 
-    None is left out: the longest ones lose their last lines, and say so.
+    No statement is left out: the longest ones lose their last lines, and say so.
     """
     limit = max((len(each.more) for each in statements), default=0)
     while limit and sum(1 + min(len(each.more), limit) for each in statements) > max_lines:

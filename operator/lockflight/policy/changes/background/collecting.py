@@ -117,7 +117,7 @@ class BackgroundIndex:
             for each in _remembered(change, others.values())
         )
         own = set(map(_identity, decision_events(change)))
-        # Of two accounts of one event, the later one counts.
+        # If several sources report one event, the last of these three wins.
         accounts = (*recorded, *remembered, *events)
         distinct = {identity: event for event in accounts if (identity := _identity(event)) not in own}
         history = _limited(_without_vague(list(distinct.values())))
@@ -264,7 +264,7 @@ def _remembered(change: ChangeRequest, others: Iterable[ChangeRequest]) -> Itera
     group = change.spec.together or ()
     for each in _lasting(change):
         is_back_in_group = each.type is EventType.LEFT_GROUP and each.release in group
-        # Until the change is used, these are read anew, because the earlier release may be resumed.
+        # Until the change is used, an earlier release's holds and conditions are read anew, because they may end.
         is_read_anew = each.predecessor and each.type in _MAY_END and not change.status.used_by
         if not (is_back_in_group or is_read_anew):
             yield each

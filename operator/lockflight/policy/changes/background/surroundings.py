@@ -101,12 +101,12 @@ def predecessor_setbacks(
     events: Iterable[AdverseEvent],
     changes: Iterable[ChangeRequest],
 ) -> Iterator[HistoryEvent]:
-    """What speaks against the earlier releases that this one brings along.
+    """Yield the rejections, failures, and holds of the earlier releases that this one contains.
 
-    ``events`` are those of its application, and ``changes`` those of the earlier releases. What merely failed a test
-    is left out: among hundreds of builds some always do, and this release has to pass the same tests itself. Only a
-    late fix tells that, too, about its candidate, because it is the reason for being late. The evidence of
-    a Config release's base is told because that is the same build.
+    ``events`` are those of its application, and ``changes`` those of the earlier releases. Failed tests are left out:
+    among hundreds of builds some always fail, and this release has to pass the same tests itself. There are two
+    exceptions: the failures of a late fix's candidate, which are why it is late, and the failed evidence of a Config
+    release's base, which is the same build.
     """
     candidate = change.spec.replaces.release if change.spec.replaces else None
     covered, stack = covered_versions(change, release), release.metadata.namespace

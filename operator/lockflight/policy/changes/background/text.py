@@ -115,7 +115,7 @@ class Concern:
         context = list(self.context)
         if event.at is not None and not self.has_time_in_title:
             time = f"{event.at.astimezone(zone):%Y-%m-%d %H:%M %Z}"
-            # It is not the time of the confirmation, which stands before it.
+            # Without "set", the time would be read as that of the confirmation, which the text names before it.
             context.append(f"set {time}" if event.type is EventType.CONDITION else time)
         text = f"{self.title(zone)}: {comment}" if comment else self.title(zone)
         return f"{text} ({', '.join(context)})" if context else text
