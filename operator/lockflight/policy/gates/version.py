@@ -319,14 +319,14 @@ def with_fixes(otherwise: Verdict, inputs: GateInput, now: datetime) -> Verdict:
 
 
 def _outlasts_hotfix(s: GateInput) -> bool:
-    """Whether the promotion was already waiting, and is still wanted if the hotfix is rolled back."""
+    """Whether a promotion that lacks a hotfix waits instead of being denied: it was waiting before the hotfix came."""
     is_urgent = s.change is not None and s.change.is_emergency
     status = s.request.status
     return bool(status.gates) and status.phase in (Phase.WAITING, Phase.ON_HOLD) and not is_urgent
 
 
 def unaccepted_losses(inputs: GateInput, now: datetime) -> Verdict | None:
-    """For a rollback, which gate Version does not judge: a closed verdict if it is older than a fix that it undoes."""
+    """Return a closed verdict if a rollback undoes a fix without acceptance. Gate RollbackPlan asks for this."""
     undone = undone_fixes(inputs, now)
     message = describe_losses(undone)
     return _awaiting_acceptance(inputs, undone, message) if message else None

@@ -127,7 +127,7 @@ def _decisions(change: ChangeRequest, release: Release | None) -> Iterator[NextS
 
     confirmations = {each.role: each for each in asked_to_confirm(change, release)}
     for request in asked_to_approve(change, release):
-        # A confirmation is an approval, too. It is sure to add one as long as nobody in that role has decided.
+        # Confirming a condition also approves. If that gives the one missing approval, no second step is needed.
         if request.role in confirmations and request.missing == 1 and not request.decided:
             continue
         ratifies = owes_ratification(change) and request.role not in roles_for_next_start(change)
@@ -187,7 +187,7 @@ def with_news(why: str, release: Release | None) -> str:
 
 
 def _rollbacks_after_refusal(change: ChangeRequest, release: Release | None) -> Iterator[NextStep]:
-    """Yield the steps to roll back an emergency whose later approval was refused."""
+    """Yield the steps to roll back an emergency whose ratification, the approval afterward, was refused."""
     if release is None or (person := ratification_refused_by(change)) is None:
         return
     stack, application = release.metadata.namespace, release.spec.application
@@ -262,7 +262,7 @@ def rollbacks_elsewhere(change: ChangeRequest, now: datetime) -> list[NextStep]:
 
 
 def unless_harmful(review: NextStep, rollbacks: Sequence[NextStep]) -> list[NextStep]:
-    """Return the review step, postponed or dropped if a review would end the cover for pending ``rollbacks``."""
+    """Return the review step, postponed or dropped while ``rollbacks`` are pending, which a review would block."""
     if not rollbacks:
         return [review]
     return [review.with_fields(later=True)] if review.at is None else []

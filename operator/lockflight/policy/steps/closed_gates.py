@@ -41,11 +41,11 @@ def bearing_of(cause: GateStatus | NextStep | Verdict | Condition | None) -> Bea
 def at_its_time(
     gates: Sequence[GateStatus], start: datetime | None, ask: Callable[[], GateInput | None], now: datetime
 ) -> list[GateStatus]:
-    """The gates as they will be when the promotion's time has come, if it waits for one.
+    """Return the closed gates as they will be when the promotion is due, if it waits for a time.
 
-    Whatever is ahead of it today says nothing about the queue then. And if only time is missing, a gate that is open
-    today may close then, which is too late to help. So may one if the forecast ``start`` is later than that time.
-    ``ask`` gives the input for finding that out.
+    Waits for today's queue are dropped. Gates that are open today but will be closed then, such as by a coming freeze,
+    are added, so that people can act in time. That is only checked, with the input from ``ask``, if nothing but time is
+    missing, or if the forecast ``start`` is later than the waits.
     """
     times = [time for each in gates if (time := _opens_at(each)) is not None]
     if not times:
@@ -100,7 +100,8 @@ def is_being_tested(gates: Iterable[GateStatus]) -> bool:
 def can_wait_for_tests(gate: GateStatus, found: NextStep) -> bool:
     """Whether the step may turn out needless, because the gate can open while the release is being tested.
 
-    A change has to be prepared meanwhile, and whoever tests has to know if a release cannot go on anyway.
+    Steps on a change never wait, as it has to be prepared meanwhile. Neither do steps that show that the release cannot
+    go on, which its testers have to know.
     """
     is_for_change = found.object.kind == "ChangeRequest" or found.action is StepAction.RAISE_CHANGE
     is_held = found.action is StepAction.UNHOLD and found.object.kind == "Release"

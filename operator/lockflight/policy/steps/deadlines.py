@@ -31,7 +31,7 @@ class Deadlines:
     """The deadlines of one release. Without a train or a schedule, it has none."""
 
     start: datetime | None = None
-    """For all that production's gates wait for."""
+    """When everything that production's gates wait for has to be done."""
     approval: datetime | None = None
     """The last meeting of the CAB before that."""
     change: datetime | None = None

@@ -31,7 +31,7 @@ def unused_changes(in_stack: ReleaseInStack, environment: str) -> list[ChangeReq
 
 
 def own_changes(release: Release, changes: Iterable[ChangeRequest]) -> list[ChangeRequest]:
-    """Without bulk changes, which nobody is told to edit or cancel for the sake of one of their releases."""
+    """Return the changes in the release's stack. Nobody is told to edit or cancel a bulk change for one release."""
     return [each for each in changes if each.metadata.namespace == release.metadata.namespace]
 
 

@@ -39,7 +39,7 @@ class Objects(Protocol):
         """The calendar that an environment follows."""
 
     def freezes(self, stack: str) -> Sequence[FreezeWindow]:
-        """Those of the stack, and those for all stacks."""
+        """The freezes of the stack, and those for all stacks."""
 
     def siblings(self, release: Release) -> Iterable[Release]:
         """All releases of its application."""

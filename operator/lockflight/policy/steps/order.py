@@ -61,9 +61,9 @@ def in_order(steps: Iterable[NextStep], now: datetime) -> tuple[NextStep, ...]:
 
 
 def _urgency(step: NextStep) -> int:
-    """Everybody has to read of ends, holds, and setbacks first, because their own step may be in vain.
+    """Return the step's rank. Ends, holds, and setbacks come first, because they can make other steps useless.
 
-    Nobody has to end a freeze, or the hold of an environment or a train, for a release that needs another version.
+    A step that builds another version comes before ending a freeze, or the hold of an environment or a train.
     """
     is_hold = step.action is StepAction.UNHOLD
     is_own_hold = is_hold and step.object.kind in ("Release", "ChangeRequest")

@@ -63,10 +63,10 @@ class Setbacks:
         """Those whose steps are being worked out. They may wait for the very release that they replace."""
 
     def followed(self, steps: Sequence[NextStep]) -> Iterator[NextStep]:
-        """The steps, where those that ask for another version lead to the steps of that version once it is built.
+        """Yield the steps, where one that asks for another version is replaced by that version's steps once it exists.
 
-        Until then, nobody is asked to decide on a release that has to be replaced. Afterward, only the holds of that
-        release are left, which its fix inherits, and what its changes owe.
+        Until then, decisions on the failed release are postponed. Afterward, its only steps are those for its holds,
+        which the fix inherits, and for the debts of its changes.
         """
         setbacks = {each.instead_of: each for each in reversed(steps) if each.instead_of and not each.later}
         failed = {name: release_named(self._objects, each.object.namespace, name) for name, each in setbacks.items()}
@@ -75,7 +75,7 @@ class Setbacks:
             name = each.instead_of or (self._release_behind(each) if setbacks else "")
             release, fix, setback = failed.get(name), fixes.get(name), setbacks.get(name)
             if release is None or setback is None:
-                # Without a release that was deleted, nobody can tell when the others go on.
+                # If a failed release was deleted, no time can be promised, so waits are dropped.
                 yield from () if each.action is StepAction.WAIT and None in failed.values() else (each,)
             elif fix is not None and each is setback:
                 yield from self._overtaken(release, fix, each) or _going_on(each, fix, self._steps_of_fix(fix, each))
@@ -179,7 +179,7 @@ def _may_fix(other: Release, failed: ReleaseInStack, *, is_final: bool) -> bool:
 
 
 def _keeping_its_route(setback: NextStep, failed: ReleaseInStack, train: Boarded | None, now: datetime) -> NextStep:
-    """The step with what the next version needs so that it goes live no later than the failed one would have."""
+    """Return the step with the option that keeps the next version on the failed one's route or train."""
     release = failed.release
     meta, base = release.metadata, release.spec.based_on
     builds = setback.command == create_release_command(meta.namespace, release.spec.application)
@@ -196,7 +196,7 @@ def _keeping_its_route(setback: NextStep, failed: ReleaseInStack, train: Boarded
 
 
 def _going_on(setback: NextStep, fix: Release, steps: list[NextStep]) -> list[NextStep]:
-    """Return the ``steps`` of the fix in place of the setback. If that was an end, the first step stays one."""
+    """Return the ``steps`` of the fix in place of the setback. If the setback was an End, so is the first of them."""
     name, meta = fix.metadata.name, fix.metadata
     link = f"{name} can take the place of {setback.instead_of} after this setback: {setback.why}"
     linked = [each.with_fields(why=f"{each.why}; {link}" if each.why else link) for each in steps]
