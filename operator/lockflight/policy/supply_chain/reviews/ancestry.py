@@ -62,7 +62,7 @@ class Ancestry:
         return next((merge for each, merge in reversed(self.line.items()) if self._ancestors[each] & own == own), None)
 
     def shared(self, base: str, head: str, others: Iterable[str | None]) -> Iterator[str]:
-        """The newest commits that ``head`` adds to ``base``, and that one of ``others`` has without having ``head``."""
+        """Yield the newest commits that ``head`` adds to ``base``, and that one of ``others`` has without ``head``."""
         own = self._reach([head])
         earlier = self._reach(each for each in others if self._ancestors.get(each or "", 0) & own != own)
         bits = own & earlier & ~self._reach([base])

@@ -74,7 +74,7 @@ def judge_commits(
 
 
 def dropping_pull_requests(dropping: Collection[str], judged: Mapping[str, JudgedCommit]) -> tuple[int, ...]:
-    """The numbers of those in ``dropping`` of a Join that can hide something."""
+    """Return the numbers of the pull requests in ``dropping`` that have commits of their own, which can hide a loss."""
     return tuple(sorted({pull.number for _, pull, _ in _with_own_commits(dropping, judged)}))
 
 

@@ -120,7 +120,8 @@ class _Judge:
         return is_from_develop and self.effective.spec.tier is not Tier.PRODUCTION
 
     def _findings(self, history: CommitHistory, chain: Chain, rule: Reviews, entry: Entry) -> dict[str, Any]:
-        # A reading with only first parents keeps its verdict.
+        # Earlier versions stored only first parents. The default branches do not apply there, so verdicts stay the
+        # same.
         has_all_parents = all(merge.parents is not None for merge in chain.added)
         branches = review_branches(entry, with_default=has_all_parents)
         undoing, dropping = ((), ()) if self._is_development_build(entry) else (chain.undoing, chain.dropping)
@@ -162,7 +163,7 @@ def _covers_gap(waiver: EvidenceWord, chain: Chain) -> bool:
     """Whether the waiver covers the chain's gap. What was not read yet has unknown authors, and cannot be waived."""
     if chain.gap in (None, GapCause.UNREAD) or waiver.since != chain.since:
         return False
-    # One that names commits which the gap hides was given for those, and not for all others.
+    # A waiver that names commits hidden by the gap was given for those commits, and not for the whole gap.
     known = chain.added_commits
     names_only_known = all(any(commit.startswith(name) for commit in known) for name in waiver.commits or ())
     return names_only_known or chain.gap is GapCause.DIVERGED

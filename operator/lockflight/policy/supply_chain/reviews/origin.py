@@ -82,7 +82,7 @@ class StartOfReviews:
 
     running: str | None
     candidates: tuple[str, ...]
-    """The first of these that is in the history of the release. Empty if a starting commit is missing."""
+    """The commits to start from. The first one in the release's history counts. Empty if the rules name none."""
 
 
 def starts_in(
@@ -136,13 +136,13 @@ def _detours(effective: EffectiveEnvironment, release: Release, releases: Releas
 
 
 def _hotfix_read_after(release: Release) -> list[str]:
-    """For a hotfix whose base was deleted: the commits at which its own begin."""
+    """Return the commits from which a hotfix's reviews were read. They stand in for a base that was deleted."""
     reading = release.status.source if release.spec.type is ReleaseType.HOTFIX else None
     return [join.base for join in reading.joins if join.gap is None] if reading else []
 
 
 def _merged_from(running: Release, release: Release, releases: Releases) -> str | None:
-    """If develop was merged into main to make what runs, and the release is not from main: that commit of develop."""
+    """Return the commit of develop that was merged into main to make what runs, unless the release is from main."""
     source, others = source_of(release, releases), (each.status.source for each in releases.values())
     pull = (
         CommitHistory(running.status.source, filter(None, others)).last_pull_request if running.status.source else None

@@ -71,7 +71,7 @@ class ScannedImage:
     name: str
     scans: tuple[Scan, ...]
     findings: Tally
-    """Whoever reported them, and however long ago."""
+    """The findings of all its scans, whoever reported them, and however long ago."""
     scanned_at: datetime | None
     """The time of the latest scan by somebody with the right to attest it."""
     ignored: tuple[str, ...]
@@ -203,7 +203,7 @@ def judge(  # noqa: PLR0913
 def _waivers_for(
     release: Release, siblings: Mapping[str, Release], rights: Rights
 ) -> Iterator[tuple[Release, EvidenceWord, Waiver]]:
-    """Those of the release and its bases, then those that others have for the whole application, with their owners."""
+    """Yield owner, entry, and waiver: of the release and its bases, then of siblings that waived for all releases."""
     own = {each.metadata.name: each for each in _with_bases(release, siblings)}
     for owner in own.values():
         yield from ((owner, entry, waiver) for entry, waiver in _standing_waivers(owner, rights))
@@ -228,7 +228,7 @@ def waived_by(release: Release, finding: str, now: datetime) -> list[str]:
 
 
 def _standing_waivers(release: Release, rights: Rights) -> Iterator[tuple[EvidenceWord, Waiver]]:
-    """The latest first, each without the findings about which its person has said something else since."""
+    """Yield the release's waivers, latest first, without findings that the same person has decided on again since."""
     entries = [e for e in release.status.evidence if e.findings and e.release_digest == release.status.digest]
     for index, entry in reversed(list(enumerate(entries, 1))):
         by = entry.by or ""
@@ -304,7 +304,7 @@ def unscanned_images(s: PartialInput, now: datetime) -> tuple[str, ...] | None:
 
 
 def digests_without_scans(images: Iterable[str], release: Release, siblings: Mapping[str, Release]) -> list[str]:
-    """Those of the images and their platforms of which no release of the application has a scan."""
+    """Return the digests of the images and their platforms of which no release of the application has a scan."""
     releases = _with(release, siblings)
     digests = {image.partition("@")[2] for image in images if "@" in image}
     digests |= {child for digest in digests for child in _platforms(digest, releases) or ()}
