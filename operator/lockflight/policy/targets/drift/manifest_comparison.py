@@ -383,7 +383,7 @@ def drift_of(
     unfinished: Sequence[str],
     stored: str | None,
 ) -> Drift:
-    """Sort the differences and compute their digest. That is ``stored`` if version 1 computes it for them."""
+    """Sort the differences and compute their digest. Keep ``stored`` if it is their digest in the older format."""
     rows = tuple(sorted(differences, key=lambda f: (f.ref.kind, f.ref.qualified_name, f.path)))
 
     def digest_with(what: Callable[[Difference], str]) -> str:

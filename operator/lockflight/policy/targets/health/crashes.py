@@ -183,13 +183,13 @@ def _time(text: object) -> datetime | None:
 
 
 DELETE_EVICTED_PODS: Final = ("StatefulSet", "DaemonSet")
-"""Of their evictions, only events are left."""
+"""The kinds whose controllers delete evicted pods at once, so that only events show the evictions."""
 _OWN_LIMITS: Final = (
     "Usage of EmptyDir volume",
     "Pod ephemeral local storage usage exceeds",
     "exceeded its local ephemeral storage limit",
 )
-"""From pkg/kubelet/eviction/helpers.go. The reason is the same for pressure, and for pods that a node rejects."""
+"""The kubelet's words for an exceeded limit (pkg/kubelet/eviction/helpers.go). The reason alone does not tell."""
 
 
 @dataclass(frozen=True, slots=True)

@@ -43,7 +43,7 @@ def with_brief_outage(ended: tuple[Interruption, ...], since: datetime, until: d
 
 
 def _continues(earlier: Interruption, later: Interruption) -> bool:
-    """That a release crashed until it was scaled down has to stay known, so those two are not joined."""
+    """Whether two periods are joined. Crashes that ended by scaling down are not, as that has to stay visible."""
     is_stopped = (earlier.cause, later.cause) == (InterruptionCause.CRASHING, InterruptionCause.GONE)
     return later.since < _end(earlier) if is_stopped else later.since <= _end(earlier)
 

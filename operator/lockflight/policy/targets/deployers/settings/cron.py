@@ -30,11 +30,11 @@ class CronSchedule:
     months: frozenset[int]
     weekdays: frozenset[int]
     needs_both_days: bool
-    """If both the days of the month and those of the week are restricted, one of them is enough."""
+    """Whether a day must match both ``days`` and ``weekdays``. If both are restricted, one match is enough."""
 
     @property
     def never_starts(self) -> bool:
-        """As with February 30."""
+        """Whether no day matches, as with February 30."""
         return self.next_start(_BEFORE_A_LEAP_YEAR) is None
 
     def next_start(self, after: datetime) -> datetime | None:
@@ -62,7 +62,7 @@ class CronSchedule:
 
 
 def parse_schedule(text: str) -> CronSchedule:
-    """Raises ValueError."""
+    """Parse a cron schedule with five fields. Raises ValueError."""
     match text.lower().split():
         case [minute, hour, day, month, weekday]:
             minutes, hours = sorted(_values(minute, 0, 59)), sorted(_values(hour, 0, 23))

@@ -116,9 +116,10 @@ def impersonation_reviews(site: Site, server: str) -> list[dict[str, Any]]:
 
 
 def central_server(deployments: Sequence[Manifest], schemas: Manifest) -> str:
-    """``impersonating_server`` of a central Argo CD, whose server has the same credentials as its controller.
+    """Return the account of a central Argo CD's API server if it can impersonate the target's; otherwise "".
 
-    So only the version decides. An image may have no tag, and CRDs may lag behind, so either can show it.
+    That server has the same credentials as the controller, so only the version decides. An image may have no tag, and
+    CRDs may lag behind, so a recent version in either counts.
     """
     tags = (_IMAGE_VERSION.search(text_at(container, "image")) for _, container in _servers(deployments))
     has_recent_image = any((int(tag[1]), int(tag[2])) >= _SERVER_IMPERSONATES_FROM for tag in tags if tag)
@@ -128,7 +129,7 @@ def central_server(deployments: Sequence[Manifest], schemas: Manifest) -> str:
 
 
 def _servers(deployments: Sequence[Manifest]) -> Iterator[tuple[Manifest, Manifest]]:
-    """Pod and container."""
+    """Yield the pod spec and the container of each API server of Argo CD."""
     for pod in (at(each, "spec", "template", "spec") for each in deployments):
         for container in at(pod, "containers") or ():
             program = [*(container.get("command") or ()), *(container.get("args") or ())][:1]

@@ -168,7 +168,7 @@ def _installation(site: Site, settings: ArgoSettings, applied: Sequence[Manifest
 
 
 def _account(site: Site, settings: ArgoSettings) -> Iterator[FlawedSetting]:
-    """The first entry that matches decides. See util/settings/impersonation.go."""
+    """Yield a flaw unless the project's first matching entry names our account. See util/settings/impersonation.go."""
     wanted = f"{site.tool.account_namespace(site.namespace)}:{tool_account(site.namespace)}"
     is_enforced = settings.data.get(_ENFORCED) != "false"
     server, named, is_decided = _destination_server(site), set(), False
@@ -186,12 +186,15 @@ def _account(site: Site, settings: ArgoSettings) -> Iterator[FlawedSetting]:
 
 
 def _destination_server(site: Site) -> str:
-    """Only a Secret of Argo CD has the server of a cluster with a name."""
+    """Return the destination's server. For a named cluster, only a Secret of Argo CD has it, so it may be any."""
     return site.tool.application_destination.get("server", ANY_TEXT) if site.tool.is_central else IN_CLUSTER
 
 
 def _server(site: Site, settings: ArgoSettings) -> Iterator[FlawedSetting]:
-    """See ``getApplicationClusterConfig`` in server/application/application.go. Its terminal does not impersonate."""
+    """Yield a flaw if users of Argo CD's API server could edit the target through it. Its terminal does not count.
+
+    See ``getApplicationClusterConfig`` in server/application/application.go.
+    """
     if not (settings.impersonating_server and settings.project):
         return
     rbac = settings.rbac.get("data") or {}
@@ -209,7 +212,7 @@ def _server(site: Site, settings: ArgoSettings) -> Iterator[FlawedSetting]:
 
 
 def _tracking(site: Site, settings: ArgoSettings, applied: Sequence[Manifest]) -> Iterator[FlawedSetting]:
-    """See ``SetAppInstance`` in util/argo/resource_tracking.go."""
+    """Yield a flaw if Argo CD's tracking would overwrite a label of the release. See util/argo/resource_tracking.go."""
     method, key = settings.data.get("application.resourceTrackingMethod"), settings.data.get(_LABEL_KEY)
     key = key or _INSTANCE_LABEL
     is_taken = key == _INSTANCE_LABEL or any(at(obj, "metadata", "labels", key) for obj in applied)
@@ -223,7 +226,7 @@ def _tracking(site: Site, settings: ArgoSettings, applied: Sequence[Manifest]) -
 
 
 def _exclusions(site: Site, settings: ArgoSettings, applied: Sequence[Manifest]) -> Iterator[FlawedSetting]:
-    """Argo CD reports success without these objects. See util/settings/resources_filter.go."""
+    """Yield a flaw if Argo CD would silently skip kinds of the release. See util/settings/resources_filter.go."""
     place, server = f"ConfigMap {site.tool.home}/{CONFIG}", _destination_server(site)
     kinds = {(text_at(obj, "apiVersion").rpartition("/")[0], text_at(obj, "kind")) for obj in applied}
     try:

@@ -45,7 +45,7 @@ class _Permission:
         return project if self.resource == "projects" else f"{project}/{ANY_TEXT}"
 
     def denial(self, *, is_regex: bool) -> list[str]:
-        """A rule after its subject. It is for all projects of Lockflight, so that it is needed only once."""
+        """Return the fields of a deny rule, without its subject. One rule covers all projects of Lockflight."""
         star = ".*" if is_regex else "*"
         action = f"{self.verb}/{star}" if self.parts else self.verb
         obj = self.object_in(tool_account("") + ANY_TEXT).replace(ANY_TEXT, star)
@@ -98,7 +98,7 @@ class _Policy:
                     (self._allowed if effect == "allow" else self._denied)[subject].append(rule)
 
     def subjects_with(self, permission: _Permission, project: str) -> Iterator[str]:
-        """Those that a rule may allow, and that no rule denies entirely."""
+        """Yield the subjects that a rule may allow the permission, and that no rule denies it entirely."""
         for subject, rules in self._allowed.items():
             if any(rule.may_match(permission, project) for rule in rules):
                 denials = (rule for role in self._with_roles(subject) for rule in self._denied.get(role, ()))

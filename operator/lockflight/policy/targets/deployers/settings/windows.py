@@ -67,7 +67,7 @@ class Window:
 
 
 Windows = tuple[Window, ...]
-"""Those that apply to one Application."""
+"""The sync windows that apply to one Application."""
 
 
 @dataclass(frozen=True, slots=True)
