@@ -56,7 +56,7 @@ class InPlace:
     by_tool: bool = False
     """Argo CD or Flux applied them, which never delete a CRD."""
     is_leftover: bool = False
-    """The revision failed after the deployed one. The data that only it has stays, unless the release names it."""
+    """Whether the revision failed after the deployed one. Data that only it has stays, unless in ``deleteData``."""
     generated: Keys | None = field(default_factory=dict)
     """What its chart generates; None if that is not known."""
 
@@ -102,7 +102,7 @@ class Transition:
 
     @cached_property
     def suspects(self) -> tuple[Manifest, ...]:
-        """The objects for which it depends on the live one whether data is lost."""
+        """The objects that may lose data, which the caller has to read from the cluster to find out."""
         dropped = (obj for obj, _ in self._dropped if self._may_hold_data(obj))
         shrinking = (new for _, new in self._staying if deletes_claims(new, "whenScaled"))
         return (*dropped, *self._recreated_hooks, *shrinking, *self._dropped_hooks)
@@ -123,7 +123,7 @@ class Transition:
         return any(map(is_custom, (*(obj for obj, _ in self._dropped), *self._dropped_hooks)))
 
     def removals(self, live: LiveData) -> tuple[Removal, ...]:
-        """All that it and its rollback remove, the worst first."""
+        """Return all that the promotion and its rollback would remove, the worst first."""
         found = [
             *(removal for obj, source in self._dropped for removal in self._of_dropped(obj, source, live)),
             *(removal for hook in self._dropped_hooks if (removal := self._of_dropped_hook(hook, live))),

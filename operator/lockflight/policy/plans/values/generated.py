@@ -139,7 +139,7 @@ def keys_left_behind(live: Manifest) -> frozenset[str]:
 
 
 def patch_to_list_keys(live: Manifest, keys: Collection[str]) -> Manifest:
-    """What adds to ``keys_left_behind``. A deployer must not send it: its next apply could remove the annotation."""
+    """Return the patch that adds to ``keys_left_behind``. If a deployer sent it, its next apply could undo it."""
     return {"metadata": {"annotations": {_LEFT_BEHIND: ",".join(sorted(keys_left_behind(live).union(keys)))}}}
 
 

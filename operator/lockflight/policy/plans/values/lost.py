@@ -40,7 +40,7 @@ _SECRET = sentinel("_SECRET")
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Names:
-    """What the names in values can mean. Each takes a search, so it is only asked if the answer matters."""
+    """Looks up whether names in values are environments or applications. Each lookup is a search, so it is lazy."""
 
     environments: Callable[[str], Collection[Tier] | None]
     """For a name: None if the stack has or had such an environment; otherwise, the tiers of those in other stacks."""
@@ -388,7 +388,7 @@ class _Place:
     read: Mapping[ValuesSource, Values]
 
     def by_cluster(self) -> list[_Place]:
-        """What ``gets`` and ``source_of`` have to be asked about."""
+        """Return one place for each cluster, because ``gets`` and ``source_of`` answer for a single cluster."""
         return [_Place(each, self.read) for each in self.effective.by_cluster()]
 
     def _external(self, release: Release) -> list[tuple[str, Values]]:
@@ -396,7 +396,7 @@ class _Place:
         return [(each.title, values) for each in sources if (values := _content(each, self.read)) is not None]
 
     def gets(self, release: Release, part: ChartComponent) -> _Flat:
-        """What the chart gets."""
+        """Return the merged values that the component's chart gets, by path."""
         here = self.effective
         return by_path(merge_layers(release, part, here.name, here.spec, self._external(release)).values)
 
@@ -412,10 +412,10 @@ class _Place:
 
 
 def _predecessors(layers: Layers) -> list[Release]:
-    """The releases whose values it has to keep: whatever a fix replaces, and what was adopted.
+    """Return the running releases whose values must be kept: those that a fix replaces, and an adopted one.
 
-    An ordinary build may drop values, but its pipeline may never have had the adopted ones. A test environment may be
-    ahead of a fix, and a fix may have reached some clusters already.
+    An ordinary build may drop values, but its pipeline may never have had the adopted ones. Only lower versions count
+    for a fix, because a test environment may be ahead of it, and it may have reached some clusters already.
     """
     own = version_order(layers.release.spec.version)
     return [
@@ -441,7 +441,7 @@ def _of_predecessors(layers: Layers) -> Iterator[LostValues]:
 
 
 def _dropped(layers: Layers, old: Release, place: _Place) -> Iterator[LostValues]:
-    """Yield the values of ``old`` that the release drops, unless its base was free to drop them."""
+    """Yield the values of ``old`` that the release drops, except those that a newer base dropped on purpose."""
     fix, name = layers.release, layers.effective.name
     lost = dropped_values(fix, old, layers.effective, layers.sources)
     origin = Build(fix, layers.releases).bases[-1]
@@ -633,10 +633,10 @@ def _has_new_values(layers: Layers) -> bool:
 
 
 def _is_for_other_production(layers: Layers, old: Release, effect: _Effect) -> bool:
-    """Whether it changes another environment of production, and sets nothing especially for this one.
+    """Whether the fix changes another production environment, and sets nothing especially for this one.
 
-    The files in the ``valuesFrom`` of the other are not read. They do not matter if the fix is especially for that
-    one, because it is judged there.
+    The other environment's ``valuesFrom`` is not read. That does not matter if the fix has values especially for that
+    environment, because it is judged there.
     """
     fix = layers.release
 

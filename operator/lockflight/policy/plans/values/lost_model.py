@@ -23,7 +23,7 @@ class LostValues:
     is_slip: bool = False
     """Whether the author of the release can avoid it, and so should hear of it before a version is used up."""
     unless: str = ""
-    """The ConfigMaps and Secrets that were not read, and with which nothing may be lost."""
+    """The ConfigMaps and Secrets that were not read. They may supply the values, so the loss is not certain."""
     accepted_by: str = ""
     """Who has accepted it, according to the status of a change."""
 
