@@ -43,7 +43,7 @@ _HelmReleaseKey = tuple[str, str]
 """Namespace and Helm release."""
 
 _LASTING_OF_TICKET: Final = ("key", "system", "number", "generation", "planDigest", "takenOver")
-"""Its reading changes whenever the connector reads it, and only the current ticket has a checked address."""
+"""The fields of a ticket that never change. Its reading does, and only the current ticket has an address."""
 _LASTING: Final = {
     AuditAction.TICKET_UPDATED: ("event", *_LASTING_OF_TICKET),
     AuditAction.VERIFIED: ("planDigest",),
@@ -105,7 +105,7 @@ class ActualState:
     unread: Mapping[str, str] = field(default_factory=dict)
     """The other namespaces, with the reason why their Helm storage could not be read. ``ALL`` stands for all."""
     environments: Sequence[Environment] = ()
-    """They remember the handovers whose records are only in the archive."""
+    """The stack's Environments, which remember the handovers whose records are only in the archive."""
 
 
 class _Start(NamedTuple):
@@ -140,7 +140,7 @@ class _RecordedState:
     unsealed: dict[bytes, AuditEntry] = field(default_factory=dict)
     """By identity: the entries for which the comparison has found no record."""
     unstarted: set[str] = field(default_factory=set)
-    """The UIDs of the promotions for whose start it has found none."""
+    """The UIDs of the promotions for whose start the comparison has found no record."""
 
     away: dict[_HelmReleaseKey, list[tuple[datetime, datetime | None]]] = field(default_factory=dict)
     """From when each Helm release was handed over, and until when, if Lockflight has deployed it again."""
@@ -149,7 +149,7 @@ class _RecordedState:
     unreadable: list[Finding] = field(default_factory=list)
 
     def may_be_lost(self, begin: datetime | None, end: datetime | None) -> bool:
-        """Whether an accepted loss can include the records of something that lasted so long, and has ended."""
+        """Whether the records of something that ran from ``begin`` to ``end`` may be among the accepted losses."""
         gaps = (gap for loss in self.losses for gap in loss.gaps if not gap.files)
         return end is not None and any(gap.overlaps(begin, end + _SEALED_WITHIN) for gap in gaps)
 
@@ -186,7 +186,7 @@ class ChainComparison:
     """The same as ``compare``, one record at a time. It keeps only what is compared."""
 
     def __init__(self, observed: ActualState | None = None, tier: str | None = None) -> None:
-        """If what is ``observed`` is known in advance, and has no objects, it keeps even less.
+        """Pass ``observed`` if it is known in advance: without promotions and changes in it, less is kept.
 
         With a ``tier``, Helm's storage is still compared everywhere, but no Promotion whose start names another tier.
         """
@@ -285,7 +285,7 @@ class ChainComparison:
 
 
 def _lasting_part(spec: AuditRecordSpec) -> str:
-    """What an object is compared with, as JSON. It is the same in most records of a build."""
+    """Return the record's author and unchanging facts as JSON, interned because many records have the same."""
     facts = Event.of(spec).dump()
     if names := _LASTING.get(spec.action):
         facts = {name: facts.get(name) for name in names}

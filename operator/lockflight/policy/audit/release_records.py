@@ -57,7 +57,7 @@ class _Unreadable:
     at: datetime
     problem: str
     told: Callable[[str], Any] = lambda _: None
-    """The field of this name, or None."""
+    """Returns the field of a given name if that can still be read, and otherwise None."""
 
     def as_event(self, subject_uid: str = UNKNOWN) -> AdverseEvent:
         told = self.told
@@ -204,7 +204,10 @@ class ReleaseRecords:
         return _Unreadable(f"unreadable-{spec.sequence}-{index}", spec.sequence, spec.instant, str(error))
 
     def _distrust_after(self, sequence: int) -> None:
-        """Keep only what restricts of the records after this one. No backup has signed them, so they prove nothing."""
+        """Keep only the restrictions of the records after ``sequence``.
+
+        No backup signed them, so they prove nothing.
+        """
         for promotion in self._all_promotions():
             is_later = max(promotion.sequence, promotion.verified_in) > sequence
             if is_later and promotion.left_changes and promotion.backed_out_at is None:
@@ -232,11 +235,11 @@ class ReleaseRecords:
         return min((each[MAX_LINKED] - 1 for each in numbers if len(each) > MAX_LINKED), default=None)
 
     def link(self, up_to: int) -> dict[str, Any]:
-        """What only the records up to this number say, which leave the cluster. Of too much, what restricts most."""
+        """Return what a link has to take over from the records up to ``up_to``; of too much, what restricts most."""
         return next(self.links(up_to), {})
 
     def links(self, up_to: int) -> Iterator[dict[str, Any]]:
-        """Yield all that only the records up to this number say, in parts that each fit into a record."""
+        """Yield all that only the records up to ``up_to`` say, in parts that each fit into one link."""
         promotions = sorted(
             (each for each in self._all_promotions() if each.sequence <= up_to),
             key=lambda each: (each.reversible is False or each.unreadable is not None, each.started_at),
@@ -264,7 +267,7 @@ class ReleaseRecords:
 
     def _add_failure(self, failed: FailedContent, sequence: int) -> None:
         known = self.failed_content(failed.subject)
-        # It may have failed again while the link was worked out.
+        # The evidence may have failed again while the link was being built, and then the later record stays.
         if known is None or known.sequence <= failed.sequence:
             self._failures[failed.subject] = failed, sequence
 
@@ -387,7 +390,7 @@ class ReleaseRecords:
             event = self._read(AdverseEvent, entry, spec, index)
             event = event.as_event() if isinstance(event, _Unreadable) else event
             known = self._events[event.application].get(event.id)
-            # It may have been lifted, or have returned, while the link was worked out.
+            # The event may have been lifted, or have returned, while the link was being built: the later one stays.
             if known is None or known.revision <= event.revision:
                 self._add_event(event, sequence)
         for index, entry in enumerate(releases.versions):

@@ -72,7 +72,7 @@ def _growth(
         # A young installation grows only until retention takes away as much as is added.
         return rate, max(0, (min(coming) - now) / _DAY)
     if first_removals:
-        # After a quiet time, it only returns to its level.
+        # Growth after a quiet time only returns to the earlier level, so the rate over all samples caps it.
         rate = min(rate, _daily_rate(name, measured))
     return rate, _FARTHEST_DAY
 
