@@ -67,7 +67,7 @@ def assign_train(release: Release, calendar: ReleaseCalendar, now: datetime) -> 
 
 
 def kept_train(calendar: ReleaseCalendar, row: Boarded, now: datetime) -> Boarded:
-    """The train of ``row`` as ``calendar`` has it, or the one that it missed last, if that was delayed since.
+    """Return the train of ``row`` with today's times, or the last missed train if that was delayed and has not left.
 
     Raises InvalidTime.
     """
@@ -78,7 +78,7 @@ def kept_train(calendar: ReleaseCalendar, row: Boarded, now: datetime) -> Boarde
     train, missed = calendar_trains.find_train(row.missed[-1], row.production), row.missed[:-1]
     if train is None or now >= train.until or train.production >= row.production:
         return row
-    # After a change of the cadence, a later train may have that name.
+    # After a change of the cadence (the length of sprints or trains), the name may mean a later train.
     if calendar_trains.moved_to(train.name) is None and train.end > _day(calendar_trains, row.missed_at):
         return row
     return _row(calendar, train, missed, _end_of_previous(calendar_trains, train, now) if missed else None)
@@ -97,7 +97,7 @@ def with_current_times(calendar: ReleaseCalendar, row: Boarded) -> Boarded:
     if train is None:
         return row
     current = _row(calendar, train, row.missed, row.missed_at)
-    # It keeps the name under which it boarded, unless a move has used the new one.
+    # The release keeps the train's name from when it boarded, unless somebody has moved the train by its new name.
     return current.with_fields(name=current.name if row.moved or current.moved else row.name, replaces=row.replaces)
 
 
@@ -107,7 +107,7 @@ def train_in(calendar: ReleaseCalendar, row: Boarded) -> Train | None:
     if days is not None and (train := calendar_trains.with_sprints(row.name, *days)) is not None:
         return train
     train = calendar_trains.identify(row.name, _day(calendar_trains, row.production))
-    # People move a train by its name, so that is the only way to move one that was left out.
+    # A moved train is matched by name, because that is the only way to move one that a new cadence has left out.
     if train is None or row.moved or calendar_trains.moved_to(train.name):
         return train
     # Earlier versions did not record the sprints, so only the times tell that it is the same train.
@@ -163,6 +163,7 @@ def _requested_train(calendar_trains: Trains, requested: str | None, first_train
 
 
 def _late_for(calendar_trains: Trains, created: datetime, now: datetime) -> Train | None:
+    """Return the train that has not left yet, but whose cut-off had passed when the release was ``created``."""
     running = takewhile(lambda t: t.cut_off <= created, calendar_trains.since(_day(calendar_trains, now)))
     return next((train for train in running if now < train.until), None)
 

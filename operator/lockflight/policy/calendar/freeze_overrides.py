@@ -52,7 +52,7 @@ def promotion_target(s: PartialInput) -> Target | None:
 
 
 def target_in(effective: EffectiveEnvironment, subject: Release | str) -> Target:
-    """Return ``Target.of`` for an environment with its baseline."""
+    """Return the target of a release or an application in this environment, under all of the application's names."""
     own_name, *others = effective.names_of(subject)
     return Target(effective.name, effective.spec.tier, own_name, tuple(others))
 
@@ -60,8 +60,9 @@ def target_in(effective: EffectiveEnvironment, subject: Release | str) -> Target
 def freezes_for_promotion(s: PartialInput, target: Target, now: datetime) -> FreezeStatus:
     """Return the freezes for a target, from FreezeWindows and critical dates.
 
-    Some stop only planned work: stand-ins for a freeze with a wrong name, critical dates that wait for approval, and
-    those of a calendar that the environment does not follow. Raises InvalidTime if the critical dates are invalid.
+    Three kinds do not stop emergencies and rollbacks: stand-ins for a freeze with a wrong name, critical dates that
+    wait for approval, and those of a calendar that the environment does not follow. Raises InvalidTime if the critical
+    dates are invalid.
     """
     calendar, groups = s.objects.calendar, [s.objects.freezes]
     if (s.objects.unplaced or s.objects.tier_calendars or has_edit(calendar)) and is_planned(s, now):
@@ -187,7 +188,7 @@ def freeze_override(s: PartialInput, freeze: FreezeWindow, now: datetime) -> Fre
     ballot = change_approvals_for_target(s, change, needs, change.status.plan_digest, now=now)
     count = ballot.count(s.observed.rights, now)
     if count.complete:
-        # One person fills one role, so the same approvals must also go around for all else that the change requires.
+        # One person fills one role, so an approver cannot count both for the override and for another required role.
         required = merge_role_counts([needs, change.status.required_approvals or ()])
         together = replace(ballot, needs=count.given_toward(required)).count(s.observed.rights, now)
         count = count if together.complete else together

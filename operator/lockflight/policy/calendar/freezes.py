@@ -101,7 +101,7 @@ def freezes_for_target(freezes: tuple[FreezeWindow, ...], target: Target, now: d
         if len(memory.statuses) >= _TARGETS:
             memory.statuses.clear()
         current = _freeze_status(freezes, target, now)
-    # A forecast asks about later times in between: what was asked last is kept longest.
+    # Forecasts ask about later times in between, so a few results are cached, the most recently used first.
     memory.statuses[target] = (current, *(each for each in cached if each is not current))[:_TIMES]
     return current
 
@@ -249,7 +249,10 @@ def _stops_trains(freeze: FreezeWindow) -> bool:
 
 
 def _first_covered(period: Span, freezes: Sequence[FreezeWindow]) -> tuple[str, tuple[FreezeTime, ...]]:
-    """For everything, or else for the first single environment or application: the freezes that leave no time."""
+    """Return a scope, such as "application ledger", and the freezes that cover all of ``period`` for it.
+
+    The empty scope, which means everything, is tried first. If no scope is covered, both results are empty.
+    """
     names = sorted({name for freeze in freezes if freeze.spec.environments for name in freeze.spec.environments.names})
     applications = sorted({name for freeze in freezes for name in freeze.spec.applications})
     for environment, application in product(["", *names], ["", *applications]):

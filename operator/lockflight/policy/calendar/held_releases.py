@@ -21,10 +21,9 @@ def _changes_during(
     applications: Mapping[Place, str],
     environments: Iterable[Environment],
 ) -> list[ChangeRequest]:
-    """Changes whose schedule overlaps the freeze, the earliest first. Raises InvalidTime.
+    """Return the changes whose schedule overlaps the freeze, the earliest first. Raises InvalidTime.
 
-    ``tiers`` has those of all environments, ``applications`` those of all releases. ``environments`` know their other
-    names.
+    ``tiers`` are by environment, and ``applications`` by release. ``environments`` tell of renamed applications.
     """
     affected, places = [], _Places(tiers, applications, environments)
     for change in changes:

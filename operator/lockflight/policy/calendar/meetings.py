@@ -21,7 +21,7 @@ MEETING_LENGTH: Final = timedelta(hours=1)
 _NEAR: Final = timedelta(days=21)
 """Most boards meet within this time, so it is searched first."""
 _FAR: Final = timedelta(days=1500)
-"""A meeting further away is none: four years reach a 29 February from anywhere but around 1900 and 2100."""
+"""How far ahead meetings are searched. Four years are enough to find one that only takes place on 29 February."""
 
 _STEP: Final = timedelta(hours=1)
 

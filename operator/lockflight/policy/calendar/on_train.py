@@ -23,7 +23,10 @@ AnyTrain = Boarded | TrainStatus | FreezeWindow
 
 @dataclass(frozen=True, kw_only=True)
 class Place:
-    """Where a release stands with the trains of a calendar. Everything raises like ``assign_train``."""
+    """A release's train in one calendar, with the holds and drops that affect it.
+
+    Methods raise like ``assign_train``.
+    """
 
     release: Release
     calendar: ReleaseCalendar
@@ -48,10 +51,7 @@ class Place:
 
     @cached_property
     def recorded(self) -> Boarded | None:
-        """The train in the release's status.
-
-        It is only updated while a promotion waits, so it is the one that it took.
-        """
+        """The train in the release's status. That is only updated while a promotion waits, so it is the one it took."""
         return next((row for row in self.release.status.trains if row.calendar == calendar_key(self.calendar)), None)
 
     @cached_property
@@ -69,7 +69,7 @@ class Place:
         return is_same_train(self.calendar, self.train, train)
 
     def is_offered_for(self, train: TrainStatus) -> bool:
-        """Whether that is its train now, or the one after a train from which it was dropped."""
+        """Whether the release can take that train: it is its own, or the next after those from which it was dropped."""
         row = self.train
         while not is_same_train(self.calendar, row, train):
             if self.drop_from(row) is None:

@@ -97,7 +97,8 @@ class Recurrence:
         if self._counted is not None:
             yield from self._counted[bisect_left(self._counted, after) :]
             return
-        # Clocks that are put forward may bring readings out of order, within a day.
+        # A "reading" is a local time. When clocks go forward, a later reading can be an earlier instant, so starts are
+        # held back and sorted.
         waiting: list[datetime] = []
         for reading in self._wall_times(after):
             start = self._instant(reading)

@@ -41,7 +41,7 @@ class Rule:
     """Times of day, in order. For HOURLY those that may be met."""
     months: frozenset[int] = frozenset()
     month_days: frozenset[int] = frozenset()
-    """Negative ones count from the end, -1 is the last; so it is with the next three."""
+    """Negative numbers count from the end, so -1 is the last. The same holds for the next three fields."""
     year_days: frozenset[int] = frozenset()
     weeks: frozenset[int] = frozenset()
     nth_weekdays: frozenset[tuple[int, int]] = frozenset()
@@ -301,7 +301,7 @@ def _matching_times(rule: Rule, start: datetime, first: date, last: date) -> lis
     day, days = first, []
     while day <= last:
         if rule.months and day.month not in rule.months:
-            # Whole months that do not count are leapt over: a rule of every year looks at few days.
+            # Skip whole months that the rule excludes, so that a yearly rule checks only a few days.
             day = min(last, day.replace(day=calendar.monthrange(day.year, day.month)[1])) + DAY
             continue
         if _day_matches(rule, day):
@@ -352,9 +352,7 @@ def _nth_weekday_matches(rule: Rule, day: date) -> bool:
 
 
 def _week_number(day: date, week_start: int) -> tuple[int, int]:
-    """The number of the day's week, and the number of weeks in its year. Week 1 is the first with four days in the
-    year.
-    """
+    """Return the number of the day's week, and how many weeks its year has. Week 1 is the one with 4 January."""
     week = _week_of(day, week_start)
     year = (week + timedelta(days=3)).year
     first, after = _first_week(year, week_start), _first_week(year + 1, week_start)

@@ -1,4 +1,7 @@
-"""The calendar of a stack: sprints, trains, meetings, change windows, freezes, and scheduled changes."""
+"""Lists the entries of a stack's calendar: sprints, trains, meetings, change windows, freezes, and changes.
+
+Commands and pages show them, and ``icalendar.py`` exports them.
+"""
 
 from collections.abc import Iterable, Iterator, Sequence
 from dataclasses import dataclass, replace
@@ -76,10 +79,10 @@ def build_schedule(  # noqa: PLR0913
     *,
     for_tiers: Iterable[ReleaseCalendar] = (),
 ) -> Schedule:
-    """All entries in [since, until), without lifted freezes and changes that were never carried out.
+    """Return all entries in [since, until), without lifted freezes and changes that ended unused.
 
-    Trains that have gone to production by ``now`` are shown as they were. Of the calendars ``for_tiers``, which are not
-    followed, only the critical dates that name tiers count.
+    Trains that have gone to production by ``now`` are shown as they were. ``for_tiers`` are calendars that the stack
+    does not follow, of which only the critical dates that name tiers count.
     """
     all_entries: list[Entry] = []
     problems: list[str] = []
@@ -127,7 +130,8 @@ def _of_calendar(calendar: ReleaseCalendar, since: datetime, until: datetime, no
         )  # fmt: skip
     if not calendar_trains:
         return
-    # Nothing of a train lies before its cut-off, and the cut-offs follow one another. One more names the last sprints.
+    # A train's first time is its cut-off, so stop at the first cut-off after the period. That train is kept, because
+    # the period's last sprints bear its name.
     train_rows: list[TrainStatus] = []
     for train in all_trains(calendar, since, now):
         train_rows.append(train)

@@ -127,10 +127,11 @@ class Trains:
         return train
 
     def with_sprints(self, name: str, start: date, end: date) -> Train | None:
-        """The train that had this name and these sprints under other rules. Raises InvalidTime.
+        """Return today's train for one that had this name and these days before the calendar changed.
 
-        That is the one whose last sprint ends on the same day, whatever a new cadence calls it. If the sprints were
-        shifted by some days, it is the nearest one of the same length. None if a new cadence has left no such train.
+        That is the train whose last sprint ends on the same day, whatever it is called now. If the sprints were shifted
+        by some days, it is the nearest one of the same length. None if a new cadence (another length of sprints or
+        trains) has left no such train. Raises InvalidTime.
         """
         sprint = self.sprint(end)
         index = self.of_sprint(sprint)
@@ -148,7 +149,10 @@ class Trains:
         return self._in_order(self._times_of(self.of_sprint(self.sprint(end)), name, (start, end), None))
 
     def is_close(self, one: date, other: date) -> bool:
-        """Whether holidays or other offsets explain the difference. A new cadence shifts trains by whole sprints."""
+        """Whether two days are less than half a sprint apart, so that holidays or offsets explain the difference.
+
+        A new cadence shifts trains by whole sprints.
+        """
         return 2 * abs((one - other).days) < self.sprint_days
 
     def moved_to(self, name: str) -> MovedTrain | None:
@@ -169,10 +173,11 @@ class Trains:
         return next((index for index in self._nearby(near) if self._name(self._days(index)[1]) == name), None)
 
     def identify(self, name: str, day: date) -> Train | None:
-        """The train that had this name when it was due on that day. Raises InvalidTime.
+        """Return the train that had this name when it was due on that day. Raises InvalidTime.
 
-        A move changes the day, and a new cadence the name. So the day counts first. The name counts only between the
-        trains before and after it, which no move can overtake. If both have changed, it is the train close to that day.
+        A move changes the day, and a new cadence the name. So a train that is due on that day is tried first. Next is
+        the train with that name, if the day lies between its neighbors, which no move can overtake. Last is a train
+        that is planned close to that day.
         """
         if (name, day) not in self._identified:
             self._identified[name, day] = self._identify(name, day)
@@ -199,7 +204,7 @@ class Trains:
         return self._at(self.rule.production or api.DEFAULT_PRODUCTION, self._days(index)[1] + timedelta(days=1))
 
     def _nearby(self, day: date) -> list[int]:
-        """A moved train may be some trains away from its original place."""
+        """Return the indexes of the trains around that day, nearest first, because a train may have been moved."""
         index = self.of_sprint(self.sprint(day))
         return sorted(range(index - _NEARBY, index + _NEARBY + 1), key=lambda neighbor: abs(neighbor - index))
 
@@ -272,7 +277,7 @@ class Trains:
             yield self.train(index)
 
     def _days_until_last_time(self) -> timedelta:
-        """An upper limit for the days between day 0 of a train and its last time."""
+        """Return an upper limit for the time from the end of a train's sprints to the end of its production time."""
         if self.moved:
             return timedelta(days=_FURTHEST_MOVE)
         texts = (self.rule.production or api.DEFAULT_PRODUCTION, self.rule.production_for or api.DEFAULT_PRODUCTION_FOR)
@@ -424,14 +429,14 @@ def train_status(train: Train) -> TrainStatus:
 
 
 def past_trains(calendar: ReleaseCalendar, now: datetime) -> tuple[TrainStatus, ...]:
-    """The trains whose production time has begun, the oldest first. Raises InvalidTime.
+    """Return the trains whose production time has begun, the oldest first. Raises InvalidTime.
 
-    Those that were recorded before keep their name and times, even if the calendar has other rules by now. Only one
-    that an edit has held since its time came has not left, and gets the times that are in force after the decision.
+    Recorded trains keep their names and times, even if the calendar has changed since. The exception is a train that is
+    ``postponed`` by a waiting edit: it has not left, and gets the times that are in force after the decision.
     """
     calendar_trains, past, upcoming = trains(calendar), calendar.status.past_trains, calendar.status.trains
     last_production = past[-1].production if past else None
-    # What was shown as coming has come, under the rules of that time.
+    # Upcoming trains of the last status that have begun since keep the times that were shown then.
     rows = [
         *past,
         *(

@@ -60,7 +60,7 @@ class UnplacedStop:
 
     stop: Stop
     mistakes: tuple[Mistake, ...]
-    """Those that nobody has corrected yet."""
+    """The mistakes that no edit has corrected yet."""
     stand_ins: tuple[FreezeWindow, ...] = ()
     """For a FreezeWindow: each version with a mistake, as it applies to planned work in UAT and Production."""
 
@@ -106,7 +106,7 @@ def mistakes_in(spec: FreezeWindowSpec, known: Collection[KnownName]) -> list[Mi
 def _stand_in(
     spec: FreezeWindowSpec, wrong: Collection[NameKind], latest: FreezeWindowSpec, remaining: Sequence[Mistake]
 ) -> FreezeWindowSpec:
-    """The spec in which each ``wrong`` selector is that of the ``latest`` version, or matches all if that is wrong.
+    """Return ``spec`` with each ``wrong`` selector taken from the ``latest`` version, or removed if still wrong.
 
     Nothing else is taken from an edit that waits, so a correction cannot also shorten the freeze or add an exemption.
     """
@@ -149,7 +149,7 @@ def holds_in(environment: Environment) -> dict[str, ApplicationHold]:
 
 
 def _uncorrected_holds(environment: Environment) -> list[str]:
-    """The held names that have to be known.
+    """Return the names of the applications on hold that must exist, because no edit has corrected them.
 
     An approved hold stays in force until its removal is approved. It counts as corrected before that if the edit has
     moved it to another name. Merely ending it is no correction, and neither is an edit that was rejected.
@@ -213,7 +213,7 @@ def _wrong_train(train: KnownName, known: Collection[KnownName]) -> Mistake:
     return Mistake(NameKind.TRAIN, train.name, problem, nearest, nearest is not None and nearest.name == train.name)
 
 
-# What a scope has or had.
+# The names that exist, or once did, in the stacks to which a stop applies.
 
 
 def selected_names(stop: Stop) -> set[tuple[NameKind, str]]:
@@ -229,7 +229,10 @@ def selected_names(stop: Stop) -> set[tuple[NameKind, str]]:
 
 
 def names_to_remember(stop: Stop, found: Collection[KnownName]) -> tuple[KnownName, ...] | None:
-    """Return ``status.knownNames``. With them, a removal raises no alarm, and commands need not read other stacks."""
+    """Return ``status.knownNames``: the stop's names that have existed, so that a later removal is no mistake.
+
+    Commands also read them, instead of other stacks.
+    """
     selected, train = selected_names(stop), _train_of(stop.spec) if isinstance(stop, FreezeWindow) else None
     known = (each for each in {*found, *(stop.status.known_names or ())} if (each.kind, each.name) in selected)
     kept = (each for each in known if each.kind is not NameKind.TRAIN or each == train)
@@ -259,9 +262,9 @@ def names_in(
 
 
 def _out_of_reach(spec: FreezeWindowSpec, stacks: Collection[set[KnownName]]) -> set[KnownName]:
-    """If no stack with one of its applications has one of its environments: the environments of the other stacks.
+    """Return the environments to treat as unknown if no stack has both an application and an environment of the freeze.
 
-    Both names exist then, but a freeze for all stacks would still match nothing.
+    Both names exist then, but in different stacks, so the freeze would match nothing.
     """
     applications = {KnownName(kind=NameKind.APPLICATION, name=name) for name in spec.applications}
     near = {each for names in stacks if names & applications for each in names if each.kind is NameKind.ENVIRONMENT}

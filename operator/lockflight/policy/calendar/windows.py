@@ -247,7 +247,7 @@ def critical_days(calendar: ReleaseCalendar, years: range) -> list[CriticalDay]:
 
 
 def calendars_for_tier(environment: EnvironmentSpec, calendars: Iterable[ReleaseCalendar]) -> list[ReleaseCalendar]:
-    """If the environment follows none: the calendars with a critical date for its tier, if only in an edit."""
+    """For an environment without a calendar, return those with a critical date for its tier, even in a waiting edit."""
 
     def has_date(calendar: ReleaseCalendar | None) -> bool:
         return calendar is not None and any(environment.tier in each.tiers for each in calendar.spec.critical_dates)
