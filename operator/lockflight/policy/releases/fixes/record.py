@@ -384,6 +384,6 @@ def losses_shown(
 
 
 def _one_of_each_content(releases: Iterable[Release]) -> Iterable[Release]:
-    """Of several releases with the same content, any can be the hotfix."""
+    """Return one release for each digest, preferring a hotfix, because any of them may be what runs."""
     hotfixes_last = sorted(releases, key=lambda each: each.spec.type is ReleaseType.HOTFIX)
     return {each.status.digest: each for each in hotfixes_last}.values()

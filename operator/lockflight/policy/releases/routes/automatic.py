@@ -113,7 +113,10 @@ def _environments_on_its_way(in_stack: ReleaseInStack) -> dict[str, ChangeReques
 
 
 def _only_change(in_stack: ReleaseInStack, environment: str) -> ChangeRequest | None:
-    """Return the one change that the release can follow. Among several, people choose. Emergencies bring their own."""
+    """Return the one change that the release can follow; None for several, or for an emergency.
+
+    Among several, people choose. An emergency comes with its own promotions.
+    """
     changes = [each for each in in_stack.changes if _is_open(each) and environment in each.spec.environments]
     changes = [each for each in changes if not is_unfit(each)] or changes
     if len(changes) != 1:
@@ -176,7 +179,7 @@ def _may_enter(in_stack: ReleaseInStack, name: str, change: ChangeRequest | None
 
 
 def _is_stranded(in_stack: ReleaseInStack, promotion: Promotion, change: ChangeRequest) -> bool:
-    """Whether it waits under a deleted or unfit change, so that the promotion of ``change`` supersedes it."""
+    """Whether the promotion waits under a deleted or unfit change, so that one under ``change`` supersedes it."""
     spec, stack = promotion.spec, promotion.metadata.namespace
     if spec.follows is None or spec.change_request_ref is None or promotion.status.execution or is_unfit(change):
         return False

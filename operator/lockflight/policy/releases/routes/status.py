@@ -72,7 +72,7 @@ def leads_its_train(release: Release, releases: Iterable[Release], now: datetime
 
 
 def places_behind(release: Release, wanted: Replacement, releases: Mapping[str, Release]) -> tuple[Replacement, ...]:
-    """The place that a late fix asks for. If it names another late fix, the places that this had asked for follow."""
+    """Return the place that a late fix asks for. If it names another late fix, that one's places follow."""
     named, stored = releases.get(wanted.release), release.status.late_for or ()
     if named is None or version_order(named.spec.version) >= version_order(release.spec.version):
         return stored if stored[:1] == (wanted,) else (wanted,)
