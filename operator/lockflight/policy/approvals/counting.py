@@ -203,7 +203,8 @@ class Ballot[E: Entry]:
             return self._tally(self.entries[:length], objections, rights.persons).complete
 
         # The count has "expired" only if enough approvals were once valid at the same time; otherwise, there were just
-        # too few. Only the time since the last withdrawal is searched, or a new approval would revive an old quorum.
+        # too few. Only the time since the last withdrawal is searched, or the next approval would make the count
+        # expire.
         since_withdrawal = takewhile(would_suffice, range(len(starts), 0, -1))
         return replace(
             count,

@@ -38,7 +38,7 @@ class UsedEmergency:
     generation: int | None
 
     def word(self, entry: RecordedDecision, index: int, choice: str) -> str:
-        """What a decision is called."""
+        """Return a word such as Ratified if the decision is a ratification; otherwise ``choice``."""
         if any(_signature(entry) == _signature(approval) for approval in self.counted):
             return choice
         role, is_later = entry.role, index >= self.first_later
