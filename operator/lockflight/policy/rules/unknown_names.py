@@ -132,7 +132,7 @@ def references_of(obj: Living) -> list[Reference]:
 
 
 def _settled_names(obj: Living) -> set[str]:
-    """The names in a freeze or a hold that are yet to come, or that something once had."""
+    """Return the names in a freeze or a hold that need no warning: future ones, and those that once existed."""
     if obj.kind == "FreezeWindow":
         future = as_written(obj).spec.future_names or ()
     elif obj.kind == "Environment":
