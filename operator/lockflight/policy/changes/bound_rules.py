@@ -100,7 +100,7 @@ def bound_settings(
 
 
 def _once_if_equal(by_cluster: list[list[Any]]) -> list[Any]:
-    """Return one cluster's settings if all clusters have the same, so that adding an equal cluster is no difference."""
+    """Return one cluster's settings if all are equal, so that one listed for another application changes nothing."""
     return by_cluster[0] if all(each == by_cluster[0] for each in by_cluster) else by_cluster
 
 

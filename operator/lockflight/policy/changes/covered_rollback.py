@@ -256,7 +256,7 @@ def _why_uninstall_goes_further(s: PartialInput, deployed: Collection[str]) -> s
 
 
 def has_replaced_for_good(history: HelmHistory, environment: Environment, deployed: Collection[str]) -> bool:
-    """Whether the deployments with these UIDs followed a release of which no copy is left, as at the end of a move."""
+    """Whether the deployments with these UIDs replaced a release that is not installed anywhere, even as a copy."""
     first = min(filter(None, map(history.promotions.by_uid.get, deployed)), key=start_order, default=None)
     if first is None or release_before(history, first) is None:
         return False

@@ -21,7 +21,7 @@ def terms_at(change: ChangeRequest, instant: datetime) -> FormerTerms:
 
 
 def with_former_terms(change: ChangeRequest, status: ChangeRequestStatus, now: datetime) -> ChangeRequestStatus:
-    """Return ``status``, the change's next one, with its terms so far if it would tell others for the past."""
+    """Return the change's next ``status``, with today's terms kept in its history if they are about to change."""
     history = change.status.history or ChangeHistory()
     former = history.former_terms or ()
     if history.seen is not None:

@@ -280,7 +280,7 @@ class _Target:
             yield _consequence(Kind.KEEPS_RUNNING, self.around.stack, other, message, command, name)
 
     def setbacks(self) -> Iterator[Consequence]:
-        """Each time that the release, or one that it brings along, was taken back here or elsewhere in production."""
+        """Warn if the release, or one that it contains, was ever taken back here or elsewhere in production."""
         release, order = self.order.result, self.order
         running = [self.running.version] if self.running else []
         if release is None or running == [release.spec.version]:
