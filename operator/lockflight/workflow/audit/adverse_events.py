@@ -19,7 +19,7 @@ from lockflight.workflow.runtime.store import Store
 
 
 def shown_events(context: ReadContext, release: Release, besides: ChangeRequest | None = None) -> list[AdverseEvent]:
-    """Return the adverse events in the release's changes and promotions, also lifted ones, except in ``besides``."""
+    """Return the adverse events, also lifted ones, in the release's promotions and changes, except ``besides``."""
     store, stack, name = context.store, release.metadata.namespace, release.metadata.name
     listed = (
         *store.by_index(ChangeRequest, Index.CHANGES_NAMING, stack, name),

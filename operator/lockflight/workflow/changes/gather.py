@@ -457,7 +457,7 @@ def scheduled_changes(deps: Deps, stack: str) -> tuple[tuple[ChangeRequest, ...]
 
 
 def _environments_of_uses(deps: Deps, change: ChangeRequest) -> dict[str, EffectiveEnvironment]:
-    """The environments in which it was used, even if its spec no longer names them: their rules apply to its debts."""
+    """Return the environments of the change's uses, even if its spec no longer names them, for its debts."""
     stack, names = change.metadata.namespace, dict.fromkeys(use.environment for use in change.status.used_by)
     environments = {name: deps.store.get(Environment, stack, name) for name in names}
     return {name: effective_environment(deps, e) for name, e in environments.items() if e is not None}

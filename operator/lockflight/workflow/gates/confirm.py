@@ -107,9 +107,10 @@ def _confirm_what_is_referred_to(deps: Deps, request: Request) -> Iterator[Await
 
 
 def _applications_with_past(deps: Deps, request: Request) -> set[str]:
-    """Return the application if its old builds have to be confirmed too, as for a rollback to one of them.
+    """Return the application if the request involves one of its old builds, which are otherwise not confirmed.
 
-    Of any other old build, the gates use only what cannot be edited, or what the operator itself has written.
+    An example is a rollback to such a build. Of any other old build, the gates use only what cannot be edited, or what
+    the operator itself has written.
     """
     store, stack = deps.store, request.stack
     if (release := store.get(Release, stack, request.release)) is None:

@@ -160,9 +160,9 @@ async def gather_cached(deps: Deps, request: Request) -> Gathered:
 
 
 async def gather_fresh(deps: Deps, promotion: Promotion, cluster: str | None = None) -> Gathered:
-    """The input of the gates, as the API server has it now. Raises PortError; GoneError if the promotion was deleted.
+    """Return the gates' input as the API server has it now. Raises PortError; GoneError for a deleted promotion.
 
-    ``cluster``: one that the promotion has already changed, if the environment has several.
+    If the environment has several clusters, ``cluster`` selects one that the promotion has already changed.
     """
     with deps.shared_reads.step():
         return await gather_in_step(deps, promotion, cluster)
@@ -289,6 +289,7 @@ async def _add_target_state(deps: Deps, s: PartialInput, *, read_again: bool, cl
 
 
 def _with_context(deps: Deps, s: PartialInput) -> PartialInput:
+    """Add the "context": a digest of the rules and known failures that the change's approvers rely on."""
     if s.change is None or s.release is None or s.effective is None:
         return s
     change = with_voiding_events(s.change, {s.stack: s.observed.adverse_events})
@@ -317,7 +318,7 @@ async def _read_clusters(
 
 
 def _with_common_plan(read: Gathered, waves: tuple[WaveStatus, ...], running: str = "") -> Gathered:
-    """What was read of one cluster, with the digest that its plan has in common with the others."""
+    """Return one cluster's input, with the plan digest replaced by the one that covers all clusters."""
     if read.planned is None:
         return read
     plan = replace(read.planned.plan, digest=common_plan_digest(waves))
@@ -600,9 +601,9 @@ async def _make_plan(
     *,
     fresh: bool,
 ) -> Planned | PlanProblem | None:
-    """What would be applied; None for a removal or a rollback that is planned from Helm's storage.
+    """Return the plan; None for a removal or a rollback that is planned from Helm's storage later.
 
-    ``fresh``: whether to look for new APIs in the cluster, with which charts may render something else.
+    With ``fresh``, the cluster's APIs are read again first, because charts may render something else with new ones.
     """
     if gate_input.request.action is Action.REMOVE:
         return None

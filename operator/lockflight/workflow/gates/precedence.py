@@ -117,6 +117,7 @@ def needed_by_emergencies(store: Store, stack: str) -> frozenset[str]:
 
 
 def _needs_of(store: Store, environment: Environment, emergency: ChangeRequest, fix: Release) -> frozenset[Work]:
+    """Return the waiting deployments and removals without which the emergency's release cannot start."""
     urgent = Planned(fix, emergency.spec.removes, takes_over=service_of(environment, fix).takes_over)
     stack, name, rows = environment.metadata.namespace, environment.metadata.name, environment.status.targets
     lists = [

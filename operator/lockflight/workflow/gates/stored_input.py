@@ -161,6 +161,7 @@ def _with_past(context: ReadContext, s: GateInput) -> GateInput:
 
 
 def _where_it_acts[Input: PartialInput](s: Input) -> Input:
+    """For a removal, point the environment at the namespace to empty, which may be one that was left behind."""
     if s.request.action is not Action.REMOVE or s.environment is None or s.release is None:
         return s
     return replace(s, environment=s.environment.for_removal(s.release.spec.application, s.request.removal))
@@ -169,7 +170,7 @@ def _where_it_acts[Input: PartialInput](s: Input) -> Input:
 def with_former_names(
     context: ReadContext, environment: Environment, release: Release, promotions: tuple[Promotion, ...]
 ) -> tuple[tuple[Promotion, ...], ApplicationReleases]:
-    """The promotions into a target and the releases of its application, while it is renamed also those of the old name.
+    """Return a target's promotions and its application's releases; during a rename, also those of the old name.
 
     So versions, hotfixes, and irreversible releases count as they did, and a failure returns to what ran before.
     """
@@ -267,9 +268,9 @@ def apply_baseline(
 
 
 def candidate_changes(context: ReadContext, request: Request) -> tuple[ChangeRequest, ...]:
-    """The change that the promotion uses or refers to; otherwise, the open ones for its release and environment.
+    """Return the change that the promotion uses or names, or else the open ones for its release and environment.
 
-    If none is open, the one that was refused while the promotion was waiting.
+    If none is open, return the one that was refused while the promotion was waiting, so that the promotion ends, too.
     """
     stack, environment = request.stack, request.environment
     name = request.status.change or _referenced_change(request)
@@ -287,7 +288,7 @@ def candidate_changes(context: ReadContext, request: Request) -> tuple[ChangeReq
             context.store.get(ChangeRequest, bulk_change.metadata.namespace, bulk_change.metadata.name)
             covering.append(bulk_change)
     current = tuple(c for c in covering if not c.status.has_ended)
-    # Commands that ask beforehand refuse with the reason why a change permits nothing, instead of leaving it to wait.
+    # A command that only asks in advance also gets unusable changes, so that it can say why they permit nothing.
     explaining = current if request.previewed_at is not None else ()
     if request.action is not Action.ROLLBACK:
         current = _chosen_for_deployment(context, request, current) or explaining
@@ -300,7 +301,7 @@ def candidate_changes(context: ReadContext, request: Request) -> tuple[ChangeReq
 def _chosen_for_deployment(
     context: ReadContext, request: Request, changes: tuple[ChangeRequest, ...]
 ) -> tuple[ChangeRequest, ...]:
-    """Return the changes that can authorize the request, or else those it waited for, which explain why not."""
+    """Return the changes that can authorize the request, or else those that it has waited for, to explain why not."""
     name, created = request.environment, request.created_at
     names = name, bulk.qualified_name(request.stack, name)
 
@@ -440,7 +441,7 @@ def release_in_stack(
 def _productions(
     context: ReadContext, objects: RelatedObjects, start: EffectiveEnvironment, *, needs_routes: bool = False
 ) -> Iterator[tuple[Environment, EffectiveEnvironment]]:
-    """The environments of tier Production to which ``start`` leads. One of that tier leads only to itself."""
+    """Yield the production environments that come after ``start``, or only ``start`` if it is one itself."""
     for environment in objects.productions:
         effective = effective_environment(context, environment, objects.environments)
         if needs_routes and effective.spec.routes is None:

@@ -30,7 +30,7 @@ async def with_running_charts(
     releases: Mapping[str, Release],
     environment: str,
 ) -> tuple[Footprint, ...]:
-    """``running``, with ``with_new_values`` where the plan has another chart. ``releases`` are the application's."""
+    """Return ``running``, adding to each component with a new chart what its old chart makes of the new values."""
     components = {each.helm_release: each for each in planned.plan.components if each.name in planned.charts}
 
     async def completed(part: Footprint) -> Footprint:

@@ -37,7 +37,10 @@ def other_owners(
 
 
 def _owner(environment: Environment, namespace: str, top: Revision, deployer: Promotion | None) -> str:
-    """The application behind the newest revision that Lockflight made; empty if it has none anymore."""
+    """Return the application that owns a Helm release; empty if it was handed over, or none is known.
+
+    ``top`` is the newest revision that Lockflight made, and ``deployer`` the promotion that made it, unless deleted.
+    """
     if deployer is None:
         rows = (row for row in environment.installed if row.namespace == namespace)
         claims = [
@@ -56,7 +59,7 @@ def _owner(environment: Environment, namespace: str, top: Revision, deployer: Pr
 def own_revisions(
     context: ReadContext, release: Release, environment: str, namespace: str, revisions: Sequence[Revision]
 ) -> tuple[Revision, ...]:
-    """The revisions of the Helm releases that the release has, and of the others that belong to its application."""
+    """Return the revisions of the release's Helm releases, and of the others that belong to its application."""
     by_name = application_revisions(revisions, release, context.store.applications(release.metadata.namespace))
     planned = release.spec.helm_releases(environment)
     further = [each for each in by_name if each.helm_release not in planned]

@@ -76,9 +76,10 @@ async def check_health(
 
 
 async def check_health_before_start(deps: Deps, promotion: Promotion, *, is_urgent: bool) -> None:
-    """Check the targets that the promotion relies on, or whose soak it ends. Raises PortError only for the former.
+    """Check the health of the upstream targets that the promotion relies on, and of the one whose soak it ends.
 
-    The regular check can be a minute old, and after a restart as old as the last operator.
+    The regular check can be a minute old, and after a restart as old as the last operator. Raises PortError only for
+    the upstream targets.
     """
     stack, name = promotion.metadata.namespace, promotion.spec.environment_ref.name
     release = deps.store.get(Release, stack, promotion.spec.release_ref.name)

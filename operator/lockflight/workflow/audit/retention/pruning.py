@@ -117,7 +117,7 @@ class ReleasePruner:
         return count
 
     async def _mark(self, stack: str, leaving: Sequence[Leaving]) -> None:
-        """Write ``status.pruned`` of what stays, for readers who may not read the record Pruned."""
+        """Set ``status.pruned`` of environments and remaining releases, for people who may not read the trail."""
         for environment in tuple(self.deps.store.list(Environment, stack)):
             pruned = pruned_until(environment, (each.objects for each in leaving))
             await write_status(self.deps, environment, environment.status.with_fields(pruned=pruned))

@@ -49,6 +49,7 @@ def _ended(deps: Deps, environment: Environment, namespace: TargetNamespace) -> 
 async def _close(
     deps: Deps, environment: Environment, namespace: TargetNamespace, change: ChangeRequest, opening: Opening
 ) -> None:
+    """List the writes of an ended opening in its change and the audit trail, and mark the opening as closed."""
     now, next_session = deps.clock.now(), namespace.break_glass
     openings = [each for _, each in openings_in(deps, environment.metadata.namespace, namespace.name)]
     end = min(filter(None, (latest_end(opening, openings), next_session.since if next_session else None)))
@@ -76,7 +77,7 @@ async def _close(
     )
     await seal_opening(deps, AuditAction.GUARD_CLOSED, environment, change, closed)
     if record is not None:
-        # What has no mark was written by somebody whom the guard lets in anyway.
+        # A write without ``changed_by`` is by somebody whom the guard lets in anyway.
         findings = [
             UnauthorizedWrite(write.object, f"{write.what} with emergency access", write.changed_by, _revision(opening))
             for write in new
@@ -101,7 +102,7 @@ async def _read_objects(deps: Deps, namespace: str) -> tuple[Sequence[Manifest],
 
 
 def _findings(deps: Deps, environment: Environment, opening: Opening) -> Iterator[FindingStatus]:
-    """The findings about objects in the open records of all applications in the namespace."""
+    """Yield the findings in the namespace's open changes for unauthorized writes that this opening may have caused."""
     for target in environment.status.targets:
         record = open_record(deps, environment, target.application) if target.namespace == opening.namespace else None
         rows = record.status.findings if record is not None else ()

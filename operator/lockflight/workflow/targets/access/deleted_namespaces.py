@@ -44,7 +44,7 @@ async def reconcile_deletion(deps: Deps, name: str) -> None:
         return
     if namespace is not None:
         await seal_without_environment(deps, AuditAction.GUARD_CLOSED, namespace, (_deletion(name),))
-    # The resync and each change of the namespace bring it here again.
+    # No tracking is needed: the resync and each change of the namespace call this function again.
     with deps.store.without_tracking():
         environments = list(_environments_in(deps, name))
     if not environments:

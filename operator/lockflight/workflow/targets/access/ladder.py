@@ -147,10 +147,10 @@ async def cluster_programs(
     fresh: bool,
     cluster: str,
 ) -> frozenset[RbacSubject]:
-    """The service accounts in ``holdings`` that people of ``stack`` cannot use in ``cluster``. Raises PortError.
+    """Return the service accounts with cluster-wide rights that the stack's people cannot use. Raises PortError.
 
-    Makes requests only if an account outside of the stack has cluster-wide permissions; results are cached for 30
-    seconds.
+    Such "programs", for example other operators, are not people's access. ``holdings`` say who has which access.
+    Requests are only made if there is such an account outside of the stack, and are cached for 30 seconds.
     """
     own = stack_namespaces(deps, stack)
     programs = [
@@ -227,7 +227,7 @@ async def read_access_ladder(
 async def read_access_holders(
     deps: Deps, namespaces: Mapping[str, str], *, fresh: bool
 ) -> Mapping[str, tuple[Holding, ...]]:
-    """Who has which access in each of ``namespaces``, by the keys of that mapping. Raises PortError."""
+    """Return who has which access in each namespace, under its key in ``namespaces``. Raises PortError."""
     now = deps.clock.now()
     # Copied first: while this waits for the API server, another call may drop expired entries.
     known = {ns: held for ns in namespaces.values() if not fresh and (held := deps.rbac.holders(ns, now)) is not None}

@@ -153,7 +153,7 @@ async def without_work_of_activities(
     session = namespace.break_glass if namespace is not None else None
     closed = list(closed_sessions(namespace.guard_changed)) if namespace is not None else []
     for change, opening in openings:
-        # It is compared once more after the session has ended, unless a later one may have made the difference.
+        # An ended opening still gets the differences of one last comparison, unless a later one may have made them.
         is_last = not any(each.since > opening.since for _, each in recorded_openings) and not any(
             each.since and each.since > opening.since for each in closed
         )

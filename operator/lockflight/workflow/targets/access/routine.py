@@ -80,9 +80,10 @@ async def record_routine_work(
 
 
 async def _list_if_open(deps: Deps, environment: Environment, namespace: str, stamp: str, scaling: Operation) -> bool:
-    """While the guard is open, others can scale too, so list it with the opening. Returns whether it is of that time.
+    """Add a scaling to the guard's opening, if it is open. Returns whether it certainly happened during that time.
 
-    Kubernetes does not note when a workload is scaled. So that is only known if it was read before in the same opening.
+    While the guard is open, people other than the on-call team can scale, too. Kubernetes does not note when a workload
+    is scaled, so the time is only certain if the workload was already read once during the same opening.
     """
     certain = Write(object=str(scaling.ref), what=scaling.what)
     doubtful = certain.with_fields(what=f"{scaling.what}, possibly while the guard was closed")

@@ -227,7 +227,7 @@ def _next_forgeries(deps: Deps, remaining: list[_Planned], count: int) -> tuple[
 
 
 def _failed_forgeries(deps: Deps) -> list[_Planned]:
-    """What has to be repeated soon; the first forgery if only the comparison failed."""
+    """Return the forgeries to repeat soon: those that failed, or the first one if only the comparison failed."""
     results, planned = deps.self_test, _all_forgeries(deps)
     compared = results.comparison is not None and not results.unknown and not results.comparison.differences
     failed = [
@@ -243,7 +243,7 @@ async def _check(deps: Deps, planned: Sequence[_Planned]) -> frozenset[str]:
 
 
 async def _check_evenly(deps: Deps, planned: Sequence[_Planned], changed: asyncio.Event) -> frozenset[str]:
-    """Test during one interval. Ends early if a policy has changed or a test has failed."""
+    """Spread the forgeries over one interval. Ends early if a policy has changed or a test has failed."""
     before = _known_results(deps)
     await _compare(deps)
     if not planned:
@@ -262,7 +262,7 @@ def _known_results(deps: Deps) -> dict[str, AdmissionStatus | None]:
 
 
 async def _conclude(deps: Deps, before: Mapping[str, AdmissionStatus | None]) -> frozenset[str]:
-    """Report the results. Returns the stacks whose result has changed; a first one only if it is not in status yet."""
+    """Report the results. Returns the stacks whose result has changed, or is new and not yet in their status."""
     _update_metrics(deps)
     await _record_problems(deps)
     now = {stack: last_result(deps, stack) for stack in before}
@@ -339,7 +339,7 @@ def _joined(probes: Sequence[AdmissionStatus]) -> AdmissionStatus:
 
 
 async def _probe_or_reuse(deps: Deps, forgery: Forgery, comparing: Awaitable[None]) -> AdmissionStatus:
-    """The result of the forgery, or of the same one for another object if nothing has changed in ten seconds."""
+    """Test the forgery, unless the same one for another object was refused in the last ten seconds."""
     outcomes, key = deps.self_test.outcomes, (forgery.policy, forgery.kind, forgery.namespace)
     earlier, versions = outcomes.get(key), None
     if earlier is not None and deps.clock.now() - earlier.at < _REUSED_FOR:
@@ -357,7 +357,7 @@ async def _probe_or_reuse(deps: Deps, forgery: Forgery, comparing: Awaitable[Non
 
 
 async def _admission_versions(deps: Deps, kind: str) -> object:
-    """Changes whenever a policy, a binding, or the CRD of ``kind`` does; None if that is not known."""
+    """Return a value that changes whenever a policy, a binding, or the CRD of ``kind`` does; None if unknown."""
     results = deps.self_test
     try:
         crd = await deps.shared_reads.of(deps.admission.crd_version)(kind)

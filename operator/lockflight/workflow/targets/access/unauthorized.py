@@ -59,7 +59,7 @@ _MAX_APPLICATION_CHARACTERS: Final = 40
 
 
 def stored_record_name(deps: Deps, environment: Environment, application: str, number: int) -> str:
-    """The name of a target's record. One that exists is continued under the name that it has."""
+    """Return the name of a target's record. An existing one keeps the name that an earlier version gave it."""
     names = record_names(environment, application, number)
     return next((n for n in names if deps.store.get(ChangeRequest, environment.metadata.namespace, n)), names[0])
 
@@ -188,7 +188,7 @@ def _has_unreadable_environment(deps: Deps, namespace: TargetNamespace) -> bool:
 
 
 async def _record_closed_sessions(deps: Deps, namespace: TargetNamespace) -> None:
-    """Record those that were closed before the operator saw them open. Their writes are then listed as usual."""
+    """Record the openings of the guard that were closed again before the operator saw them."""
     stack, environment = namespace.labels.get(STACK_LABEL, ""), environment_of(deps, namespace)
     for session in closed_sessions(namespace.guard_changed):
         if any(has_times_of(opening, session) for _, opening in openings_in(deps, stack, namespace.name)):
@@ -268,14 +268,14 @@ def _describe_access(namespace: str, change: ChangeRequest | None) -> str:
 async def _record_session(
     deps: Deps, environment: Environment, namespace: TargetNamespace, session: BreakGlassSession
 ) -> ChangeRequest | None:
-    """Record a session under its activity, which is returned, or else as emergency access."""
+    """Record an opening of the guard under the change that covers it, which is returned, or as emergency access."""
     change = change_of_session(deps, environment.metadata.namespace, namespace)
     if change is None:
         change = await covering_activity(deps, environment, namespace.name, session)
         change = change or await _record_break_glass(deps, environment, namespace.name, session)
         if change is not None:
             change = await note_opening(deps, environment, change, namespace.name, session)
-            # Only this tells later scaling from earlier scaling.
+            # Compare now: only that tells a scaling during the opening from one before it.
             deps.comparisons.request(namespace)
     return change if change is not None and change.spec.activity is not None else None
 
@@ -283,8 +283,10 @@ async def _record_session(
 async def _record_break_glass(
     deps: Deps, environment: Environment, namespace: str, session: BreakGlassSession
 ) -> ChangeRequest | None:
-    """Add a finding to the record of each application in the namespace, and return the first record. Opening or
-    extending access again is a new finding."""
+    """Add a finding to the record of each application in the namespace, and return the first record.
+
+    Opening the guard again, or extending the time, is a new finding.
+    """
     until = f"{session.until:%Y-%m-%dT%H:%M:%SZ}" if session.until else ""
     finding = UnauthorizedWrite(f"Namespace/{namespace}", f"emergency access: {session}", session.by, until)
     running = {row.application for row in environment.installed if row.namespace == namespace}

@@ -123,9 +123,10 @@ async def check_target(deps: Deps, namespace: TargetNamespace, *, guarded: bool)
 async def check_other_clusters(
     deps: Deps, namespace: TargetNamespace, spec: EnvironmentSpec, *, fresh: bool
 ) -> list[AdmissionStatus] | None:
-    """The results for the clusters, besides the hub, that protect a target; None before their first test.
+    """Return the test results of the clusters, besides the hub, that protect a target; None before their first test.
 
-    Its own cluster guards the namespace, and that of a central Argo CD the pins. Never raises PortError.
+    The target's own cluster guards the namespace. The cluster of a central Argo CD guards the Applications, which say
+    what it deploys. Never raises PortError.
     """
     own = cluster_of(namespace.name)
     tool = tool_in(spec.deployer, own)

@@ -27,6 +27,7 @@ class Credentials:
     token: Token | None = None
     """None if they cannot be renewed, like a client certificate."""
     origin: str = ""
+    """Identifies the token that a person configured, from which all renewed ones descend."""
     is_first: bool = False
     """Whether the token is still the one that a person configured."""
     renewal: Condition | None = None
@@ -51,7 +52,7 @@ def of_agent(deps: Deps, name: str) -> Credentials | None:
 
 
 async def renew_if_due(deps: Deps, cluster: Cluster, credentials: Credentials) -> Credentials:
-    """The credentials afterwards, with the condition TokenRenewed.
+    """Renew the token if that is due, and return the credentials with the condition TokenRenewed.
 
     The first token is renewed at once, so that a missing permission shows while somebody is looking.
     """

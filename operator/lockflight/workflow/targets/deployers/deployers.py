@@ -97,10 +97,10 @@ async def pin_again(
 
 
 async def halt_tools(deps: Deps, component: Component, returns_to: int) -> str:
-    """After a failure, unpin the tools if one could still apply what has failed. Raises PortError.
+    """After a failure, unpin the tools if one could still apply the failed revision. Raises PortError.
 
-    Otherwise it would do so whenever it works again, even during a freeze. It may go on applying the deployed revision,
-    and ``returns_to``, if a rollback to that one is recorded. Returns what people need to know, if anything.
+    Otherwise the tool would apply it whenever it works again, even during a freeze. A tool may stay pinned to the
+    revision that runs, or to ``returns_to``, the target of a recorded rollback. Returns a message for people, if any.
     """
     if not component.has_unfinished_revision:
         return ""

@@ -35,7 +35,10 @@ from lockflight.workflow.targets.drift.live_objects import promotions_revising
 
 
 async def with_kept_fields[Action: HelmJob | Rollback](run: Run, helm_release: str, action: Action) -> Action:
-    """Return the rollback's action with those exceptions, and write them to the status. Raises PortError."""
+    """Return the rollback's action with the fields to keep and the kinds to leave out. Raises PortError.
+
+    Both are also written to the promotion's status.
+    """
     action = await _keeping_hooks(run, helm_release, action)
     if run.deps.options.helm_program:
         return action
@@ -71,7 +74,7 @@ async def with_kept_fields[Action: HelmJob | Rollback](run: Run, helm_release: s
     )
     if components != run.status.components:
         await run.save(run.status.with_fields(components=components))
-    # These are secret, and no field that returns, so the status does not have them.
+    # Generated values, such as passwords, are kept too. They are secret, so the status does not list them.
     renewed = await renewed_values(run, objects) if isinstance(run, PlannedRun) and isinstance(action, HelmJob) else ()
     return replace(action, options=replace(action.options, kept=(*kept, *renewed)))
 
@@ -113,7 +116,7 @@ async def _retain_data(run: Run, objects: Objects) -> list[KeptValue]:
 
 
 def _kept_before(run: Run, helm_release: str, revision: int) -> tuple[KeptField, ...]:
-    """What the revision has kept itself, if an earlier rollback made it."""
+    """Return the fields that were already kept when an earlier rollback made this revision."""
     environment = run.gate_input.environment if run.gate_input is not None else None
     if environment is None:
         return ()

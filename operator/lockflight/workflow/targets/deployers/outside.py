@@ -73,7 +73,7 @@ class OutsideSteps:
         live = await self._deps.target.metadata(self._namespace, refs)
         self._taken_from_tool = {ref for ref, obj in live.items() if is_tracked(obj)}
         if self._taken_from_tool:
-            # Its self-healing would bring the marks back.
+            # The tool's self-healing would mark the objects as its own again.
             await self._steps.unpin_tools()
         return await self._steps.take_fields(refs, DeployerType.HELM)
 

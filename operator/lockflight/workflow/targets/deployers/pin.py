@@ -106,7 +106,7 @@ class Component:
         return next(found, Revision(self.helm_release, number, HelmStatus.UNKNOWN, tool=next(iter(self.tools), None)))
 
     def site(self, tool: Tool) -> Site:
-        """The component as ``tool`` deploys it."""
+        """Return the "site", which says where ``tool`` finds its objects for this component."""
         return Site(self.stack, self.environment, self.namespace, self.helm_release, tool, self.tool_object)
 
 
@@ -187,7 +187,7 @@ class Action:
         await self._drive(site, f"{tool.type.product} ({tool.namespace}/{name})", step)
 
     async def deliver(self, tool: Tool, name: str, request: ApplyRequest, delivery: DeliveredObjects) -> None:
-        """Pin an artifact. With a central Argo CD, only what is seen in the target counts."""
+        """Pin an artifact. A central Argo CD could deploy to the wrong cluster, so check that the objects arrived."""
         if not (delivery.stamp and delivery.refs):
             await self.pin(tool, name, request)
             return
@@ -209,10 +209,10 @@ class Action:
             raise ActionError(misdirected(site))
 
     async def unpin_tools(self, keep: Tool | None = None, *, wait: bool = True) -> None:
-        """Stop the tools that applied earlier revisions from applying them again.
+        """Stop the tools of earlier revisions, except ``keep``, from applying those again.
 
-        One that may still be pinned fails the action: it could deploy its old digest at any later time. One that
-        does not confirm the end of a sync soon is taken to be down. Without ``wait``, it is not asked to.
+        The action fails if a tool may still be pinned, because it could deploy its old digest at any later time. A tool
+        that does not soon confirm the end of its sync is taken to be down. Without ``wait``, no confirmation is needed.
         """
         clock = self._deps.clock
         confirm_by = clock.now() + min(_CONFIRMS_WITHIN, self._timeout / 2)
@@ -246,16 +246,17 @@ class Action:
         return live
 
     async def transfer_objects(self, deployer: DeployerType, *, checks_owner: bool = False) -> None:
-        """Prepare the objects that come and go. ``checks_owner``: the deployer refuses those of another component.
+        """Mark the objects that the component gives up, so that they are not deleted, and unmark those that it gets.
 
-        Otherwise, their annotation keeps saying which component applied them last.
+        With ``checks_owner``, the deployer refuses another component's objects, so they are also annotated as this
+        one's. Otherwise, their annotation keeps saying which component applied them last.
         """
         deps, component, transfer = self._deps, self._component, self._component.transfer
         namespace = component.namespace
         for donor in transfer.donors:
             await Action(deps, donor, self._timeout, self._state).unpin_tools()
         if deployer is DeployerType.ARGO_CD and (transfer.spared or transfer.delayed):
-            # Its self-healing would take the marks back.
+            # Argo CD's self-healing would remove the marks that spare the objects.
             await self.unpin_tools()
         self.check_canceled()
         await edit_metadata(deps, namespace, transfer.spared, lambda _, live: metadata_to_spare(live))
@@ -294,6 +295,7 @@ class Action:
         return not isinstance(found, PlanProblem) and found.pinned == found.applied == request.digest
 
     async def _drive(self, site: Site, subject: str, step: Callable[[ToolObjects | PlanProblem], Step]) -> None:
+        """Read the tool's objects, and apply the patch that ``step`` returns, until it is done or has failed."""
         tools = self._deps.tools
 
         async def advance() -> Pending | Failed | None:

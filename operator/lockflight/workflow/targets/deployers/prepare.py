@@ -38,9 +38,10 @@ from lockflight.workflow.targets.deployers.run import PlannedRun
 
 
 async def approve_component(run: PlannedRun, component: PlannedComponent, revision: int) -> ApprovedObjects | str:
-    """What Helm may apply as ``revision``, or how that would differ from the plan. Raises PortError.
+    """Return the objects that Helm may apply as ``revision``, or a text on how they differ from the plan.
 
-    Without secret values, the plan was made with the very same values.
+    The plan was rendered with "stand-ins", made-up replacements for secret values. If it has any, the chart is rendered
+    again with the real values. Raises PortError.
     """
     planned = await asyncio.to_thread(run.planned.approved[component.name].of, revision)
     if not run.planned.stand_ins:
@@ -95,9 +96,9 @@ async def _with_real_values(
 
 
 async def limit_secrets(run: PlannedRun, component: PlannedComponent, approved: ApprovedObjects) -> ApprovedObjects:
-    """What Helm may apply under a standard change whose pattern has no Secrets: nobody approves their new data.
+    """Forbid new data in Secrets under a standard change whose pattern has no Secrets, because nobody approves it.
 
-    A chart may keep what the running revision has. Raises PortError.
+    A chart may keep the data that the running revision has. Raises PortError.
     """
     change = run.change
     if change is None or change.spec.standard_change_ref is None:
@@ -162,7 +163,7 @@ def _unplanned(
 
 log = structlog.get_logger()
 _PAUSES = tuple(timedelta(seconds=each) for each in (0, 0, 0, 0.1, 0.2, 0.4, 0.8, 1.6))
-"""Before each attempt. After an edit, a controller writes the status of a workload many times in a row."""
+"""The pause before each attempt. After an edit, a controller writes a workload's status many times in a row."""
 
 
 async def reclaim_fields(

@@ -1,8 +1,10 @@
 """Moves objects from one component of a release to another, and deletes those that no component has anymore.
 
-Helm sees one component at a time, and would delete a Service that moves to another chart, or a volume with data. A
-component that loses objects is a "donor". Each step starts from Helm's storage and the live objects, so another process
-can continue after a crash. All functions raise PortError. ``policy/promotions/pruning.py`` has the rules.
+Helm sees one component at a time, and would delete a Service that moves to another chart, or a volume with data. So
+such an object is first "spared": marked so that no deployer deletes it. Later it is "settled": handed to its new
+component, kept, or deleted. A component that loses objects is a "donor". Each step starts from Helm's storage and the
+live objects, so another process can continue after a crash. All functions raise PortError.
+``policy/promotions/pruning.py`` has the rules.
 """
 
 import asyncio
@@ -73,9 +75,10 @@ _Versions = Mapping[Identity, Sequence[Manifest]]
 async def plan_transfer(
     run: Run, helm_release: str, action: HelmJob | Rollback, returns_to: Iterable[Revision]
 ) -> Component | HelmResult:
-    """The component with the objects that it gives up and gets, or the failure. Only generated keys are marked yet.
+    """Return the component with the objects that it gives up and gets, or the failure.
 
-    ``returns_to``: in a rollback, the revisions of all components.
+    Only the generated keys of Secrets are already marked here. In a rollback, ``returns_to`` has the revisions to which
+    all components return.
     """
     applied = action.approved.planned if isinstance(action, HelmJob) else await _recorded(run, action.revision)
     objects, hooks = by_identity(applied, run.namespace), lasting_hooks(applied, run.namespace)
@@ -217,7 +220,10 @@ async def has_lost_objects(run: Run, revision: Revision) -> bool:
 
 
 async def find_donors(run: Run, verified: Mapping[str, Revision | None]) -> list[Revision]:
-    """Of the ``verified`` revisions, those with objects that another component has replaced, or has unverified."""
+    """Return the ``verified`` revisions that have lost objects to another component, and have to get them back.
+
+    The other component has deleted such an object to replace it, or has applied it in an unverified revision.
+    """
     own = own_helm_releases(run)
     targets = {name: revision for name in own if (revision := verified.get(name)) is not None}
     donors = []
@@ -288,7 +294,7 @@ async def find_leftovers(run: Run) -> list[str]:
 async def uninstall_component(
     run: Run, component: Component, kept: list[str], may_delete: Collection[str] = ()
 ) -> HelmResult:
-    """Uninstall it, without what another component has, and without data. That is added to ``kept``."""
+    """Uninstall a component, except objects that another one has or that hold data, which are added to ``kept``."""
     if (failure := await stop_tools(run.deps, component, run.timeout)) is not None:
         return failure
     name = component.helm_release
@@ -348,7 +354,7 @@ async def objects_kept_for_data(run: Run, helm_release: str) -> list[Ref]:
 
 
 async def objects_that_stay(run: Run, revision: Revision, refs: Collection[Ref]) -> set[Ref]:
-    """Those of ``refs`` that uninstalling the component of ``revision`` would not delete."""
+    """Return the objects among ``refs`` that uninstalling the component of ``revision`` would not delete."""
     account = await _read_account(run, revision.helm_release)
     asked = {key: each for key, each in account.versions.items() if ref_of(each[-1], run.namespace) in refs}
     return {

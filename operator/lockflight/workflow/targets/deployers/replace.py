@@ -44,7 +44,7 @@ class _NotReplacedError(Exception):
 
 
 async def replace_for_upgrade(run: PlannedRun, component: PlannedComponent, job: HelmJob) -> HelmResult | None:
-    """Make way for the approved objects. Returns the failure, if any. Raises PortError."""
+    """Delete the objects that an upgrade cannot update, if allowed. Returns the failure, if any. Raises PortError."""
     helm_release, goes_back = component.helm_release, run.promotion.spec.action is Action.ROLLBACK
     allowed, in_place = may_replace(run, helm_release), revisions_in_place(run.revisions, helm_release)
     if not (allowed or goes_back):
@@ -62,7 +62,7 @@ async def replace_for_upgrade(run: PlannedRun, component: PlannedComponent, job:
 
 
 async def replace_for_rollback(run: Run, helm_release: str, revision: int) -> HelmResult | None:
-    """Make way for the objects of an earlier revision. Returns the failure, if any. Raises PortError."""
+    """Delete the objects that a rollback cannot update, if allowed. Returns the failure, if any. Raises PortError."""
     expected = await recorded_objects(run, helm_release, revision)
     allowed = may_replace(run, helm_release) | await _replaced_to_return(run, helm_release, expected)
     return await _replace_all(run, helm_release, expected, allowed)
@@ -101,7 +101,7 @@ async def recorded_objects(run: Run, helm_release: str, revision: int) -> Object
 
 
 async def suspects_in_rollback(run: Run, helm_release: str, objects: Objects) -> Objects:
-    """Those of ``objects`` that the API server may refuse. Raises PortError."""
+    """Return the objects whose update the API server may refuse, and which need a dry run. Raises PortError."""
     changed = candidates(
         objects, await _objects_in_effect(run, objects, [helm_release, *own_helm_releases(run)]), run.namespace
     )
@@ -120,7 +120,7 @@ def may_replace(run: Run, helm_release: str) -> frozenset[str]:
 
 
 async def _replaced_to_return(run: Run, helm_release: str, objects: Objects) -> frozenset[str]:
-    """The immutable ConfigMaps and Secrets among ``objects``, unless it is enough that they stay immutable."""
+    """Return the immutable ConfigMaps and Secrets that a rollback replaces even without ``spec.replace``."""
     if not any(map(has_keys, objects)):
         return frozenset()
     running = (obj for each in await _objects_in_effect(run, objects, own_helm_releases(run)) for obj in each)
@@ -129,7 +129,7 @@ async def _replaced_to_return(run: Run, helm_release: str, objects: Objects) -> 
 
 
 async def _objects_in_effect(run: Run, objects: Objects, helm_releases: Sequence[str]) -> list[Objects]:
-    """``objects`` as in each revision that may have left something, even if Helm counts none as deployed."""
+    """Return the versions of ``objects`` in each revision that may have left something, even a failed one."""
     deps, wanted, found = run.deps, by_identity(objects, run.namespace), list[Objects]()
     for revision in (each for name in dict.fromkeys(helm_releases) for each in run.component(name).in_effect):
         if (recorded := await deps.revision_cache.recorded(deps.helm, run.namespace, revision)) is not None:
@@ -235,7 +235,10 @@ async def _delete(run: Run, live: Manifest, deadline: datetime, *, orphan: bool)
 
 
 async def set_keys_aside(run: Run, obj: Manifest, live: Manifest, objects: Objects) -> None:
-    """Copy what has to stay, before ``live`` is deleted. ``objects`` are all of the component. Raises PortError."""
+    """Copy the keys that others have added to ``live``, before it is deleted. Raises PortError.
+
+    ``obj`` is its successor, and ``objects`` are all objects of the component.
+    """
     spec = run.effective.spec if run.effective is not None else None
     roles = await read_roles(run.deps, run.namespace, run.revisions, [live])
     keys = writers_in(run.deps, run.namespace, spec, (*objects, *roles)).kept_keys(obj, live, ignored_in(spec))

@@ -126,8 +126,7 @@ class Run:
         self.status = self.promotion.status
 
     async def fence(self) -> None:
-        """Call before each action. Raises NotLeaderError unless this process has led since it claimed this
-        execution."""
+        """Call before each action. Raises NotLeaderError unless this process has led since it claimed the run."""
         number = await self.deps.fence()
         execution = self.promotion.status.execution
         if execution is None or execution.fencing != number:
@@ -218,8 +217,7 @@ class Run:
         await self.record_tool(helm_release, tool)
 
     async def expect(self, helm_release: str, revision: int) -> None:
-        """Write which revision Helm is about to create, to tell it from revisions that others create at the same
-        time."""
+        """Write which revision Helm is about to create, to tell it from those that others create meanwhile."""
         rows = tuple(
             row.with_fields(made=(*row.numbers, revision)[-_MAX_REVISIONS:])
             if row.helm_release == helm_release and revision not in row.numbers
@@ -338,7 +336,7 @@ class PlannedRun(Run):
     revisions_are_old: bool = False
     """Whether it has paused since it read ``revisions``."""
     waited_at_gates: float = field(default_factory=lambda: current_work().waited)
-    """How long its work had waited for places when the gates were last asked."""
+    """How many seconds this work had waited for shared resources when the gates were last evaluated."""
 
     def shown(self, message: str) -> str:
         """Also remove the secrets of ``valuesFrom`` from the message: Helm and the API server often quote values."""
@@ -370,8 +368,7 @@ def waits_for_deployer(
 
 
 async def seal_intent(run: Run, gathered: Gathered, removes: Sequence[str]) -> None:
-    """Write the audit record of what is about to be done. Raises PortError if that fails: nothing may be applied
-    then."""
+    """Write the audit record of what is about to be done. Raises PortError, and then nothing may be applied."""
     s = gathered.gate_input
     entry = applied_entry(replace(s, request=Request.of(run.promotion)), gathered.rules, removes)
     try:

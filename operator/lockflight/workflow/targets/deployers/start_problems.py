@@ -47,7 +47,10 @@ class Awaited:
 
 
 def awaited_refs(objects: Objects, action: str, target: str, again: Objects = ()) -> tuple[Ref, ...]:
-    """The objects that ``action`` applies in ``target``. Names that differ ``again`` end in *, as generated ones do."""
+    """Return the objects that ``action`` applies in ``target``.
+
+    ``again`` is a second rendering. A name that differs there is random, and so becomes a prefix that ends in ``*``.
+    """
     other_names = names_when_rendered_again(objects, again)
     words = ("install", "upgrade") if action == "upgrade" else (action,)
     refs = []

@@ -113,7 +113,7 @@ def _cluster_problem(deps: Deps, site: Site) -> PlanProblem | None:
 async def _problem_at(deps: Deps, site: Site, *, is_first_pin: bool) -> PlanProblem | None:
     try:
         found = await deps.tools.observe(site)
-        # Later, the pin's policy protects it, and an ApplicationSet holds back no release.
+        # The ApplicationSet is only checked before the first pin. Afterward, an admission policy protects the pin.
         if is_first_pin and isinstance(found, Application) and (problem := await _set_problem(deps, found)):
             return problem
     except PortError as error:
@@ -138,7 +138,7 @@ async def _set_problem(deps: Deps, application: Application) -> PlanProblem | No
 
 
 async def judge_before_start(deps: Deps, s: PartialInput, planned: Planned, *, fresh: bool) -> SettingsJudgment | None:
-    """For the gate Binding, before each cluster. No request is made for Helm."""
+    """Judge the settings of Argo CD or Flux for gate Binding, before each cluster. Helm needs no request."""
     is_before_start = not s.request.has_begun or is_between_clusters(s.request)
     sites = sites_to_pin(s, planned) if is_before_start else []
     if not sites:

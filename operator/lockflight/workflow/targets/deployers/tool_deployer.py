@@ -80,8 +80,7 @@ class _Prepared:
 
 
 class ToolDeployer:
-    """Implements the Deployer port. What differs between the tools is in policy/targets/deployers/argocd.py and
-    flux.py."""
+    """Implements the Deployer port. The tools' differences are in ``argocd.py`` and ``flux.py`` of ``policy``."""
 
     def __init__(self, deps: Deps, component: Component, tool: Tool) -> None:
         """Without a repository in ``tool``, it uses the one in the tool's object."""
@@ -92,7 +91,7 @@ class ToolDeployer:
         """For the message of a failure: what no rollback undoes."""
 
     async def intent(self, action: HelmJob | Rollback) -> ToolStatus | None:
-        """Return what will be pinned; None if ``apply`` would fail first, or only it can know the objects."""
+        """Return what will be pinned; None if ``apply`` would fail first, or has to render the objects itself."""
         try:
             if isinstance(action, HelmJob) and self._needs_preview(action, await self._read_chart(action)):
                 return None
@@ -190,7 +189,7 @@ class ToolDeployer:
         raise HelmError(found)
 
     def _find_leak(self, job: HelmJob, objects: Sequence[Manifest], looked_up: Sequence[str]) -> str:
-        """What the cluster or the real values would bring into the artifact; empty if that is nothing secret."""
+        """Return which secret from the cluster or the real values would get into the artifact; empty if none."""
         renderings = objects, job.approved.planned, job.approved.planned_again
         artifact, planned, again = (applied_by_tool(each, self._tool.type) for each in renderings)
         if not job.approved.all_fields:
@@ -388,7 +387,7 @@ def _pending_status(job: HelmJob) -> HelmStatus:
     """Return the status of the new revision, which decides which hooks run."""
     if job.revision == 1:
         return HelmStatus.PENDING_INSTALL
-    # Only a rollback keeps them. It needs the chart if Helm's history no longer has its revision.
+    # Only a rollback has ``keep_definitions``. It is a HelmJob if Helm's history no longer has its revision.
     return HelmStatus.PENDING_ROLLBACK if job.keep_definitions else HelmStatus.PENDING_UPGRADE
 
 

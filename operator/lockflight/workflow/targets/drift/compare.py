@@ -63,8 +63,7 @@ _ATTEMPTS: Final = 3
 
 
 async def compare_applied(run: PlannedRun) -> Failure | None:
-    """Compare after everything is applied and before it is verified. Raises PortError if the cluster does not
-    answer."""
+    """Compare the live objects with what was just applied, before the verification. Raises PortError."""
     try:
         applied = await _applied_objects(run)
         live = await read_workloads(run.deps, run.namespace, applied)
@@ -259,7 +258,10 @@ async def _compare_environment(deps: Deps, environment: Environment, compared: _
 async def _compare_unless_idle(
     deps: Deps, environment: Environment, compared: _Compared, idle: IdleTargets
 ) -> tuple[Environment, Sequence[TargetStatus]]:
-    """Returns the environment as it was written, and the targets that were completely compared."""
+    """Check differences, health, and drift in each target that is not "idle", or unchanged since its last check.
+
+    Returns the environment as it was written, and the targets that were completely compared.
+    """
     is_recorded = environment.spec.tier.rank >= Tier.UAT.rank
     if is_recorded:
         environment = await _compare_targets(deps, environment, compared, idle)
@@ -374,7 +376,7 @@ def _differences_unless_unchanged(
     namespace: str,
     stamp: str,
 ) -> tuple[Difference, ...]:
-    """The objects are read every time, but the very same versions are not compared again under the same rules."""
+    """Return the differences. Objects that have matched before, in the same versions and rules, are skipped."""
     metadata = [obj.get("metadata") or {} for obj in (*live.objects.values(), *live.pods)]
     versions = tuple((meta.get("uid"), meta.get("resourceVersion")) for meta in metadata)
     inputs = (versions, effective.spec, deps.store.namespace(namespace))
@@ -392,7 +394,7 @@ def _differences_unless_unchanged(
 def _foreign_images(
     deps: Deps, environment: Environment, effective: EffectiveEnvironment, promotion: Promotion, live: Live
 ) -> Sequence[Difference]:
-    """Pods of a canary's older versions are compared with no template, so at least their images have to be known."""
+    """Return the first unknown image in a canary's pods. Those of older versions have no template to compare with."""
     if not any(map(is_canary, live.objects.values())):
         return ()
     place = target_value(promotion.application, environment.metadata.name)

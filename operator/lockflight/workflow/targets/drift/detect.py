@@ -51,10 +51,11 @@ async def check_and_revert_drift(  # noqa: PLR0913
     stamps: Mapping[tuple[str, str], str] | None,
     recording: Callable[[TargetStatus], AbstractContextManager[object]],
 ) -> Environment:
-    """Check the targets in ``free`` that are due, write the result, and revert what the rules allow.
+    """Check the targets that are due, write the result, and revert what the rules allow. Raises PortError.
 
-    ``live`` has the objects that were just read, by namespace and application, and ``stamps`` the work stamps from
-    before that. Returns the environment as it was written. Raises PortError if it could not be written.
+    ``free`` are the targets in which nothing is being deployed. ``live`` has the objects that were just read, by
+    namespace and application. ``stamps`` are from before that, and show whether Lockflight has changed a target since.
+    Returns the environment as it was written.
     """
     if drift_mode(effective.spec) is DriftMode.OFF:
         return await _write_drift(deps, environment, (), enabled=False)
@@ -280,7 +281,7 @@ def _recorded_findings(deps: Deps, environment: Environment, application: str) -
 async def settle_findings(
     deps: Deps, environment: Environment, target: TargetStatus, present: Collection[UnauthorizedWrite]
 ) -> None:
-    """Write how findings of the open record ended that no longer exist.
+    """Note in the open record how each finding that is no longer ``present`` has ended.
 
     Call it only if the target was completely compared. Raises PortError; call it again then.
     """

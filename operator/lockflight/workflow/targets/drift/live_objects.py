@@ -107,7 +107,8 @@ def without_labels_of_others(  # noqa: PLR0913
     with deps.store.without_tracking():
         named = [p for uid in {r.promotion_uid for r in revisions} if (p := deps.store.promotion(uid)) is not None]
     here = (p for p in named if (p.metadata.namespace, p.spec.environment_ref.name) == (stack, environment))
-    # One that the ledger leaves out after a restore counts as deleted, or none of its revisions would be its own.
+    # After a restore, the ledger may leave out a promotion. That one counts as deleted, or else all its revisions would
+    # look like somebody else's.
     existing = {p.metadata.uid for p in tracked_promotions(here)}
     return without_foreign_labels(revisions, replace(ledger, promotions=ledger.promotions | existing))
 
@@ -153,7 +154,7 @@ def _ledger(
 
 
 def helm_release_ref(name: str) -> Ref:
-    """What a difference is about that concerns a whole Helm release."""
+    """Return the reference for a difference that concerns a whole Helm release instead of one object."""
     return Ref("helm.sh/v3", "HelmRelease", name)
 
 
@@ -377,7 +378,7 @@ async def _promoted_objects(
 async def _returned_to(
     deps: Deps, namespace: str, base: NewestRevisions, revisions: Sequence[Revision]
 ) -> NewestRevisions:
-    """The baseline if nobody recorded the last rollback: a promoted revision with the same objects as the newest."""
+    """After an unrecorded rollback, compare with the promoted revision that has the same objects as the newest."""
     newest = await _objects_of_revision(deps, namespace, base.newest) if base.newest != base.promoted else None
     promoted = (each for each in revisions if each.promotion_uid and each.helm_release == base.newest.helm_release)
     for revision in promoted if newest is not None else ():

@@ -60,7 +60,7 @@ def _has_begun(promotion: Promotion) -> bool:
 
 
 def _is_interrupted(promotion: Promotion) -> bool:
-    """Whether it stopped halfway and will be resumed, as after a restart. Waiting for an external step is not that."""
+    """Whether the promotion is halfway through, as after a restart, and not merely waiting for an external step."""
     status = promotion.status
     is_executing = status.is_executing
     return is_executing and all(step.state != "Authorized" for step in status.steps)

@@ -76,7 +76,7 @@ class _Check:
 
 @dataclass(frozen=True, slots=True)
 class _Sources:
-    """The values from ConfigMaps and Secrets. A list that cannot be read has the outcome for those who need it."""
+    """The values from ConfigMaps and Secrets, by ``valuesFrom`` list. An unreadable list has its error instead."""
 
     by_path: Mapping[str, Sequence[Source] | ValuesOutcome]
 

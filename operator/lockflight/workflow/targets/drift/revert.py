@@ -203,7 +203,10 @@ async def _plan_repairs(
     drift: Drift,
     revisions: tuple[Revision, ...],
 ) -> Mapping[tuple[str, int], DriftRepair] | str:
-    """What is applied of each revision in ``drift.to_roll_back``, or why that would do more than people were shown."""
+    """Return which objects to apply of each revision in ``drift.to_roll_back``.
+
+    A text instead says why that would do more than revert the drift, such as run a Job again or delete data.
+    """
     namespace, has_engine, repairs = target.namespace, not deps.options.helm_program, {}
     drifted = {each.ref for each in drift.differences}
     for name, number in drift.to_roll_back:
@@ -245,8 +248,7 @@ def _describe_data_loss(
 def _reinstall_jobs(
     read: gatherer.Gathered, target: TargetStatus, helm_releases: Sequence[str]
 ) -> Sequence[HelmJob] | str:
-    """How to install Helm releases again that somebody uninstalled; a message if that would not be what was
-    approved."""
+    """Return the jobs that reinstall uninstalled Helm releases, or why they would not be what was approved."""
     if not helm_releases:
         return ()
     names, planned, release = ", ".join(helm_releases), read.planned, read.gate_input.release
