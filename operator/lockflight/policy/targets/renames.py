@@ -42,7 +42,7 @@ def with_service_pasts(
     departures = [
         each
         for each in _departures(environment, promotions, releases, pruned)
-        # It has not left, but goes on under another name.
+        # An application that was renamed has not left: it goes on under its new name.
         if not (each.application in renamed_at and renamed_at[each.application] >= each.left_at)
     ]
     status = environment.status.with_fields(renames=tuple(renames) or None, departures=tuple(departures) or None)

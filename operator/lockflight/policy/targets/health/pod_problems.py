@@ -1,4 +1,7 @@
-"""Says in words why a pod is not ready, such as an image that cannot be pulled, from its status and its events."""
+"""Says in words why a pod is not ready, such as an image that cannot be pulled, from its status alone.
+
+``start_problems.py`` builds on this for a whole deployment in progress, and also reads workloads, claims, and events.
+"""
 
 import re
 from collections.abc import Collection, Iterable, Iterator, Mapping, Sequence
@@ -30,7 +33,7 @@ class PodProblem:
     of: str = "Pod"
     """The kind of the object that ``pod`` names."""
     brief: str = field(default="", compare=False)
-    """``text`` without what may quote values in any encoding; empty if it has none of that."""
+    """``text`` without the parts that may quote secret values; empty if ``text`` has no such parts."""
 
 
 def quoting(pod: str, kind: str, cause: str, message: object, of: str = "Pod") -> PodProblem:

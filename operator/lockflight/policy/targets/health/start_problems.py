@@ -1,8 +1,8 @@
-"""Explains why the pods of a deployment in progress do not start, such as an image that cannot be pulled.
+"""Explains why a deployment in progress does not become ready, from its workloads, pods, volume claims, and events.
 
-The explanation is in Kubernetes' own words, from workloads, their pods, their volume claims, and events. An event
-counts only while the objects still show its problem, so no clock of ours is compared with the cluster's. ``awaited``
-are the objects that the deployment waits for.
+``pod_problems.py`` reads the status of single pods. This file picks the pods that matter, and adds what only other
+objects show, such as a quota that refuses a pod. An event counts only while the objects still show its problem, so no
+clock of ours is compared with the cluster's. ``awaited`` are the objects that the deployment waits for.
 """
 
 from collections.abc import Collection, Iterable, Iterator, Mapping, Sequence
@@ -25,7 +25,7 @@ from lockflight.policy.targets.health.pod_problems import (
 from lockflight.policy.targets.health.readiness import not_ready
 
 STARTING: Final = "starting"
-"""The kind of what also happens to healthy pods for a while, such as a probe that fails."""
+"""The ``kind`` of a problem that healthy pods also have for a while, such as a probe that fails."""
 _CLAIM: Final = "PersistentVolumeClaim"
 _MAKE_PODS: Final = ("Deployment", "StatefulSet", "DaemonSet", "ReplicaSet", "ReplicationController", "Job", "Pod")
 _ABOUT_CONTAINERS: Final = ("Unhealthy", "FailedPostStartHook")
@@ -155,7 +155,10 @@ def _runs_without_being_ready(container: Manifest) -> bool:
 
 
 def _latest_valid_event(pod: Manifest, events: Sequence[Manifest], *, has_started: bool) -> Manifest | None:
-    """The conditions say whether it is still unscheduled, and a container only starts when its volumes are mounted."""
+    """Return the pod's latest event that still applies. Once a container has started, only probes and hooks count.
+
+    Scheduling failures never count, because the pod's conditions say whether it is still unscheduled.
+    """
     said = (event for event in _about(pod, "Pod", events) if event.get("reason") != "FailedScheduling")
     return _latest(event for event in said if not has_started or event.get("reason") in _ABOUT_CONTAINERS)
 
