@@ -52,7 +52,11 @@ def with_value(values: Mapping[str, Any] | None, path: ValuePath, value: Any) ->
 def yielding(
     own: EnvironmentValues, component: str, wanted: Mapping[ValuePath, Any], *, is_alone: bool
 ) -> EnvironmentValues:
-    """An environment's values, so that they do not override ``wanted``. Other components keep what they get."""
+    """Return an environment's values, changed so that they do not override the ``wanted`` values of ``component``.
+
+    Shared values are only edited if it is the only component (``is_alone``). Otherwise, it gets its own, so that the
+    other components keep theirs.
+    """
     shared, layers = own.values, component_layers(own)
     if component in layers:
         layers[component] = _without(layers[component], wanted)

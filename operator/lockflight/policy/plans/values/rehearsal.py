@@ -38,11 +38,11 @@ class GeneratedOutcomes:
     """What a deployment does with the generated values in the live Secrets."""
 
     lost: Keys = field(default_factory=dict)
-    """It gives them another value, or has no place for them."""
+    """The keys to which the deployment gives another value, or for which it has no place."""
     renewed: frozenset[Place] = frozenset()
-    """They are generated anew. Unlike ``lost``, this includes the keys that only contain such a value."""
+    """The keys that are generated anew. Unlike ``lost``, this includes keys that only contain a generated value."""
     kept: frozenset[Place] = frozenset()
-    """They are random in the plan, but stay as they are."""
+    """The keys that are random in the plan, but stay as they are."""
 
     def shown_in(self, changes: Iterable[WholeChange]) -> Iterator[WholeChange]:
         """The changed fields of the plan, in which a value that stays does not look like one that is replaced."""
@@ -58,7 +58,7 @@ class GeneratedOutcomes:
 
 @dataclass(frozen=True, kw_only=True)
 class Rehearsal:
-    """The input of one rehearsal. All its mappings are Secrets by name."""
+    """The input of a rehearsal, which renders the chart with stand-ins. Its mappings have Secrets by name."""
 
     target: str
     planned: Mapping[str, Manifest]
@@ -92,10 +92,11 @@ class Rehearsal:
         return [self._stand_in(name, live) for name, live in sorted(self.live.items())]
 
     def outcomes(self, renderings: tuple[Objects, Objects] | None, real: Iterable[Manifest]) -> GeneratedOutcomes:
-        """``renderings``: what the deployment applies if it finds ``stand_ins``; None if that is not known, in which
-        case each key that the plan has is assumed to stay.
+        """Return which generated values the deployment loses, renews, and keeps.
 
-        ``real``: the planned Secrets with their real values. A release may set a value to what it is.
+        ``renderings`` are what it applies if ``lookup`` finds the ``stand_ins``. If they are None, each key that the
+        plan has is assumed to stay. ``real`` are the planned Secrets with their real values: a release that sets a
+        value to what it already is loses nothing.
         """
         if renderings is None:
             gone = ((name, key) for name, key in self.guarded if key not in values_of(self.planned.get(name, {})))
@@ -124,7 +125,7 @@ class Rehearsal:
 
     def _stand_in(self, name: str, live: Manifest) -> Manifest:
         planned = self.planned.get(name, {})
-        # What the plan sets could not be told from what the chart has looked up.
+        # A protected key that the plan sets gets a made-up value, to tell a looked-up value from the planned one.
         usable = {
             key: value
             for key, value in values_of(planned).items()

@@ -53,7 +53,7 @@ _LEFT_OUT: Final = f"{WITHHELD}-value"
 _STORED_MASK: Final = re.compile(rf"{WITHHELD}-[0-9a-f]{{16}}|{_LEFT_OUT}")
 _PLAIN_WORD: Final = re.compile(r"[a-z][-a-z]{0,15}|\d{1,8}")
 _JSON_TEXTS: Final = frozenset({"approvedSpec", "kubectl.kubernetes.io/last-applied-configuration"})
-"""Where an object has a spec once more."""
+"""The fields and annotations that contain a copy of the spec as JSON text."""
 _FREE_FORM: Final = frozenset({"values", "template"})
 """The fields of Lockflight's objects whose content is the user's own: Helm values, and the spec of a Job."""
 

@@ -58,9 +58,9 @@ class DeployedValues:
 
     values: Values = field(default_factory=dict)
     paths: Collection[str] = ()
-    """The digests of the paths that came from Secrets or, if no promotion says that, of those that do elsewhere."""
+    """The digests of the paths that came from Secrets. If no promotion recorded them, those known from elsewhere."""
     public: Values | None = None
-    """Only if no promotion says it: values that are not secret. Any other may be."""
+    """Only if no promotion recorded the paths: the values known not to be secret. Any other may be secret."""
 
     @cached_property
     def secret(self) -> Leaves:
