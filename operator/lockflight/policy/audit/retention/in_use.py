@@ -34,7 +34,10 @@ def waits_to_be_listed(promotion: Promotion) -> bool:
 def is_listed_by_environment(
     promotion: Promotion, others: Iterable[Promotion], environment: Environment, releases: Mapping[str, Release]
 ) -> bool:
-    """Whether the environment would know what runs without it. ``others`` are the promotions into the same target."""
+    """Whether the environment's status would show what runs even if the promotion were deleted.
+
+    ``others`` are the promotions into the same target.
+    """
     start, application = execution_start(promotion), promotion.application
     later = (each for each in others if each.status.execution is not None and execution_start(each) >= start)
 
@@ -58,7 +61,7 @@ def is_listed_by_releases(
     releases: Iterable[Release],
     now: datetime,
 ) -> bool:
-    """Whether its release, and those that it has replaced or restored, would know since when they run or do not."""
+    """Whether the promotion's release, and those that it replaced or restored, have stored when they ran."""
     name, start = environment.metadata.name, execution_start(promotion)
 
     def is_affected(release: Release) -> bool:

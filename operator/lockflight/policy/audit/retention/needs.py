@@ -116,10 +116,10 @@ def mark_for(release: Release, need: Need | None) -> str | None:
 
 
 def mark_after_use(release: Release, objects: StackObjects) -> str | None:
-    """Return ``mark_for`` for a release whose given status is about to end its use.
+    """Return the mark for a release whose ``status.inUse`` is about to be cleared.
 
-    While an environment or a promotion is behind, ``IN_USE`` hides the reason that follows, and stands in for it. An
-    ordinary build goes without that, because removing it would take another write.
+    While an environment or a promotion still shows it as running, its need is ``IN_USE``, which hides any other need,
+    and so is stored as the mark. An ordinary build gets none, because removing it would take another write.
     """
     name = release.metadata.name
     need = needs(replace(objects, releases={**objects.releases, name: release})).get(name)

@@ -59,7 +59,7 @@ class Stack(StackObjects):
     """What ``digest_of_secrets`` has found, by UID and generation. Whoever plans repeatedly passes the same one."""
 
     def digest_of_secrets(self, release: Release) -> bytes:
-        """Empty if it has none. The search takes milliseconds, and thousands of releases are asked for each batch."""
+        """Return a digest of the secrets in the release's values; empty without any. Cached, as the search is slow."""
         key = release.metadata.uid, release.metadata.generation
         if (digest := self.known_secrets.get(key)) is None:
             secrets = sorted(secrets_by_path(release.spec.dump()).items())
@@ -165,7 +165,7 @@ def _for_changes(stack: Stack) -> Reasons:
     with_room = {each.metadata.name for each in stack.standard_changes if len(each.status.uses) < MOST_USES}
 
     def counts_on_its_own(change: ChangeRequest) -> bool:
-        """A StandardChange lists its latest uses. Only the changes tell of other failures."""
+        """Whether a standard change must stay, because its use has failed, or its StandardChange has not counted it."""
         if change.spec.standard_change_ref is None:
             return False
         may_be_missing = change.spec.standard_change_ref.name in with_room
