@@ -1,4 +1,4 @@
-"""Adds to each plan of a change its context: the rules of the environment on which an approval relies.
+"""Adds to each plan of a change its "context": a digest of the rules and known failures on which an approval relies.
 
 When those rules are edited, approvers have to decide again. A change that was approved before plans had a context gets
 the rules of that time from the audit trail, so that an upgrade voids no approval.

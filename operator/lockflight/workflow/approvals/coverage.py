@@ -30,9 +30,9 @@ from lockflight.workflow.runtime.keys import Index
 
 
 def covered_by_sign_offs(deps: Deps, s: PartialInput) -> Coverage | None:
-    """What those who sign off the promotion accept: all releases that this environment or production lacks.
+    """Return the releases that a sign-off of the promotion covers: all that this environment or production lacks.
 
-    A release that was here before counts, too, because it reaches production only with this one.
+    An earlier release that was already in this environment counts, too, if it reaches production only with this one.
     """
     release, request = s.release, s.request
     if release is None or s.effective is None or request.status.covers is not None:
@@ -78,10 +78,10 @@ def undone_deployments(
 
 
 def with_covered_releases(deps: Deps, s: PartialInput) -> PartialInput:
-    """The input of a promotion that awaits sign-offs, with what they cover even if its status does not say so.
+    """Return the input of a promotion that awaits sign-offs, with the covered releases if its status lacks them.
 
-    Sign-offs may have become required since it began. What ran here before is not known anymore, so only production
-    counts.
+    Sign-offs may have become required since the promotion began. What ran in this environment before is not known
+    anymore, so only production counts.
     """
     if s.request.status.covers is not None or not s.objects.production_environments:
         return s

@@ -46,7 +46,7 @@ async def current_fixes(
         try:
             production = await _production(deps, environment, effective, application, target)
         except PortError:
-            # A record that went on without the audit trail would never come back to what only that knows.
+            # Keep the old record. One that was updated without the audit trail would lose the trail's facts for good.
             continue
         record = production.record()
         if target is not None and not production.is_deploying:

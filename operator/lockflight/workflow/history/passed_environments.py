@@ -1,11 +1,9 @@
-"""Which environments a release has passed, and what runs in an environment, from the promotions in the store.
+"""Computes which environments a release has passed, and what runs in an environment, from the stored promotions.
 
-The status of these objects shows the same, but only after they were reconciled. On a busy operator, promotions come
-first.
-
-So what gates need is computed again before a start. Waiting for the other reconciliations would delay every promotion,
-and could not tell when they are complete. A new gate that reads such status needs a case in
-tests/workflow/runtime/test_outdated_status.py.
+The statuses of the Release and the Environment show the same, but only after they were reconciled, and on a busy
+operator, promotions come first. So what gates need is computed again before a start. Waiting for the other
+reconciliations would delay every promotion, and could not tell when they are complete. A new gate that reads such a
+status needs a case in tests/workflow/runtime/test_outdated_status.py.
 """
 
 from collections.abc import Mapping

@@ -117,7 +117,7 @@ async def _secret(deps: Deps, notifier: Notifier, key: str) -> str | None:
 
 
 async def deliver(deps: Deps, notifier: Notifier, message: Message, notify: Notify) -> str | None:
-    """Send a message; its thread, if the channel has threads. Raises ChannelError, PortError."""
+    """Send a message. Returns the ID of its thread, if the channel has threads. Raises ChannelError and PortError."""
     channel = await open_channel(deps, notifier)
     receiver, base, now = notifier.spec.to, deps.options.page_address, deps.clock.now()
     if receiver.email is not None:

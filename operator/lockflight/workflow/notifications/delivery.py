@@ -309,9 +309,9 @@ class Delivery:
         return outcome
 
     def _completed(self, notifier: Notifier, message: Message, reach: ReceiverRights = EVERYTHING) -> Message:
-        """The message with what holds now: the releases that freezes hold back and, for mails, calendar entries.
+        """Return the message with the releases that freezes hold back now and, for mails, calendar entries.
 
-        Receivers learn nothing about stacks that they may not read.
+        ``reach`` has the stacks that the receiver may read. The message says nothing about others.
         """
         own, root = notifier.metadata.namespace, self.deps.options.root_namespace
 

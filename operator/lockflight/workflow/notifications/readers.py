@@ -91,7 +91,11 @@ class Readers:
     async def _ask(
         self, notifier: Notifier, person: str, known: tuple[Account, ...]
     ) -> tuple[ReceiverRights, tuple[Account, ...]]:
-        """The reach, and the accounts to remember."""
+        """Return the reach, and the accounts to remember.
+
+        The person's groups are only known from requests that they have made. If those accounts may read nothing, the
+        names in role bindings are tried, and then, without any known account, the groups that the person is likely in.
+        """
         deps, persons = self.deps, self.deps.options.persons
         accounts = latest_accounts(person, (*creator_account(notifier), *known), persons)
         if not (reach := await self._reach(notifier, accounts)).is_empty:

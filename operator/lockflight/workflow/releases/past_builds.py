@@ -93,7 +93,7 @@ async def _label_application(
 
 
 async def _label(deps: Deps, key: Key, application: str, past: Past | None) -> bool:
-    """Set or remove the object's labels. Returns False if it is in use again. Raises PortError."""
+    """Set or remove the object's labels. Returns False if the object is in use again. Raises PortError."""
     obj = deps.store.find(key)
     if not isinstance(obj, _Labeled):
         return True

@@ -106,7 +106,8 @@ async def set_promotable_condition(
     """Set condition Promotable, which reports early what later environments will reject.
 
     It is updated when the evidence or an environment changes. That renders plans for up to two environments, so most of
-    the branches avoid this work for releases whose answer is known, or that nobody waits for.
+    the branches avoid this work for releases whose answer is known, or that nobody waits for. A release is "moving"
+    while it is new or is being promoted.
     """
     # An adoption is for one environment, so it has no later ones.
     if release.spec.adopts is not None:
@@ -199,7 +200,10 @@ def _promotable_inputs(release: Release, environments: Mapping[str, Environment]
 
 
 def _follow_candidate(deps: Deps, release: Release, environments: Mapping[str, EffectiveEnvironment]) -> bool:
-    """Whether it was in UAT and waits for its train. It then follows the promotions of a hotfix that displaces it."""
+    """Whether the release was in UAT and waits for its train. If so, subscribe to the application's promotions.
+
+    One of those may be a hotfix that displaces the release.
+    """
     is_candidate = at_rest.waits_for_train(release, environments, deps.clock.now())
     if is_candidate:
         deps.store.promotions_of(release.metadata.namespace, release.spec.application)
@@ -219,7 +223,7 @@ def _skipped_as_lower(
     environments: Mapping[str, Environment],
     effective_environments: Mapping[str, EffectiveEnvironment],
 ) -> str:
-    """Why an automatic environment that the release has never tried leaves it out."""
+    """Return why an environment with automatic promotions skips the release, such as a higher version there."""
     history, meta = application_history(deps, release), release.metadata
     promotions, uids = history.promotions_for(release), {name: each.metadata.uid for name, each in environments.items()}
     tried = {each.spec.environment_ref.name for each in promotions if each.spec.release_ref.name == meta.name}
@@ -258,10 +262,10 @@ async def reconcile(deps: Deps, release: Release) -> datetime | None:
     effective_environments = {name: effective_environment(deps, e) for name, e in environments.items()}
     rows = current_deployment_records(deps, release.with_fields(status=status), environments, effective_environments)
     running = any(row.running_since is not None for row in rows)
-    # If not all clusters of an environment got it, no proof says that it runs in some of them.
+    # A release that reached only some clusters of an environment has no deployment record there, but runs.
     several = (e for e in environments.values() if e.clusters)
     running = running or any(row.release == release.metadata.name for e in several for row in e.status.targets)
-    # Removing a copy takes its Release.
+    # A Release is also needed to remove an installation that a move has left in an old namespace.
     copies = (row.release for e in environments.values() for row in e.status.left_behind or ())
     in_use = running or any(not p.status.has_ended for p in promotions) or release.metadata.name in copies
     if _is_only_for_rollbacks(status, promotions):
@@ -319,12 +323,15 @@ def _name_with_outcome(row: DeploymentRecord, promotions: Iterable[Promotion]) -
 
 
 def _is_only_for_rollbacks(status: ReleaseStatus, promotions: Iterable[Promotion]) -> bool:
-    """Whether the release was brought back, and has not been promoted since. It then gets no train and no route."""
+    """Whether a deleted release was created again, and has no deployment since. It then gets no train or route."""
     return bool(status.earlier_passages) and not any(each.spec.action is Action.DEPLOY for each in promotions)
 
 
 async def seal_release(deps: Deps, release: Release, environments: Iterable[EffectiveEnvironment] = ()) -> None:
-    """Record all that has to outlast the release. ``environments`` only matter for new scans. Raises PortError."""
+    """Write the audit records that have to outlast the release. Raises PortError.
+
+    ``environments`` are only needed to judge new scans.
+    """
     stack = release.metadata.namespace
     if (held := hold_entry(release)) is not None:
         await deps.audit.seal(stack, held)
@@ -352,7 +359,7 @@ async def _with_record(deps: Deps, release: Release) -> ReleaseStatus:
     status = with_earlier_failures(release, failures.values()).status
     status = status.with_fields(images=await archived_images(deps, release) or status.images)
     earlier = await earlier_passages(deps, release)
-    # While its charts or the archive could not be read, it was taken for a new one.
+    # It may have got a train and a route as a new release, while its charts or the archive could not be read.
     return status.with_fields(earlier_passages=earlier, route=None, trains=()) if earlier else status
 
 
@@ -513,7 +520,7 @@ def _with_refusals(
             reason, message = found.verdict.reason, found.verdict.with_command[:_MAX_REFUSAL_MESSAGE]
             refusal = Refusal(environment=name, gate=found.gate, reason=reason, message=message, at=now)
             refusals.append(refusal.with_fields(meaning=Meaning.to_store(reason)))
-    # One that does not fit gets its promotion, which is rejected.
+    # A refusal beyond the limit of the list is dropped. Its promotion is then created, and rejected.
     return release.status.with_fields(refusals=tuple(refusals[:MAX_REFUSALS]) or None)
 
 
@@ -576,7 +583,7 @@ async def _create_automatic_promotions(
 
 
 async def draft_changes(deps: Deps, release: Release) -> datetime | None:
-    """Create missing drafts; returns when to try again if one could not be assessed or created."""
+    """Create the ChangeRequests that ``changeControl.draft`` asks for. Returns when to retry after a failure."""
     stack, retry_at = release.metadata.namespace, deps.clock.now() + deps.options.plan_retry
     environments = {e.metadata.name: e for e in deps.store.list(Environment, stack)}
     effective_environments = {name: effective_environment(deps, e) for name, e in environments.items()}

@@ -52,7 +52,7 @@ async def read_neighbors(deps: Deps, s: PartialInput, *, fresh: bool) -> Mapping
 
 
 def _rollbacks_ahead(context: ReadContext, own: Request, environment: Environment) -> dict[str, Promotion]:
-    """By application: the rollbacks that go before a rollback or a removal that has not begun."""
+    """Return, by application, the other rollbacks that the rollback or removal ``own`` has to wait for."""
     if own.action is Action.DEPLOY or own.has_begun:
         return {}
     store, stack, ways = context.store, environment.metadata.namespace, dict[GoingBack, Request]()

@@ -27,7 +27,10 @@ from lockflight.workflow.runtime.deps import Deps
 async def with_route(
     deps: Deps, release: Release, promotions: Sequence[Promotion], environments: Mapping[str, EffectiveEnvironment]
 ) -> tuple[Release, datetime | None]:
-    """The release with its route and, as a replacement, its train; and when that route expires. Raises PortError."""
+    """Return the release with its route, and when that route expires. Raises PortError.
+
+    A release that replaces another one on a train also gets that train.
+    """
     production = {name: each for name, each in environments.items() if each.spec.tier is Tier.PRODUCTION}
     if any(each.name in production and each.verified_at for each in release.status.environments):
         return release, None
@@ -56,7 +59,7 @@ def _late_for(deps: Deps, release: Release) -> tuple[Replacement, ...] | None:
 
 
 def _deployments(promotions: Sequence[Promotion], production: Mapping[str, object]) -> Iterator[Promotion]:
-    """The promotions that are deploying it to production, or have done so successfully."""
+    """Yield the promotions that are deploying the release to production, or have done so successfully."""
     for each in promotions:
         status = each.status
         has_arrived = status.verified_at is not None or status.is_executing
@@ -65,7 +68,7 @@ def _deployments(promotions: Sequence[Promotion], production: Mapping[str, objec
 
 
 async def _requested(deps: Deps, release: Release, production: Mapping[str, object]) -> Route:
-    """The route under the first change that permits one; otherwise, what the first one lacks."""
+    """Return the route of the first change that permits one; otherwise, a route that says what the first one lacks."""
     routes = []
     for change in route_changes_of(deps, release):
         for name in (each for each in change.spec.environments if each in production):

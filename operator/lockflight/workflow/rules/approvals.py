@@ -1,7 +1,8 @@
 """Counts the approvals of rules (Environments, freezes, and calendars), and decides which version is in force.
 
 An edit of a rule waits until it is approved, and meanwhile the last approved version applies. "Sealing" here means
-noting the approvals in ``status.inForce``. This file also asks the API server who may approve, and assigns trains.
+noting the approvals in ``status.inForce``. This file also asks the API server who may approve, assigns trains, and
+records the uses of standard changes.
 """
 
 import asyncio
@@ -120,7 +121,7 @@ class Versions:
 
     @property
     def approved_spec(self) -> str | None:
-        """The spec of the version in force. Without one, the last spec that had the approvals."""
+        """The spec of the version in force or, without one, the last spec that had all approvals."""
         if self.in_force is None and not self.count.needs:
             return None
         is_complete = self.count.complete and self.rule.metadata.creator is not None
@@ -139,8 +140,9 @@ async def decide_version(
 ) -> Versions:
     """Count the approvals of a rule as it is written, and put it in force once they are complete.
 
-    One version is in force for all stacks, so it has to pass ``everywhere``, which has what any of them requires. Until
-    a first one has, each gate counts for its own stack, and the status shows the ballot ``own``.
+    A baseline or calendar may apply to many stacks, and one version is in force for all. So it has to pass the ballot
+    ``everywhere``, which has every stack's requirements. Until a first version has, each gate counts the approvals for
+    its own stack, and the status shows the ballot ``own``, which has only the rule's own requirements.
     """
     before, digest = rule.status.in_force, own.plan_digest
     is_new_freeze = isinstance(rule, FreezeWindow) and not freeze_was_edited(as_written(rule))
@@ -273,9 +275,9 @@ async def allows_emergency_access(deps: Deps, environment: Environment, effectiv
 async def freeze_or_calendar_approvals(
     deps: Deps, rule: RuleObject, problem: str = ""
 ) -> tuple[dict[str, Any], list[Condition]]:
-    """Status fields and conditions for the approvals of a freeze or calendar. ``problem`` is that of its edit.
+    """Return the status fields and conditions for the approvals of a freeze, calendar, or change system.
 
-    It needs the approvals of every environment to which it may apply.
+    The rule needs the approvals of every environment to which it may apply. ``problem`` says why its edit is invalid.
     """
     written, governed, by_tier = as_written(rule), governed_environments(deps, rule), _approvals_by_tier(deps)
     needs = merge_role_counts([*(by_tier[e.spec.tier] for e in governed), *_own_approvals(governed, rule)])
@@ -323,7 +325,10 @@ def governed_environments(deps: Deps, rule: RuleObject) -> list[Environment]:
 
 
 def _own_approvals(environments: Iterable[Environment], rule: RuleObject) -> list[tuple[RoleCount, ...]]:
-    """Return the approvals that environments require beyond their baselines. Unapproved ones block no edit."""
+    """Return the approvals that environments require beyond their baselines.
+
+    An environment that is not approved itself cannot block the edit of an approved rule.
+    """
     entitled = (each for each in environments if each.status.in_force is not None or rule.status.in_force is None)
     return [each.spec.governance.approvals for each in entitled if each.spec.governance]
 
@@ -335,7 +340,7 @@ async def _count_approvals(
 
 
 async def stays_in_force(deps: Deps, rule: RuleObject, needs: Sequence[RoleCount], digest: str) -> bool:
-    """Whether gate Rules accepts the last approved version, for which it computes ``digest``."""
+    """Whether the last approved version still has ``digest`` and the needed approvals, as gate Rules requires."""
     if rule.status.in_force is None or rule.status.in_force.plan_digest != digest:
         return False
     needs_none = isinstance(rule, FreezeWindow) and not freeze_was_edited(rule)
@@ -426,13 +431,14 @@ async def assign_trains(
     follows_calendar = _has_yet_to_start(release, deployments, production)
     times: list[datetime] = []
     needs = merge_role_counts(map(required_rule_approvals, effective_environments.values()))
-    # One that was brought back is only asked about once it is promoted.
+    # A deleted release that was created again counts as new until it has a train.
     fresh = release.status.observed_generation == 0 or (bool(release.status.earlier_passages) and not rows)
     for calendar, names in _calendars_in_use(deps, stack, effective_environments):
         waits = any(p.spec.environment_ref.name in names for p in deployments)
         boarded = rows.get(calendar_key(calendar))
         if boarded is not None and boarded.replaces is not None:
-            # Its route gives and takes this place. Assigned here, the place would outlast the change that permits it.
+            # The release replaces another on this train, which only its route decides. If the place were assigned here,
+            # it would outlast the change that permits it.
             continue
         if boarded is not None:
             may_change = waits if now >= boarded.production_until else follows_calendar
@@ -461,7 +467,7 @@ async def assign_trains(
 
 
 def _has_yet_to_start(release: Release, deployments: Sequence[Promotion], production: Sequence[str]) -> bool:
-    """Whether it has not started in production, or one of its open ``deployments`` is still to come."""
+    """Whether the release has not started in production, or one of its open ``deployments`` is still to come."""
     started = {each.spec.environment_ref.name for each in deployments if each.status.execution}
     started.update(each.name for each in release.status.environments)
     return started.isdisjoint(production) or any(each.status.execution is None for each in deployments)

@@ -105,7 +105,7 @@ from lockflight.workflow.targets.drift.pending_values import (
 def upstream_withdrawn_condition(
     deps: Deps, environment: Environment, effective: EffectiveEnvironment, rows: Sequence[TargetStatus]
 ) -> Condition | None:
-    """Condition UpstreamWithdrawn: an upstream result of a running release was withdrawn. None if never."""
+    """Return the condition that an upstream result of a running release was withdrawn; None if none ever was."""
     messages = []
     for row in rows:
         release = deps.store.get(Release, environment.metadata.namespace, row.release)
@@ -471,7 +471,7 @@ def _interval(environment: Environment) -> timedelta:
 
 
 def _inputs(deps: Deps, namespace: TargetNamespace, cluster: object) -> tuple[object, ...]:
-    """Everything that the check depends on, if the RBAC objects of all namespaces are known; otherwise empty."""
+    """Return all that the check of access depends on, to skip it if nothing has changed; empty if not known."""
     if cluster_of(namespace.name):
         return ()
     stack, rbac = namespace.labels[STACK_LABEL], deps.rbac.last_of_hub_namespaces

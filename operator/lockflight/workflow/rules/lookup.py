@@ -92,7 +92,10 @@ def standard_change_of(deps: ReadContext, change: ChangeRequest) -> StandardChan
 
 
 def uses_of(deps: ReadContext, standard: StandardChange) -> tuple[StandardUse, ...]:
-    """All known uses with their outcome, oldest first, from its status and from the changes that follow it."""
+    """Return the deployments under a StandardChange with their outcomes, oldest first.
+
+    They come from its own status, and from the changes that refer to it.
+    """
     uses = {use.promotion_uid: use for use in standard.status.uses}
     changes = {(c.metadata.namespace, c.metadata.name): c for c in _changes_following(deps, standard)}
     for change in changes.values():

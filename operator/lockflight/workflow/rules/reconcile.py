@@ -227,7 +227,7 @@ def _occurrence(span: Span | None) -> Occurrence | None:
 
 
 def _bound_namespace(deps: Deps, freeze: FreezeWindow) -> str | None:
-    """The namespace to which it applies; None for a freeze in the root namespace, which applies to all."""
+    """Return the stack to which the freeze applies; None if it is in the root namespace, and applies to all."""
     own = freeze.metadata.namespace
     return None if own == deps.options.root_namespace else own
 
@@ -430,10 +430,10 @@ def _period(name: str, spans: NearestSpans) -> Period:
 
 
 async def reconcile_standard_change(deps: Deps, standard: StandardChange) -> datetime | None:
-    """Count the approvals and uses of a pattern, and write its status. Returns when it expires. Raises PortError.
+    """Count the approvals and uses of a StandardChange, and write its status. Returns when it expires.
 
     While an edit waits, condition Ready is about the version in force, which changes can still use, and condition
-    Approved is about the edit.
+    Approved is about the edit. Raises PortError.
     """
     now, generation = deps.clock.now(), standard.metadata.generation
     written, uses = as_written(standard), uses_of(deps, standard)

@@ -78,9 +78,9 @@ class Planned:
     """By component: the values with placeholders."""
     images: PlannedImages = field(default_factory=PlannedImages)
     disguised: Mapping[str, Mapping[str, Any]] = field(default_factory=dict)
-    """By component of a rollback whose objects may contain real secret values: its values with stand-ins for those."""
+    """By component of a rollback whose objects may have real secrets: its values with placeholders for those."""
     keeping_secrets: frozenset[str] = field(default=frozenset(), kw_only=True)
-    """The components of a rollback that get their chart only because their revision has other secret values."""
+    """The components that a rollback renders from their chart only to keep the secret values that run now."""
     immutable_checks: dict[str, ImmutableCheck] = field(default_factory=dict, compare=False)
     """By component: the last check, kept for as long as the plan."""
     former_digests: dict[int, str | None] = field(default_factory=dict, compare=False)

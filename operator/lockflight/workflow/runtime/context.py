@@ -43,7 +43,7 @@ class Options:
     policies: Callable[[str], Iterable[Mapping[str, Any]]] = _no_policies
     """Returns the required admission policies and bindings for the operator's service account."""
     target_policies: Callable[[str], Iterable[Mapping[str, Any]]] = _no_policies
-    """The same for target clusters other than the hub."""
+    """Like ``policies``, for target clusters other than the hub."""
     notification_hosts: tuple[str, ...] = ()
     """Hosts to which notifications may be sent; empty: all public ones."""
     page_address: str = ""

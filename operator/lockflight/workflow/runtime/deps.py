@@ -46,7 +46,7 @@ class RefusedForgery:
 
     at: datetime
     versions: object
-    """Those of the policies, bindings, and CRDs at that time; None if they were not read."""
+    """The versions of the policies, bindings, and CRDs at that time; None if they were not read."""
 
 
 @dataclass(slots=True)
@@ -63,7 +63,7 @@ class SelfTestResults:
     some_in_files: bool = False
     """Whether the API server loads some of them from files, which are compared every time."""
     generation: int = 0
-    """Increases whenever any of them has changed."""
+    """Increases whenever a policy or a binding has changed."""
     suspects: set[str] = field(default_factory=set)
     """Namespaces whose labels have changed since they were tested."""
     outcomes: dict[tuple[str, str, str], RefusedForgery] = field(default_factory=dict)

@@ -175,13 +175,11 @@ class DeploymentSlots:
     ) -> AsyncIterator[bool]:
         """Wait for a slot and hold it until the end of the block or until ``give_back``. Yields whether it has one.
 
-        ``queued`` is called if none is free within a second, or right away if many others are waiting, and then every
-        few seconds. It returns whether to go on waiting. With ``quiet``, among many others it is first called after a
-        long wait, because it would slow down the others.
-
-        ``size``: the bytes of the manifests, if they are known to be large.
-
-        ``alone``: its start writes an object that other starts write, too. While it waits, no groups are formed.
+        ``queued`` is called if no slot is free within a second, or right away if many others are waiting, and then
+        every few seconds. It returns whether to go on waiting. With ``quiet``, among many others it is first called
+        after a long wait, because it would slow down the others. ``size`` is the bytes of the manifests, if known to be
+        large. ``alone`` says that this start writes an object that other starts write, too, such as a bulk change.
+        While such a promotion waits, slots are handed out one by one.
         """
         places, patience = self._clusters[cluster], LONG_SECONDS
         if places.waiting >= _MANY:

@@ -52,7 +52,7 @@ async def write_status[T: Living](deps: Deps, obj: T, status: object, *, guarded
         # Here, so that no way through a promotion leaves an outdated command.
         status = _with_current_advice(obj, status)
     if isinstance(obj.status, Planned) and isinstance(status, Planned):
-        # Here, so that no new plan is ever written without it.
+        # Done here, so that every write of a new plan also notes that the plan has changed.
         status = with_replanning(obj.status, status)
     if status == obj.status:
         return obj
@@ -66,7 +66,7 @@ async def write_status[T: Living](deps: Deps, obj: T, status: object, *, guarded
     # And whether a plan is another one can only be told from the status that it replaces.
     guarded = guarded or "inForce" in patch or "planDigest" in patch
     if isinstance(obj, Rule):
-        # Entries may have left since it was read, and these fields have their indexes.
+        # Old approvals may have been removed since the rule was read, and these fields refer to approvals by index.
         guarded = guarded or not patch.keys().isdisjoint(("observed", "uncountedApprovals"))
     return await _patch(deps, obj, patch, guarded=guarded)
 

@@ -423,8 +423,7 @@ NamespaceListener = Callable[[TargetNamespace | None, TargetNamespace | None], N
 
 
 def newer(version: str, than: str) -> bool:
-    """Whether a resourceVersion is newer. They are ordered numbers (guaranteed since Kubernetes 1.35). Unknown
-    versions: True."""
+    """Whether a resourceVersion is newer; True if unknown. Kubernetes 1.35 guarantees that they are ordered."""
     if version.isdecimal() and than.isdecimal():
         return int(version) > int(than)
     return True

@@ -89,7 +89,7 @@ def steps_beyond(context: ReadContext, release: Release, passed: str) -> tuple[s
 
 
 def place_of_late_fix(context: ReadContext, release: Release, environment: str) -> Replacement | None:
-    """The place on an earlier train that the steps offer the release, if it is a fix of that candidate."""
+    """Return the place on an earlier train that the release may take, if it is a fix of the release that has it."""
     inputs = _StoredObjects(context, release).planned(release, environment)
     return place_to_take(inputs, context.now()) if inputs else None
 
@@ -155,7 +155,7 @@ class _StoredObjects:
         return self._in_stacks[key]
 
     def _ended_bulk_changes(self, in_stack: ReleaseInStack) -> Iterator[ChangeRequest]:
-        """A release only lists those that are open, but its promotions still name the others."""
+        """Yield the ended bulk changes that the release's promotions name. Its status only lists open ones."""
         meta, listed = in_stack.release.metadata, {each.metadata.uid for each in in_stack.changes}
         for namespace, name in sorted({change_key(each) for each in in_stack.promotions}):
             change = self._context.store.get(ChangeRequest, namespace, name) if namespace != meta.namespace else None

@@ -130,10 +130,10 @@ def _open_objects(deps: Deps, stack: str, release: str) -> tuple[list[Promotion]
 
 
 def _postponed_until(deps: Deps, keys: Iterable[Key]) -> datetime | None:
-    """When to look again, if one of these objects is about to get a new status.
+    """Return when to look again if one of these objects is about to get a new status; otherwise None.
 
-    Until then, their statuses contradict each other: a promotion has ended, but its change still lacks approvals.
-    Steps that were worked out from that would be wrong, and would have to be written again a moment later.
+    Until then, their statuses contradict each other: a promotion has ended, but its change still lacks approvals. Steps
+    that were worked out from that would be wrong, and would have to be written again a moment later.
     """
     now, backlog, in_burst = deps.clock.now(), deps.backlog, deps.deployment_slots.in_burst
     max_run_time = _MAX_RUN_TIME_IN_BURST if in_burst else _MAX_RUN_TIME

@@ -111,7 +111,7 @@ def _asker(s: PartialInput) -> str:
 async def look_up_ahead(
     deps: Deps, release: Release, environment: Environment, effective: EffectiveEnvironment, plan: Plan
 ) -> tuple[Obstacle, ...]:
-    """Like ``with_artifact_facts``, before there is a promotion. Returns what no further signature would resolve."""
+    """Look up signatures before there is a promotion. Returns the obstacles that no further signature resolves."""
     s = await with_artifact_facts(deps, _input_ahead(deps, release, environment, effective, plan))
     return provenance_obstacles(s, deps.clock.now())
 

@@ -95,7 +95,7 @@ def _kept_by_releases(deps: Deps, stack: str, scan: Scan) -> tuple[Scan, ...]:
 
 
 async def _share(deps: Deps, release: Release, recorded: Sequence[Scan]) -> None:
-    """Copy recorded scans to the other releases with that image, which must not pass when this one is deleted."""
+    """Copy recorded scans to the other releases with that image, so that deleting this one hides no finding."""
     with deps.store.without_tracking():
         siblings = deps.store.siblings(release.metadata.namespace, release.spec.application)
     for name, sibling in siblings.items():
