@@ -240,3 +240,30 @@ async def test_a_group_goes_on_with_a_fix_that_requires_another_member(tmp_path)
     lines = await why(fleet, "ledger-1.1.0")
     assert "QA to sign off api-1.1.1" in lines[0]
     assert "release create" not in "".join(lines)
+
+
+async def test_nobody_tests_or_approves_a_hotfix_of_a_version_that_was_rolled_back(fleet):
+    await fleet.run("rita", "train drop api ledger --reason Later --yes")
+    await fleet.until("2027-02-23")
+    await fleet.run("jo", "rollback web --env production --reason Slow")
+    await fleet.until("2027-02-24")
+    await fleet.build("web", "1.1.1", type="Hotfix", basedOn={"name": "web-1.1.0"})
+    await fleet.run("jo", f"{NEW} web-1.1.1 --hotfix PAY-1")
+    headline, command, cause, *others = await why(fleet, "web-1.1.1")
+    assert "base the hotfix on what production runs" in headline
+    assert command.endswith("--hotfix-of web-1.0.0")
+    assert "spec.basedOn is web-1.1.0, but production" in cause
+    assert not [each for each in others if each.startswith("  also")]
+
+
+async def test_the_second_fix_of_an_incident_needs_a_change_and_no_sign_off_of_the_first(tmp_path):
+    fleet = await small_fleet(tmp_path)
+    await fleet.build("web", "1.0.1", type="Hotfix", basedOn={"name": "web-1.0.0"})
+    await fleet.run("jo", "emergency deploy web-1.0.1 --env production --incident INC-1 --name inc-1", exit_code=None)
+    fleet.helm.fail("web-app")
+    await fleet.run("erin", "approve inc-1 --role ecab")
+    await fleet.advance(hours=1)
+    await fleet.build("web", "1.0.2", type="Hotfix", basedOn={"name": "web-1.0.0"})
+    lines = await why(fleet, "web-1.0.2")
+    assert lines[0].endswith("the requester to raise a change for web-1.0.2 in production")
+    assert "sign-off" not in "".join(lines)

@@ -38,7 +38,8 @@ from lockflight.policy.promotions.pause_between_clusters import (
 from lockflight.policy.promotions.precedence import rank_of
 from lockflight.policy.promotions.progress import clusters_with_release, execution_start, start_order
 from lockflight.policy.promotions.queue import promotion_ahead
-from lockflight.policy.releases.routes.advice import how_to_raise, unless_route_is_granted
+from lockflight.policy.releases.routes.advice import raise_for_route, unless_route_is_granted
+from lockflight.policy.releases.routes.expected import destination_name, lacks_only_a_change
 from lockflight.policy.releases.routes.route import Route, route_of
 from lockflight.policy.releases.routes.two_lines import protected_test
 
@@ -128,13 +129,16 @@ def _queued(s: GateInput, now: datetime) -> Verdict | None:
     """Return a verdict if another promotion goes first."""
     route = route_of(s, now)
     overtakes = _overtakes(s, route) or undoes_installation(s, now)
+    raising = None
     if (earlier := promotion_ahead(s, urgent=_is_urgent(s, route), overtakes=overtakes, now=now)) is not None:
         outranks = rank_of(s, earlier, now) < rank_of(s, s.request, now)
         why = "takes precedence" if outranks else "is scheduled earlier or is older"
         cause = f"it {why}: wait, or lockflight -n {s.stack} abort {earlier.metadata.name}"
     elif (earlier := protected_test(s, route, now)) is not None:
         # Aborting it would cost the candidate its test, often for a release that could not enter anyway.
-        advice = how_to_raise(s, now) or f"wait for it, see lockflight -n {s.stack} why {earlier.metadata.name}"
+        advice = f"wait for it, see lockflight -n {s.stack} why {earlier.metadata.name}"
+        if (production := destination_name(s)) is not None and lacks_only_a_change(s, now):
+            advice, raising = f"first raise a change for {s.request.release}", raise_for_route(s.release, production)
         cause = f"it is still being tested here, and is due in production earlier: {advice}"
     else:
         return None
@@ -144,6 +148,9 @@ def _queued(s: GateInput, now: datetime) -> Verdict | None:
         _after(s, earlier),
         retry_at=now + RECHECK_INTERVAL,
     )
+    if raising is not None:
+        # With its change, a fix goes first, so nobody has to finish the other test for it.
+        return verdict.because_of(earlier).opened_by(raising)
     return unless_route_is_granted(verdict.behind(earlier), s, route)
 
 
