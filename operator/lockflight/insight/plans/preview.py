@@ -50,7 +50,7 @@ class Finding:
     message: str
     environments: tuple[str, ...] = ()
     without_values: str | None = None
-    """The message for a comment, if it may quote values."""
+    """The message for a comment on a pull request, if ``message`` may quote Helm values."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -69,7 +69,7 @@ class PlanPreview:
     """None if the environment needs no change."""
     pattern: str | None = None
     misfits: tuple[str, ...] = ()
-    """Why the standard changes for its application do not cover it."""
+    """Why each standard change for the application does not cover this deployment."""
 
     @property
     def title(self) -> str:

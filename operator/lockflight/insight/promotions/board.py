@@ -82,7 +82,7 @@ class Part:
 
 @dataclass(frozen=True, slots=True)
 class Unpromoted:
-    """A release before an environment to which it has no promotion, as its next steps or its refusals tell."""
+    """A release that waits before an environment, or is refused by it, without having a promotion there."""
 
     release: Release
     environment: str

@@ -63,7 +63,7 @@ class Note:
     version: str = ""
     """The version of that release."""
     is_settled: bool = False
-    """Whether it is no reason to look, like a removal."""
+    """Whether the note needs no attention, as after a removal."""
 
 
 @dataclass(frozen=True, slots=True)

@@ -43,7 +43,7 @@ def next_step(gate: GateStatus, promotion: Promotion) -> str:
         return next(map(instruction, (*(each for each in stored if each.gate == gate.name), *shared)), "")
     step = gate.steps[0]
     if promotion.status.has_ended and step.action is StepAction.RAISE_CHANGE and promotion.spec.action is Action.DEPLOY:
-        # Only its release knows whether it has got one since, and which options keep it on its route.
+        # Only the release's steps know whether it has got a change since, and which options keep its route.
         return f"see how it goes on: lockflight -n {promotion.metadata.namespace} why {promotion.spec.release_ref.name}"
     return instruction(step)
 

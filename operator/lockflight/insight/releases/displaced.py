@@ -34,9 +34,9 @@ class Displaced:
 
     environment: str
     release: Release
-    """What made way, or the release that has replaced it on its train."""
+    """The release that was displaced, or the late fix that has since replaced it on its train."""
     fix: Release
-    """What runs there."""
+    """The lower version that runs there instead."""
     obstacle: str | None
     """Why the environment is not free yet."""
     is_promoted: bool
@@ -101,7 +101,7 @@ class _Place:
     releases: Mapping[str, Release]
     promotions: Sequence[Promotion]
     soaks: Mapping[str, timedelta]
-    """What each of the following environments requires."""
+    """The soak time that each directly following environment requires, by its name."""
     production: Sequence[str]
     outcomes: Outcomes
     now: datetime

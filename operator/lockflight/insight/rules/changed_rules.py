@@ -110,13 +110,13 @@ def _details(edit: RulesChanged, in_force: RulesChanged | None) -> Iterator[str]
         json_differences(in_force.spec, edit.spec) if in_force and is_after_another else edit.diff or ()
     )
     for row in (each for each in differences if "/values" not in each["path"]):
-        # In the order of a pack's files, so that its tables can be computed again.
+        # Keys are sorted as in an evidence pack's files, so that the table can be computed again from those.
         old, new = mask_secrets(json.loads(canonical_json([row.get("from"), row.get("to")])), numbered_mask())
         yield from (shortened(str(each), _MAX_DETAIL) for each in field_changes(row["path"], old, new))
 
 
 def _effect(edit: RulesChanged, effects: Sequence[TookEffect]) -> str | None:
-    """What has become of an edit that had to wait for its approval; None for any other version."""
+    """Say whether and when an edit that waited for approval took effect; None if it did not have to wait."""
     if (before := edit.stays_in_force) is None:
         return None
     ends = (each for each in effects if (each.record.subject.uid, each.replaces) == (edit.record.subject.uid, before))

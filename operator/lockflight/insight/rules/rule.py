@@ -57,11 +57,11 @@ class Setting:
     old: tuple[str, ...]
     new: tuple[str, ...]
     meaning: str = ""
-    """From the reference. It also says what applies if it is not set."""
+    """The field's description from the CRD, which also says what applies if the field is not set."""
     is_sentence: bool = field(default=False, kw_only=True)
-    """Its lines are those of the process document."""
+    """Whether ``old`` and ``new`` are sentences of the process document, and not values of the spec."""
     is_left_out: bool = field(default=False, kw_only=True)
-    """The process document does not show its content."""
+    """Whether the process document omits this field."""
 
     @property
     def _kept(self) -> set[str]:
@@ -261,9 +261,10 @@ def without_edit(spec: Mapping[str, Any], differences: Sequence[Difference]) -> 
 
 
 def replaced_spec(earlier: RulesChanged, version: RulesChanged, records: Iterable[AuditRecord]) -> Any:
-    """The spec in the record ``earlier``, to compare it with that of a later ``version``.
+    """Return the spec in the record ``earlier``, to compare it with that of a later ``version``.
 
-    Records of older versions have secrets where newer ones have masks. Then only the edits between them tell.
+    Old records have secrets where newer ones have masks. In that case, the spec is rebuilt by undoing the edits
+    between.
     """
     old, spec = earlier.spec, version.spec
     if has_stored_mask(old) or not has_stored_mask(spec):

@@ -39,6 +39,7 @@ _NO_LINE: Final = frozenset(
         *map(resource_of, BUILT_IN),
     }
 )
+"""The resources for which the guard needs no line, or accepts none."""
 _ONLY_ASK: Final = frozenset({"authentication.k8s.io", "authorization.k8s.io"})
 _USUAL_RESOURCES: Final[Mapping[str, tuple[str, ...]]] = {
     "": ("configmaps", "endpoints", "persistentvolumeclaims", "pods", "secrets", "serviceaccounts", "services"),
@@ -50,7 +51,7 @@ _USUAL_RESOURCES: Final[Mapping[str, tuple[str, ...]]] = {
     "policy": ("poddisruptionbudgets",),
     RBAC: ("rolebindings", "roles"),
 }
-"""What a wildcard stands for in the API groups of Kubernetes, because the guard has none."""
+"""The resources that a wildcard stands for in each built-in API group, because the guard has no wildcards."""
 _OWN_STATE: Final = (("", "configmaps"), ("", "secrets"))
 """What a rule for everything stands for, besides the kinds that the chart defines."""
 

@@ -52,7 +52,8 @@ def chart_needs(installations: Sequence[ChartInEnvironment], granted_rules: Sequ
                 {"name": name, "resources": further.resources, **({"rules": further.rules} if further.rules else {})}
                 for name, further in missing.further_namespaces.items()
             ],
-            # The purpose exempts them from the gate. The level is what Lockflight grants in addition, so the lowest.
+            # Purpose Operations exempts them from gate AccessLadder. Lockflight also grants the level, so it is the
+            # lowest.
             "access": [{"level": "View", "purpose": "Operations", "subjects": accounts}] if accounts else [],
             "guardWriters": guard_writers(objects, namespace) if installation.tier.rank >= Tier.UAT.rank else (),
         }

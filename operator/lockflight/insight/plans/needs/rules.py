@@ -178,8 +178,7 @@ def _impossible(objects: Sequence[Manifest], shared: Mapping[int, str], namespac
 
 
 def _to_bind(binding: Manifest, role: Manifest | None) -> list[Want]:
-    """The verb bind, where the deployer cannot show that it holds what the role grants: the role is not the chart's,
-    or it does not exist yet."""
+    """Return the permission ``bind`` if the binding's role is not in the chart, or is created after the binding."""
     kind, _, name = bound_role(binding).partition("/")
     if not name or name.startswith("lockflight") or (role is not None and _position(role) <= _position(binding)):
         return []

@@ -45,7 +45,7 @@ class Stage:
     effective: EffectiveEnvironment
     calendar: ReleaseCalendar | None
     follows_changes: bool = False
-    """Whether a change for production takes its release here."""
+    """Whether the operator promotes a release here once a change for production is raised for it."""
 
     @property
     def stack(self) -> str:

@@ -33,7 +33,7 @@ _ROUTES: Final = {
     RouteKind.VALUES: "new configuration for the running release",
 }
 _WITHOUT_TRAIN: Final = (RouteKind.STANDARD, RouteKind.ROLLBACK, RouteKind.VALUES)
-"""The calendar decides that for hotfixes, and ``bypass`` for emergencies."""
+"""The routes that need no train once enabled. For hotfixes the calendar decides, and for emergencies ``bypass``."""
 _INDEPENDENCE: Final = {
     Independence.PERSON: "Nobody may approve a change that they requested or edited, or whose release they created "
     "or wrote.",
