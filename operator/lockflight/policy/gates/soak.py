@@ -364,7 +364,7 @@ def with_crashes(soaked: Verdict, inputs: GateInput, now: datetime) -> Verdict:
     approval = step(
         StepAction.APPROVE,
         role,
-        f"approve change {name} once more, unless the release is at fault for its crashes in {places}",
+        f"approve change {name}",
         whole,
         count=1,
         barred=tuple(barred_from_approving(change, inputs.release)) or None,
