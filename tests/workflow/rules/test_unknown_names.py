@@ -22,8 +22,11 @@ NOT_CHECKED = {
     "the API server refuses a wrong one": "Release.environments.components Environment.clusters",
     "the operator writes it": "ChangeRequest.unauthorized.application",
     "a type of evidence, which any build may bring": """Release.evidence.type Environment.entry.evidence
-        Environment.entry.signed Environment.entry.waivable Environment.entry.trust.keys.types
+        Environment.entry.bought.evidence Environment.entry.signed Environment.entry.waivable
+        Environment.entry.trust.keys.types
         Environment.entry.trust.sigstore.identities.types""",
+    "it is for all stacks, and a wrong one exempts nothing": "Environment.entry.bought.application",
+    "it is for all stacks, whose checks differ": "Environment.entry.bought.verification",
     "it names something else": """ChangeRequest.externalRefs.system ChangeSystem.extraFields
         ReleaseCalendar.cab.minLeadTime Environment.deployer.clusters.name Environment.deployer.clusters.runsIn
         Environment.deployer.runsIn Environment.entry.artifacts.signers Environment.entry.trust.sigstore.identities.root

@@ -123,9 +123,9 @@ def _show(items: view.Agenda, now: datetime, *, everything: bool) -> None:
         output.heading(f"{change.metadata.namespace}/{change.metadata.name}: {change.spec.title}")
         kind, account = f"{change.spec.type.value} change", account_of(change, items.zone)
         approvals = change.status.approvals_summary or "none required"
-        output.line(
-            kind if everything else f"{kind}: {subject(change)}; risk: {account.risk}; approvals: {approvals}", 2
-        )
+        bought = "; bought software" if any(plan.bought for plan in change.status.plans) else ""
+        brief = f"{kind}: {subject(change)}{bought}; risk: {account.risk}; approvals: {approvals}"
+        output.line(kind if everything else brief, 2)
         if waits_for := _why_not_ready(change, now, items.zone):
             output.line(f"Not ready: {waits_for}", 2)
         not_passed = () if waits_for else (each for each in account.key(Part.WAY) if each.result == "NotPassed")
