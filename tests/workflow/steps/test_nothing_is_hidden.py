@@ -243,7 +243,7 @@ async def test_a_group_goes_on_with_a_fix_that_requires_another_member(tmp_path)
 
 
 async def test_nobody_tests_or_approves_a_hotfix_of_a_version_that_was_rolled_back(fleet):
-    await fleet.run("rita", "train drop api ledger --reason Later --yes")
+    """The other services stay live, and their releases have the same content."""
     await fleet.until("2027-02-23")
     await fleet.run("jo", "rollback web --env production --reason Slow")
     await fleet.until("2027-02-24")

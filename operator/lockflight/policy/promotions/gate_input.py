@@ -261,8 +261,8 @@ class Destination:
     effective: EffectiveEnvironment
     routes: RouteRules
     calendar: ReleaseCalendar | None
-    deployed: frozenset[str] = frozenset()
-    """The digests of the releases that are in place there, even if their verification has failed."""
+    deployed: frozenset[tuple[str, str]] = frozenset()
+    """The application and digest of each release that is in place there, even if its verification has failed."""
     unused_change: str | None = None
     """An open change of the stack that would deploy the release there. Only for advice."""
 

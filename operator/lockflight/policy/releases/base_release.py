@@ -65,7 +65,7 @@ def wrong_base(s: PartialInput) -> str | None:
             # The base was checked before the start. What runs now is already the result of this promotion.
             return None
     # A release that failed its verification and stayed is the only base that production accepts.
-    is_in_place = any(base.status.digest in each.deployed for each in s.objects.destinations)
+    is_in_place = any((base.spec.application, base.status.digest) in each.deployed for each in s.objects.destinations)
     # While an application is being renamed, its old release keeps running until the new name takes it over.
     handed_over = (row for each in productions for row in awaiting_new_name(each))
     is_in_place = is_in_place or (base.spec.application, base.spec.version) in handed_over

@@ -461,7 +461,7 @@ def _destinations(
     for environment, effective in _productions(context, objects, start, needs_routes=True):
         if effective.spec.routes is not None:
             calendar = calendar_of(context, environment.metadata.namespace, effective)
-            deployed = frozenset(each.digest for each in environment.status.targets)
+            deployed = frozenset((each.application, each.digest) for each in environment.status.targets)
             yield Destination(
                 effective=effective,
                 routes=effective.spec.routes,
