@@ -26,7 +26,10 @@ WIDEST: Mapping[str, tuple[str, Mapping[str, Any], Mapping[str, Any]]] = {
     "Environment": (
         "system-test-2",
         {"tier": "SystemTest", "promotesFrom": ["integration", "integration-2"]},
-        {"running": listed([RELEASE] * 12), "conditions": [*_said("Ready"), *_said("ConfigurationPending"), *_said("Approved")]},
+        {
+            "running": listed([RELEASE] * 12),
+            "conditions": [*_said("Ready"), *_said("ConfigurationPending"), *_said("Approved")],
+        },
     ),
     "Release": (
         RELEASE,
