@@ -97,7 +97,11 @@ class LossFinder:
         return {candidate.head, *candidate.merge.commits[1:], *self._ancestry.brought_by(candidate.merge)}
 
     def _needs_log(self, candidate: _Candidate, branches: Sequence[str]) -> bool:
-        """Whether only the log of pushes can tell what the branch had before this pull request."""
+        """Whether only the log of pushes can tell what the release's branch had before this pull request.
+
+        The log is not needed for a single commit, or if the "carrier", the merge that brought the pull request into the
+        release's line of first parents, is a pull request into one of ``branches``.
+        """
         carrier = self._ancestry.carrier_of(candidate.head)
         is_told = carrier is not None and self._merged_into.get(carrier.commits[0]) in branches
         return not is_told and len(self._commits_of(candidate)) > 1

@@ -77,6 +77,7 @@ class GitHub(Server):
         return await self._peeled(repository, f"tags/{name}")
 
     async def _peeled(self, repository: Repository, ref: str) -> str | None:
+        """Return the commit of a branch or tag, following annotated tags to their target; None if there is none."""
         http, root = self.http_for(repository.path), f"/repos/{repository.path}/git"
         found = await http.find(f"{root}/ref/{quote(ref)}")
         if found is None:
@@ -120,6 +121,13 @@ class GitHub(Server):
         return _Comparison(commits, diff)
 
     async def _pull_request(self, repository: Repository, commit: Commit) -> PullRequest | None:
+        """Return the pull request that was merged as ``commit``; None if there is none, as for a direct push.
+
+        GitHub also shows a pull request as merged if somebody pushes the merge by hand, with any content. So the
+        reviews only vouch for the commit if ``is_unchanged``: GitHub itself has ``added`` it on top of the commit
+        ``before``, with just the pull request's changes. The three cases are a merge commit, a part of a stack, and a
+        squash or rebase.
+        """
         pull = await self._merged_as(repository, commit.sha, commit.parents[1:])
         if pull is None or not commit.parents:
             return None
@@ -146,7 +154,7 @@ class GitHub(Server):
         return replace(facts, commits=added or (commit.sha,), is_clean_merge=is_unchanged and len(commit.parents) > 1)
 
     async def _follows_in_stack(self, repository: Repository, proposal: Proposal, before: str, commit: Commit) -> bool:
-        """Whether it follows the merge of the pull request below it, with just what it adds to that one."""
+        """Whether ``commit`` comes right after the merge of the pull request below, and adds only its own changes."""
         below = await self._merged_as(repository, before)
         if below is None or below["head"]["ref"] != proposal.base_branch:
             return False

@@ -235,7 +235,8 @@ def _fitted(authors: Sequence[Contribution], optional: Sequence[Contribution] = 
 class _Steps:
     """Divides versions into steps. Each ends with a version that was deployed where people approve or sign off.
 
-    A deployment there covers whole steps, so it is enough to remember an author's lowest and highest version in each.
+    If 2.1 and 2.5 went to production, 2.2 to 2.5 are one step, and a deployment there covers all of it. So for an
+    author of 2.2, 2.3, and 2.4, it is enough to remember the lowest and the highest: that is the "outline".
     """
 
     def __init__(self, releases: Iterable[Release], deciding: Collection[str]) -> None:

@@ -96,7 +96,7 @@ def activity_plan(change: ChangeRequest, activity: Activity, effective: Effectiv
 
 
 def with_version(change: ChangeRequest, plan: ChangePlan, version: int = DIGEST_VERSION) -> ChangePlan:
-    """Return ``plan`` with the version of its digest formula, and with the stored digest if that was not kept."""
+    """Return ``plan`` with the version of its digest formula, and the change's stored digest if that differs."""
     stored = change.stored_digest(plan.environment)
     former = stored.digest if stored is not None and stored.digest != plan.digest else None
     return plan.with_fields(digest_version=version, former_digest=former)

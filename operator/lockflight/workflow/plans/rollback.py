@@ -71,9 +71,11 @@ class _Component:
 
     part: ChartComponent
     way: Return
+    """The component's move in Helm's history, such as from revision 9 back to 7. Not the ``RollbackWay``."""
     stored: StoredRevision | None
     """The revision to return to."""
     earlier: DeployedValues
+    """The values of ``stored``. Its ``doubtful`` ones may have come from a Secret, so they are hidden like secrets."""
     secrets: Leaves
     """The secret values that run."""
     changed: Sequence[str]
@@ -122,6 +124,7 @@ class _Planner:
         self._target = environment.target_namespace(self._application)
         self._running: dict[str, StoredRevision] = {}
         self._todays_paths: frozenset[str] | None = None
+        # ``begun_with`` is the digest of the plan with which the rollback began; None until it begins.
         begun = order.promotion.status.plan if order.promotion is not None and order.begun_with else None
         self._began_as = begun.rollback if begun is not None else None
         self._begun_images = {image for each in (begun.components if begun else ()) for image in each.images}
@@ -155,7 +158,11 @@ class _Planner:
     async def _continue(
         self, components: Sequence[_Component], differing: Sequence[_Component], began_as: RollbackWay
     ) -> Planned | PlanProblem:
-        """Plan a rollback that has begun in the same way as before, even if the registry has changed since."""
+        """Plan a rollback that has begun, without switching between restoring revisions and rendering charts.
+
+        For example, it began to restore revisions while the registry was down. Rendering the chart once the registry is
+        back would give another digest than the one that it began with.
+        """
         cause = began_as.secrets if began_as.drops_secrets else SecretsOutcome.RENDER_FAILED
         restoring = await self._assemble(components, (), cause)
         if isinstance(restoring, Planned) and restoring.plan.digest == self._order.begun_with:
@@ -296,9 +303,10 @@ class _Planner:
     async def _assemble(
         self, components: Sequence[_Component], keeping: Sequence[_Component], cause: SecretsOutcome | None
     ) -> Planned | PlanProblem:
-        """Return the plan that renders the components in ``keeping`` or without a revision, and restores the others.
+        """Return the plan that renders some components from their charts, and restores the revisions of the others.
 
-        ``keeping`` keep the secret values that run. ``cause`` says why earlier secret values come back, if they do.
+        A component is rendered if Helm has no revision to return to, or if it is in ``keeping``: its password was
+        rotated, say, and the new one is to stay. ``cause`` says why the old password comes back instead, if it does.
         """
         release, kept = self._release, {each.part.name for each in keeping}
         from_charts = [each for each in components if each.stored is None or each.part.name in kept]
@@ -324,6 +332,7 @@ class _Planner:
             values={name: each.values for name, each in earlier.items()} | dict(rendered.values),
             approved={c.part.name: p.approved for c, p in zip(components, parts, strict=True) if p.approved},
             secrets=(*rendered.secrets, *filter(None, hidden.values()), *([{"": WITHHELD}] if is_withheld else [])),
+            # The values with made-up secrets, from which ``objects_without_secrets`` renders what people may see.
             disguised={
                 name: merge_values(each.values, StandIns().replace(hidden[name], name))
                 for name, each in earlier.items()
@@ -343,7 +352,11 @@ class _Planner:
         kept: Collection[str],
         cause: SecretsOutcome | None,
     ) -> RollbackWay:
-        """Describe how the rollback is done. Secret values that no longer run come back, for the earlier chart."""
+        """Return the ``RollbackWay``, which tells people what is rendered, and which old secret values come back.
+
+        With a ``cause``, all changed secret values come back. Even without one, those in ``gone`` do: if the earlier
+        revision had ``db.password`` and the running one has none, there is no newer password to keep.
+        """
         changed = [name for each in components for name in each.changed] if cause is not None else []
         gone = sorted(
             pointer_of(path)
@@ -352,7 +365,7 @@ class _Planner:
             if each.way.running is not None and path not in each.secrets
         )
         has_secrets = gone or any(each.secrets or each.changed for each in components)
-        # Components that are done have left ``kept``.
+        # A component that this rollback has already deployed is no longer in ``kept``, so ask the first plan about it.
         began_as = self._began_as or RollbackWay()
         running = [obj for each in self._running.values() for obj in each.recorded.objects]
         has_hooks = False
@@ -433,8 +446,9 @@ class _Planner:
     ) -> Planned | PlanProblem:
         """Return the plan with the digest under which it was begun or approved, where that is known to mean the same.
 
-        Otherwise, an upgrade of Lockflight would void the approvals of a rollback, or fail one that is under way. In
-        case of doubt, the plan keeps today's digest.
+        For example, a rollback is approved on Monday, and Lockflight is upgraded on Tuesday and computes another digest
+        for the same revisions. That would void the approval, or fail a rollback that is under way. In case of doubt,
+        the plan keeps today's digest.
         """
         order, environment = self._order, self._environment
         if isinstance(planned, PlanProblem):

@@ -90,7 +90,7 @@ async def find_claims(  # noqa: PLR0913
 async def find_claimed_objects(
     deps: Deps, release: Release, environment: str, planned: Planned, revisions: Sequence[Revision]
 ) -> PlanProblem | None:
-    """Why the release cannot take over all of its objects yet. Without ``takeOver``, no request is made."""
+    """Return a problem if another application still needs an object that the release would take over."""
     target = planned.plan.namespace
     for component in (each for each in planned.plan.components if each.name in planned.approved):
         objects = planned.approved[component.name].of(1).planned

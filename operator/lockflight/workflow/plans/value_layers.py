@@ -1,7 +1,8 @@
 """Collects the layers of Helm values from the store, to find values that a deployment would lose. Does no I/O.
 
-The layers are the release's values, the environment's, and those of the release that runs. The operator and the
-commands both use this file; ``lost_values.py`` adds the content of ConfigMaps and Secrets.
+For example, a hotfix omits the ``replicas: 6`` that production runs with, or a release lists values under "prdo". The
+layers are the release's values, the environment's, and those of the release that runs. The operator and the commands
+both use this file; ``lost_values.py`` adds the content of ConfigMaps and Secrets.
 """
 
 from collections.abc import Collection, Iterable, Iterator
@@ -69,7 +70,11 @@ def layers_of(
 
 
 def _tiers_elsewhere(context: ReadContext, stack: str, releases: Iterable[Release], name: str) -> set[Tier] | None:
-    """Return the tiers of other stacks' environments with this name; None if this stack has or had one, too."""
+    """Return the tiers of other stacks' environments with this name; None if this stack has or had one, too.
+
+    This tells a slip from a shared file: values for "qa", another stack's test environment, are not lost in production
+    here. Values for a name that no stack has, or for another stack's production, probably are.
+    """
     store = context.store
     if store.get(Environment, stack, name) is not None or had_environment(context, stack, name):
         return None
@@ -96,7 +101,11 @@ def _is_application(context: ReadContext, stack: str, name: str, anywhere: bool)
 
 
 def _services(context: ReadContext, environment: Environment) -> Collection[str]:
-    """Return the applications that have a release, an entry, or a namespace there, unless they have left."""
+    """Return the applications that have a release, an entry, or a namespace there, unless they have left.
+
+    All of them get the environment's shared Secrets. If two of those set ``db.password``, the later one wins for every
+    application, and so one application would get another's password.
+    """
     store, meta = context.store, environment.metadata
     namespaces = (n.name for n in store.namespaces_of(meta.namespace) if n.labels.get(ENVIRONMENT_LABEL) == meta.name)
     names = {
@@ -126,7 +135,11 @@ def open_changes_of(context: ReadContext, release: Release) -> Iterator[ChangeRe
 def as_accepted(
     context: ReadContext, release: Release, environment: str, found: Iterable[LostValues]
 ) -> Iterator[LostValues]:
-    """The losses, each with who has accepted it according to the status of an open change."""
+    """Yield the losses, each with the approver who has accepted it in an open change, if any.
+
+    An approver accepts a loss by its name, such as ``values-of-shop-1.2.0``. The change lists it in ``status.undoes``
+    beside the undone hotfixes, which is why the field with that name is called ``fix``.
+    """
     stack = release.metadata.namespace
     for lost in found:
         keys = {(environment, lost.name), (f"{stack}/{environment}", f"{stack}/{lost.name}")}

@@ -249,7 +249,7 @@ def _with_unknown_authors(stack: Stack, releases: Sequence[Release]) -> Iterator
 
 
 def _latest_irreversible(stack: Stack, releases: Sequence[Release]) -> set[str]:
-    """For each environment: the one that was applied there last, even partly, and the highest."""
+    """Return, for each environment, the irreversible release applied there last, even partly, and the highest one."""
     last: dict[str, tuple[datetime, str]] = {}
     highest: dict[str, str] = {}
     for release in releases:
@@ -301,7 +301,11 @@ def _unreleased(stack: Stack, in_order: Sequence[Release], replaced_after: datet
 
 
 def _witnesses(releases: Sequence[Release], staying: Collection[str]) -> Iterator[str]:
-    """Yield the releases that show how old the content of the ``staying`` is, where it was built, and its faults."""
+    """Yield the releases that hold facts about the ``staying`` ones, which gates would miss without them.
+
+    For example, 1.4.1 stays and has the same content as 1.4.0. Only 1.4.0 shows how old that content is, or that it was
+    unhealthy after a deployment. Others have the latest scan of a shared image, or are built from a recorded commit.
+    """
     kept = [each for each in releases if each.metadata.name in staying]
     contents = {each.status.digest for each in kept} - {None}
     commits = {

@@ -80,7 +80,7 @@ class Layers:
 
 
 def lost_values(layers: Layers) -> tuple[LostValues, ...]:
-    """What would be lost in any cluster by a deployment. Below tier UAT, that is how people find out."""
+    """Return the values that a deployment would lose in any cluster. Tiers below UAT are for trying, so not judged."""
     if not _is_judged(layers):
         return ()
     checks = (
@@ -312,7 +312,7 @@ def _rival_secrets(entry: ValuesEntry) -> list[ValuesSource]:
 
 
 def _sharing_secrets(layers: Layers) -> list[str]:
-    """The other services, if they and this one get several Secrets."""
+    """Return the environment's other services, if a list that all of them share has Secrets that may overlap."""
     if not any(_rival_secrets(entry) for spec in layers.effective.spec.by_cluster() for entry in spec.entries("")):
         return []
     return sorted(set(layers.names.services()).difference(layers.effective.names_of(layers.release)))
@@ -373,7 +373,7 @@ def _unread(sources: Sequence[ValuesSource], read: Mapping[ValuesSource, Values]
 
 
 def _touches(path: ValuePath, others: Collection[ValuePath]) -> bool:
-    """Whether one of the others is that value, a part of it, or replaces what contains it."""
+    """Whether one of ``others`` is ``path``, or lies above or below it, as ``db`` does for ``db.tls``."""
     return path in others or any(other[: len(path)] == path[: len(other)] for other in others)
 
 
@@ -516,7 +516,10 @@ def _names_a_secret_for(path: ValuePath, added: Sequence[ValuePath]) -> bool:
 
 
 def _renamed(lost: _Flat, new_values: list[Any]) -> set[ValuePath]:
-    """Each new value stands for at most one of the lost ones."""
+    """Return the lost paths whose value is under a new key, as when ``replicas: 6`` becomes ``replicaCount: 6``.
+
+    Each new value stands for at most one lost value.
+    """
     renamed = set()
     for path, value in sorted(lost.items()):
         index = next((n for n, each in enumerate(new_values) if _is_same(each, value)), None)
@@ -574,7 +577,7 @@ def _effect(fix: Release, old: Release, environment: _Place) -> _Effect:
 
 
 def _tags_under_old_digests(got: _Flat, gets: _Flat) -> _Flat:
-    """The tags of images that are still pinned to the same digest, which is all that a node looks at."""
+    """Return the image tags beside an unchanged digest. A node pulls by digest, so a new tag there does nothing."""
     digests = (path for path, value in gets.items() if path[-1] == "digest" and value and got.get(path) == value)
     return dict.fromkeys((*path[:-1], "tag") for path in digests)
 

@@ -129,7 +129,11 @@ class Production:
         return self._after(record, Deployment(release=release, version=version, started_at=at, uid=uid))
 
     def trimmed(self, record: ApplicationFixes) -> ApplicationFixes:
-        """The record without what no release can undo anymore, whether it exists or is built later."""
+        """Return the record without the old fixes and rollbacks that no release, present or future, can undo anymore.
+
+        For example, an old hotfix stays while a higher version still lacks it: that version would otherwise pass, and
+        bring the bug back.
+        """
         older, rollbacks = record.fixes[:-_KEPT_FOR_ROLLBACKS], record.taken_back or ()
         if not older and len(rollbacks) <= _KEPT_FOR_ROLLBACKS:
             return record

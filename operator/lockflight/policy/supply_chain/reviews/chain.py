@@ -50,9 +50,9 @@ class Chain:
     dropped: tuple[str, ...] = field(default=(), kw_only=True)
     """Commits of ``since`` that the revision lacks."""
     undoing: tuple[str, ...] = field(default=(), kw_only=True)
-    """See Join."""
+    """The merges that undo changes of the release's branch, as by merging a fix from main and reverting it."""
     dropping: tuple[str, ...] = field(default=(), kw_only=True)
-    """See Join."""
+    """Further merges that may drop changes: those of ``since``, or any if the branch's past is not known."""
 
     @property
     def added_commits(self) -> tuple[str, ...]:
@@ -106,7 +106,7 @@ class CommitHistory:
         return merges_of(found[0], found[1].nodes) if found else None
 
     def reaches(self, commit: str) -> bool:
-        """Whether the server has confirmed that the commit is a first parent of the release, or one that it follows."""
+        """Whether the server has confirmed that the release's commit follows ``commit``, by a Join or first parents."""
         if (join := self.join(commit)) is not None and join.gap is None and not join.dropped:
             return True
 

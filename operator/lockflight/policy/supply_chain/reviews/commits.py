@@ -51,7 +51,7 @@ def judge_commits(
     for merge in reversed(merges):
         brought = graph.brought_by(merge)
         unreviewed = [commit for commit in brought if judged[commit].verdict.state is ReviewState.UNREVIEWED]
-        # A pull request does not make up for a review that was due in a branch that it carries along.
+        # A direct push to develop stays unreviewed, even if an approved pull request later merges develop into main.
         own = [commit for commit in unreviewed if not any(each in brought for each in due[commit])]
         own = own if merge.pull_request or merge.problem else []
         verdict = judge(_as_reviewed(merge, [judged[commit].merge for commit in own]))

@@ -69,7 +69,10 @@ class IdleTargets:
         return self.recording(target)
 
     async def watch(self, target: TargetStatus, written: Environment) -> None:
-        """Let a target become idle that was completely compared, if that has found nothing new."""
+        """Watch the objects that were read, so that later checks skip the target until one of them changes.
+
+        That requires a complete comparison that found nothing, while Lockflight itself did not change the target.
+        """
         self._environment, beginning = written, self._beginnings.get(_place(target))
         if beginning is None or beginning.stamp != work_stamp(self._deps, written, target):
             return

@@ -69,11 +69,18 @@ def _is_interrupted(promotion: Promotion) -> bool:
 async def read_expected(
     deps: Deps, environment: Environment, target: TargetStatus, promotion: Promotion
 ) -> tuple[ExpectedObject, ...]:
-    """The objects that ``promotion``, which runs in the target, and all later ones have left. Raises PortError."""
+    """Return the objects that should be in the target, where ``promotion`` runs. Raises PortError.
+
+    For example, revision 7 runs, and a later promotion failed halfway through revision 8. Each object may then look as
+    in 7 or as in 8, and neither is drift.
+    """
     promotion = promotion_in(environment, promotion)
+    # ``numbers`` are the Helm revisions that the promotion has begun for a component, even if they failed.
     components = [c for c in installed_components(promotion) if c.revision or c.numbers]
     started = _started_promotions(deps, environment, target)
     later = [p for p in started if start_order(p) > start_order(promotion)]
+    # By Helm release: pairs of a revision and whether it was applied completely. ``histories`` is for the components of
+    # ``promotion``, and ``added`` for those that only later promotions have.
     histories = {c.helm_release: [(c.revision, True)] for c in components}
     added: dict[str, list[tuple[int, bool]]] = {}
     if later or any(c.state != "Deployed" for c in components):
@@ -82,7 +89,8 @@ async def read_expected(
             name, first = component.helm_release, min(filter(None, (component.revision, *component.numbers)))
             own = (r for r in revisions if r.helm_release == name and r.revision >= first and r.promotion_uid)
             histories[name] = sorted((r.revision, is_complete(r)) for r in own) or [(first, True)]
-        # A component that a later release has added may have taken objects.
+        # A later release may have moved a Service into a new component, whose manifest for it is then no drift either.
+        # The new component's other objects are not expected.
         for name in {c.helm_release for p in later for c in p.status.components} - histories.keys():
             own = (r for r in revisions_in_effect(revisions, name) if r.promotion_uid)
             added[name] = [(r.revision, is_complete(r)) for r in own]

@@ -186,6 +186,7 @@ def _has_unknown(statuses: Statuses) -> bool:
 
 
 def _request(deps: Deps, target: TargetStatus) -> str:
+    """Return the annotation with which somebody has asked to compare the target's values again; empty if none."""
     promotion = deps.store.promotion(target.promotion_uid)
     annotations: Mapping[str, str] = promotion.metadata.annotations if promotion is not None else {}
     return annotations.get(CHECK_CONFIGURATION_ANNOTATION, "")[:MAX_REQUEST]
@@ -226,6 +227,11 @@ async def _compare(
     target: TargetStatus,
     sources: Sequence[Source],
 ) -> ValuesOutcome:
+    """Return whether today's values, or the deployer, differ from those with which the target was deployed.
+
+    For example, ``replicas`` was raised in a ConfigMap since: the outcome is Pending, and names the value. ``real`` are
+    today's values, and ``public`` the same with secret values masked.
+    """
     release = deps.store.get(Release, environment.metadata.namespace, target.release)
     if release is None or release.spec.adopts is not None:
         return ValuesOutcome()

@@ -32,7 +32,10 @@ async def describe_what_runs(run: Run) -> str:
 
 
 async def with_live_versions(run: Run, component: RunningComponent) -> RunningComponent:
-    """The component with the versions of its objects, if an unfinished action left another one. Raises PortError."""
+    """Return the component with the versions of its live objects, if they may be mixed. Raises PortError.
+
+    For example, an upgrade from 1.0 to 1.1 failed after the first of two Deployments, so both versions run.
+    """
     revisions = [each for each in run.target_history.in_place(component.helm_release) if each.version]
     if len({each.version for each in revisions}) <= 1:
         return component
