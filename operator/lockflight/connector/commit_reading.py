@@ -209,7 +209,11 @@ class CommitReader:
                 self._follow_line(each, commits, branch)
 
     async def _inherited(self, line: Sequence[str], target: str) -> Sequence[str]:
-        """Return the oldest commits of a fast-forward into ``target`` that another branch already had."""
+        """Return the oldest commits of a fast-forward into ``target`` that another branch already had.
+
+        For example, a feature branch is cut from develop and fast-forwarded into main. It carries develop's commits
+        along, and each of those still has to show how it came to develop.
+        """
         await self._follow_branches()
         for index, sha in enumerate(line[1:], 1):
             for branch in (self._branches[sha] & self._heads.keys()) - {target}:

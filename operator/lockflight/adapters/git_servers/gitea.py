@@ -59,6 +59,12 @@ class Gitea(Server):
             yield commit_of(item)
 
     async def _pull_request(self, repository: Repository, commit: Commit) -> PullRequest | None:
+        """Return the pull request that was merged as ``commit``; None if there is none, or if it was imported.
+
+        ``merged`` stays None unless the branch got just the reviewed changes: by a fast-forward, as a copy (a squash or
+        a rebase), or in a merge whose files match. Any other commit that was marked as the merge is thus not covered by
+        the approvals.
+        """
         root = f"/repos/{repository.path}"
         pull = await self._http.find(f"{root}/commits/{commit.sha}/pull")
         if pull is None or not pull["merged"] or pull["merge_commit_sha"] != commit.sha:

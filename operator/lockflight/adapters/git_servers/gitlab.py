@@ -74,6 +74,12 @@ class GitLab(Server):
             yield Commit(sha=sha_of(item["id"]), parents=parents, authors=authors)
 
     async def _pull_request(self, repository: Repository, commit: Commit) -> PullRequest | None:
+        """Return the merge request that was merged as ``commit``; None if there is none.
+
+        ``merged`` stays None unless the commit has just the reviewed changes: it is the head itself, after a
+        fast-forward, or its content matches. A merge commit that somebody pushed with one more edit is thus not covered
+        by the approvals.
+        """
         request = await self._merged_as(repository, commit)
         if request is None or not commit.parents:
             return None
@@ -175,6 +181,7 @@ class GitLab(Server):
         return any(push.after == commit.sha for push in recent)
 
     async def _is_unchanged(self, repository: Repository, commit: Commit, base: str, head: str) -> bool:
+        """Whether ``commit`` has the diff from ``base`` to ``head``. Binary and large files are compared by hash."""
         if commit.parents[0] == base:
             return await self._files(repository, head, commit.sha) == []
         reviewed = await self._files(repository, base, head)

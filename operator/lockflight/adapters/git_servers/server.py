@@ -282,7 +282,11 @@ class Server(ABC):
     async def _one_base(
         self, repository: Repository, contents: Contents, bases: Sequence[str], merges: Iterator[int]
     ) -> str | None:
-        """The merge of all bases, from which Git merges. ``merges`` counts those that this takes."""
+        """Return one base for a merge; of several merge bases, Git's recursive merge of them. None without any.
+
+        There are several if two branches have merged each other. ``merges`` counts the merges that this takes, to limit
+        them.
+        """
         if not bases:
             return None
         merged = bases[0]
@@ -333,7 +337,11 @@ class Server(ABC):
         )
 
     async def _rewrites(self, repository: Repository, proposal: Proposal) -> list[datetime]:
-        """The times of the force pushes to its base branch between its first approval and its merge."""
+        """Return the times of force pushes to the base branch between the first approval and the merge.
+
+        If main loses a commit that the pull request still has, the merge brings it back, although no reviewer saw it in
+        the diff.
+        """
         approvals = [review.at for review in proposal.reviews if review.decision is Decision.APPROVED]
         pushes = await self._log(repository).since(min(approvals)) if approvals else ()
         to_base = (push for push in pushes if push.branch == proposal.base_branch and push.at <= proposal.until)
@@ -355,7 +363,10 @@ class Server(ABC):
         return known[push]
 
     async def _updates_by_reviewers(self, repository: Repository, proposal: Proposal) -> dict[Push, str | None]:
-        """Return the reviewers' pushes that only updated the branch, each with its merge commit, if any."""
+        """Return the reviewers' pushes that only updated the branch, each with its merge commit, if any.
+
+        A reviewer who clicks "Update branch" adds no change of their own, and so must not count as a pusher.
+        """
         reviewers = {review.account for review in proposal.reviews if review.decision is Decision.APPROVED}
         updates: dict[Push, str | None] = {}
         for push in (proposal.pushes or ())[:-1]:
@@ -373,7 +384,11 @@ class Server(ABC):
     async def _carried(
         self, repository: Repository, proposal: Proposal, review: Review, merged: Merged, last_push: datetime
     ) -> Review:
-        """Mark an approval that still counts after later pushes, because exactly what it saw was merged."""
+        """Return the review, marked if it is an approval of an earlier head with exactly the changes that were merged.
+
+        For example, the author rebases after the approval. That approval still counts, but not if the same push also
+        edits a line.
+        """
         is_for_other_head = review.commit not in (None, proposal.head)
         if review.decision is not Decision.APPROVED or (review.at > last_push and not is_for_other_head):
             return review
@@ -506,6 +521,7 @@ def _ends(commits: Mapping[str, Commit], head: str) -> list[str]:
 
 
 def _with_merged_authors(path: Sequence[Commit], commits: Mapping[str, Commit]) -> list[Commit]:
+    """Return the first parents in ``path``, each with the authors of all the commits that it has merged, too."""
     unassigned, result = dict(commits), []
     for commit in reversed(path):
         brought, todo = [], [commit.sha]

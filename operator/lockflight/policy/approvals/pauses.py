@@ -59,6 +59,7 @@ _Shown = Iterator[tuple[HistoryEvent, int | None, dict[str, object]]]
 
 
 def _own_hold(change: ChangeRequest) -> _Shown:
+    """Yield the change's hold, or its end: an edited change without a hold may have had one."""
     hold, meta = change.spec.hold, change.metadata
     if hold is None and meta.generation <= 1:
         return
@@ -146,8 +147,9 @@ def _environments(change: ChangeRequest) -> list[str]:
 def with_ends_elsewhere(recorded: Mapping[str, AdverseEvent], shown: Iterable[AdverseEvent]) -> list[AdverseEvent]:
     """Return the events that changes show now, each pause once, and lifted if any change has ended it.
 
-    ``recorded`` are the events in the audit trail. ``lifted_in`` marks what a change says about an inherited pause. An
-    end that is recorded stays, even after the change in which somebody gave it is deleted.
+    For example, change A was deferred and canceled, and change B inherits the deferral. An answer in B lifts A's event,
+    with B's UID in ``lifted_in``. ``words`` are such statements of changes about inherited pauses. ``recorded`` are the
+    events in the audit trail: an end that is recorded there stays, even after B is deleted.
     """
     shown = list(shown)
     words = [each for each in shown if each.lifted_in is not None]

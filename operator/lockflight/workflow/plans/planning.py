@@ -322,7 +322,7 @@ async def _find_unsupported(
     stand_ins: StandIns,
     examples: Mapping[str, Any],
 ) -> str:
-    """What Argo CD or Flux cannot deploy of the components; empty for Helm."""
+    """Return why Argo CD or Flux cannot deploy the components; empty if it can, or if Helm deploys."""
 
     def other_stand_ins(source: Source) -> Any:
         return StandIns().replace(source.values, f"other {source.name}", other_examples(examples.get(source.name)))

@@ -192,6 +192,7 @@ async def _compare_in_background(deps: Deps, environment: Environment) -> None:
 
 
 def _forget_replaced_deployments(deps: Deps, environments: Sequence[Environment]) -> None:
+    """Drop what is cached under outdated work stamps, such as the expected objects of a replaced release."""
     running = {(stamp, row.namespace) for each in environments for row, stamp in _free_targets(deps, each)}
     deps.comparisons.keep_only(running)
 
@@ -215,7 +216,7 @@ class _Comparison:
     pods: Sequence[Mapping[str, Any]] | None = None
     """None if nothing was read."""
     session: BreakGlassSession | None = None
-    """The opening of the guard that had begun before the objects were read."""
+    """The break-glass access to the namespace that had begun before the objects were read, if any."""
 
 
 _Compared = dict[tuple[str, str, str], _Comparison]

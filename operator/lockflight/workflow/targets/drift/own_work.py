@@ -75,7 +75,7 @@ async def read_expected(
     in 7 or as in 8, and neither is drift.
     """
     promotion = promotion_in(environment, promotion)
-    # ``numbers`` are the Helm revisions that the promotion has begun for a component, even if they failed.
+    # A component's ``numbers`` are all Helm revisions that the promotion made; ``revision`` is the one that it left.
     components = [c for c in installed_components(promotion) if c.revision or c.numbers]
     started = _started_promotions(deps, environment, target)
     later = [p for p in started if start_order(p) > start_order(promotion)]
