@@ -78,7 +78,7 @@ class PushLog:
         return None
 
     async def heads(self, branch: str, tip: str | None, commits: Container[str]) -> Heads:
-        """Those of ``commits`` at which the branch has been since it was created, and its head before them."""
+        """Return the ``commits`` at which the branch has pointed since it was created, and its head before them."""
         found: list[str] = []
         expected, is_complete, has_moved = tip, True, False
         async for page in self.pages():
@@ -133,10 +133,12 @@ class PushLog:
 
 
 def _fork_points(commits: Collection[Commit]) -> set[str]:
+    """Return the parents outside ``commits``: the commits of the base branch on which they are built."""
     return {parent for commit in commits for parent in commit.parents} - {commit.sha for commit in commits}
 
 
 def _begins(found: Sequence[Push], older: Sequence[Push], fork_points: Collection[str]) -> bool:
+    """Whether ``found`` has reached the first push: one that created the branch, or began at a fork point."""
     if not found:
         return False
     first = found[-1]

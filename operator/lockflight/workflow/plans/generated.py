@@ -112,6 +112,10 @@ async def render_in_place(
 async def _rehearse(
     deps: Deps, planned: Planned, numbers: Mapping[PlannedComponent, int], rehearsal: Rehearsal
 ) -> GeneratedOutcomes:
+    """Render the charts against made-up copies of the live Secrets, and return which generated values survive.
+
+    If the made-up password is in the result, the chart keeps it. If not, the deployment would replace the real one.
+    """
     real = restore_secrets(list(rehearsal.planned.values()), planned.stand_ins)
     renderings, missed = await _render_twice(deps, planned, numbers, rehearsal)
     outcomes = rehearsal.outcomes(renderings, real)

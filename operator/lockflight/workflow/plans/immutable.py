@@ -96,7 +96,7 @@ async def _check_component(  # noqa: PLR0913
     namespace, approval = planned.plan.namespace, planned.approved[component.name]
     try:
         recorded = [each async for each in _read_objects(deps, namespace, own)]
-        # What is new to the component may come from another one.
+        # An object that is new to this component may already exist, because it moves here from another component.
         new = await asyncio.to_thread(_new_objects, approval, recorded, namespace) if others else set()
         moved = [
             tuple(obj for key, obj in by_identity(objects, namespace).items() if key in new)
@@ -199,7 +199,10 @@ async def _in_rollback(
 
 
 async def find_kept_values(deps: Deps, namespace: str, obj: Manifest, refusal: RefusedUpdate) -> Sequence[KeptValue]:
-    """Return the fewest live values that ``obj`` must keep to be accepted; empty if none will do. Raises PortError."""
+    """Return the fewest live values that ``obj`` must keep to be accepted; empty if none will do. Raises PortError.
+
+    For example, a volume claim has grown to 20Gi and cannot shrink, so a rollback to 10Gi leaves the size as it is.
+    """
 
     async def is_accepted(values: Sequence[KeptValue]) -> bool:
         try:

@@ -115,7 +115,7 @@ def _brief(row: DriftStatus) -> DriftStatus:
 def _correction_is_over(
     deps: Deps, effective: EffectiveEnvironment, target: TargetStatus, row: DriftStatus, correction: DriftRevert
 ) -> bool:
-    """Whether the last correction can be removed from status: it lasted, or something else runs now."""
+    """Whether the last revert can leave the status: the drift has not come back, or another promotion runs now."""
     unchanged_long_enough = row.state is DriftState.UNCHANGED and tries_may_reset(
         row, drift_interval(effective.spec), deps.clock.now()
     )
@@ -264,6 +264,7 @@ async def record_differences(
 
 
 def _recorded_findings(deps: Deps, environment: Environment, application: str) -> dict[UnauthorizedWrite, str]:
+    """Return the open findings that comparisons have put into the target's records, each with its ``revision``."""
     recorded: dict[UnauthorizedWrite, str] = {}
     for number in count(1):
         called = stored_record_name(deps, environment, application, number)

@@ -178,6 +178,7 @@ async def compare_target(  # noqa: PLR0913
     namespace = environment.target_namespace(application)
     promotions = _promotions_of(deps, environment, namespace, revisions)
     expected = _expected_helm_releases(deps, environment, application)
+    # ``base`` pairs each Helm release's newest revision with the promoted one, and lists those without such a pair.
     base = baselines(revisions, promotions, expected, _shown(environment, application))
     missing = [Difference(helm_release_ref(name), "", "is missing") for name in base.missing]
     missing += [_unknown_revision(revision) for revision in base.foreign]
@@ -322,7 +323,10 @@ async def _compare_releases(
 async def _was_handed_over(
     deps: Deps, namespace: str, helm_release: str, live: Mapping[str, Any], revisions: Sequence[Revision]
 ) -> bool:
-    """Whether Lockflight has applied the object with another component since, which is compared instead."""
+    """Whether Lockflight has applied the object with another component since, which is compared instead.
+
+    If a Service moves from component "api" to "web", the older manifest in "api" would otherwise show false drift.
+    """
     owner = owner_of(live, namespace_in(namespace))
     for revision in revisions_in_effect(revisions, owner) if owner != helm_release else ():
         objects = await _objects_of_revision(deps, namespace, revision) if revision.promotion_uid else None
@@ -359,7 +363,11 @@ async def compare_object(
 async def _promoted_objects(
     deps: Deps, namespace: str, base: NewestRevisions
 ) -> tuple[Difference | None, Sequence[Mapping[str, Any]]]:
-    """The promoted objects of one Helm release, and a difference if its newest revision is not the promoted one."""
+    """Return the objects to expect of one Helm release, and a difference if somebody has made a newer revision.
+
+    For example, Lockflight promoted revision 7, and somebody's ``helm upgrade`` made 8. That is drift, unless 8 has the
+    same objects as 7, or 7 can no longer be read and 8 has to stand in for it.
+    """
     newest = await _objects_of_revision(deps, namespace, base.newest)
     if base.newest == base.promoted:
         if newest is None:

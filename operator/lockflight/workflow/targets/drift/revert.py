@@ -217,7 +217,8 @@ async def _plan_repairs(
             problem = f"without the Helm engine, that would also run {ref_of(once, namespace)} again"
             return f"{problem}: undo it by hand, or run {redeploy_command(target, environment)}"
         is_limited = has_engine and not by_tool
-        # Somebody's Helm revision may differ in fields that no comparison counts.
+        # After somebody's ``helm upgrade``, apply all objects, not only the drifted ones: that revision may differ in
+        # fields that no comparison counts.
         is_whole = not is_limited or live_objects.helm_release_ref(name) in drifted
         lasting = {ref_of(obj, namespace): obj for obj in objects if not runs_once(obj)}
         touched = {ref: obj for ref, obj in lasting.items() if is_whole or ref in drifted}
@@ -296,7 +297,7 @@ def _secret_values(read: gatherer.Gathered) -> Sequence[Mapping[str, Any]]:
 async def _remaining_drift(
     deps: Deps, environment: Environment, effective: EffectiveEnvironment, target: TargetStatus
 ) -> str:
-    """What still differs afterwards, and its owner; empty if nothing does or it could not be read."""
+    """Describe the fields that still differ after the revert; empty if none does, or if they cannot be read."""
     try:
         revisions = await live_objects.read_application_revisions(deps, environment, target.application, target.release)
         drift = await live_objects.compare_target(deps, environment, effective, target.application, revisions)
