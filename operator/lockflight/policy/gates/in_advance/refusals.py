@@ -41,6 +41,7 @@ from lockflight.policy.promotions.gate_input import (
     TargetPromotions,
     with_observed,
 )
+from lockflight.policy.releases.base_release import has_reached_production
 from lockflight.policy.releases.versions import in_version_range
 from lockflight.policy.targets.absence import service_in
 
@@ -69,6 +70,14 @@ def release_refusal(s: PartialInput, now: datetime) -> NamedVerdict | None:
 def release_refusals(s: PartialInput, now: datetime) -> Iterator[NamedVerdict]:
     """All such reasons, in each cluster."""
     return (refusal for each in s.in_each_cluster for refusal in _release_refusals(each, now))
+
+
+def base_refusal(s: GateInput, now: datetime) -> NamedVerdict | None:
+    """The refusal of a fix whose base has left production. A base that has yet to get there may still run in time."""
+    based_on = s.release.spec.based_on
+    base = s.objects.releases_by_name.get(based_on.name) if based_on else None
+    refusal = release_refusal(s, now) if base is not None and has_reached_production(s, base) else None
+    return refusal if refusal is not None and refusal.verdict.reason == reasons.BASE_NOT_RUNNING else None
 
 
 def stop_ahead(s: GateInput, now: datetime) -> str | None:
