@@ -39,6 +39,8 @@ CASES = {
     "guard try --audit-log": "guard try a --audit-log FILE",
     "upgrade check --values": "upgrade check --values FILE",
     "process check paths": "process check FILE --offline",
+    "diff --file": "diff -f FILE",
+    "diff --example-values": "diff -f . --example-values FILE",
     "doctor --values": "doctor --values FILE",
     "tickets check --file": "tickets check --file FILE",
     "audit verify --checkpoint": "audit verify --checkpoint FILE",
@@ -86,8 +88,13 @@ def _folder(tmp_path, monkeypatch):
     Path("checkpoint").write_text(json.dumps(CHECKPOINT))
 
 
+class WithDiscovery(FakeApi):
+    def read(self, path, accept=None):
+        return {"gitVersion": "v1.36.0", "major": "1", "minor": "36", "items": []}
+
+
 def run(case):
-    return fakes.run(FakeApi(release()), *CASES[case].replace("FILE", "./accessKey").split())
+    return fakes.run(WithDiscovery(release()), *CASES[case].replace("FILE", "./accessKey").split())
 
 
 @pytest.mark.parametrize("case", CASES)

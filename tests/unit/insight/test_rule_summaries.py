@@ -66,6 +66,10 @@ OMITTED = {
         (STATUS, PICTURE),
         "entry.repositories data.allowed hold.reason applications.*.hold.reason",
     ),
+    "It is an exception for single applications, which the governance document and their changes name.": (
+        SUMMARIES,
+        "entry.bought.*.{application,charts,images,evidence,verification,scan.{failOn,maxAge}}",
+    ),
     "It only says that a name is no mistake.": (SUMMARIES, "applications.*.hold.future"),
     "A regular release passes without it.": (
         (STATUS, PICTURE),

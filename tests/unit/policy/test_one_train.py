@@ -26,7 +26,6 @@ READS_THE_STATUS = {
     "compares the times of two releases": (
         "policy/releases/routes/advice.py",
         "policy/promotions/queue.py",
-        "web/offers.py",
     ),
     "shows what is recorded": (
         "policy/releases/routes/status.py",

@@ -65,7 +65,7 @@ def test_a_failure_gets_its_images_on_record_once_and_no_copy_takes_them_away():
 @pytest.mark.parametrize(("content", "counts"), [("first", True), ("second", False)])
 def test_a_failed_watch_period_counts_for_the_same_images(content, counts):
     component = PlannedComponentStatus.model_construct(images=tuple(each.reference for each in FIRST.status.images))
-    plan = PlanStatus.model_construct(components=(component,))
+    plan = PlanStatus.model_construct(namespace="payments-production", components=(component,))
     failed = with_status(promotion(), application="payments", release_digest=DIGEST, plan=plan, watch=watch("Failed"))
     recorded = [RecordedPromotion.model_construct(promotion_uid=failed.metadata.uid, version="1.0.0")]
     assert failed_watch_in("production", built("1.1.0", app=content), (), [failed], recorded) is counts
