@@ -5,7 +5,6 @@ import hashlib
 import io
 import json
 import os
-import shutil
 import tarfile
 from pathlib import Path
 from typing import Any
@@ -19,6 +18,7 @@ from lockflight.builders.manifests.chart import generate_chart
 from lockflight.builders.manifests.checks import releasable
 from lockflight.builders.manifests.sources import read_objects
 from lockflight.builders.release_spec import read_values
+from tests.unit.charts import helm
 from tests.unit.cli.fakes import DIGEST, STACK, FakeApi, environment, run
 
 CREATE = ("release", "create", "--application", "payments", "--version", "2.4.0")
@@ -27,7 +27,7 @@ CONFIG = "apiVersion: v1\nkind: ConfigMap\nmetadata:\n  name: web\ndata:\n  text
 OBJECT = yaml.safe_load(CONFIG)
 HELM = f"""
 case $1 in
-package) exec {shutil.which("helm")} "$@";;
+package) exec {helm.HELM} "$@";;
 pull) [ -e stored ] && /bin/cp stored "$6" || exit 1;;
 push) /bin/cp "$2" stored; echo >> pushes;;
 esac

@@ -14,6 +14,7 @@ import pytest
 import yaml
 from click.testing import Result
 
+from tests.unit.charts.helm import HELM
 from tests.unit.cli.fakes import DIGEST, FakeApi, data, environment, run
 
 _TEMPLATE = f"""\
@@ -49,6 +50,7 @@ class _Cluster(FakeApi):
 @pytest.fixture
 def url(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Iterator[str]:
     monkeypatch.chdir(tmp_path)
+    monkeypatch.setenv("PATH", str(HELM.parent), prepend=os.pathsep)
     for name in ("CONFIG", "CACHE", "DATA"):
         monkeypatch.setenv(f"HELM_{name}_HOME", str(tmp_path / name))
     for name in ("HELM_REPOSITORY_CONFIG", "HELM_REPOSITORY_CACHE", "LOCKFLIGHT_HELM_BINARY"):

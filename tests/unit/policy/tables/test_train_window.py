@@ -66,7 +66,7 @@ def raised(at=EARLY, **given):
 def window(made=None, now=EARLY, **given):
     s = world(**{"environment": target(), "release": built(), "calendar": CALENDAR, **given})
     if s.effective is not None and s.effective.spec.routes is not None:
-        deployed = frozenset(each.digest for each in s.environment.status.targets)
+        deployed = frozenset((each.application, each.digest) for each in s.environment.status.targets)
         here = Destination(
             effective=s.effective, routes=s.effective.spec.routes, calendar=s.objects.calendar, deployed=deployed
         )
