@@ -89,7 +89,7 @@ bank: name-cluster ## Open a sample bank in the browser, and take its release tr
 	@$(RUN) lockflight.cli.main demo --bank $(if $(KEEP),--keep) $(ARGS)
 
 test: name-cluster ## Test every gate, every policy, and the main job on a real API server
-	@$(PYTHON) tools/bootstrap.py --quick $(PROGRAMS)
+	@$(PYTHON) tools/bootstrap.py --quick --substitutes $(PROGRAMS)
 	@$(RUN) pytest $(PARALLEL) $(WORKERS) $(TESTS) --part quick $(ONLY) $(ARGS)
 
 test-core: setup ## Run the other tests that every change has to pass

@@ -22,7 +22,7 @@ from tests import exploring
 from tests.selection import is_selected
 from tests.slow import is_slow
 
-pytest_plugins = ["tests.loopback.fixtures", "tests.selection", "tests.steps_of_gates", "tests.times"]
+pytest_plugins = ["tests.loopback.fixtures", "tests.older", "tests.selection", "tests.steps_of_gates", "tests.times"]
 
 # Tests start Python programs all the time: without bytecode each of them would compile everything again.
 os.environ.pop("PYTHONDONTWRITEBYTECODE", None)

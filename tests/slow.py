@@ -174,8 +174,16 @@ BROAD = (
     # The CRDs, the charts, and the web pages.
     "tests/integration/api/*",
     "tests/unit/charts/*",
-    "tests/unit/cli/test_adopt_habits.py",
     "tests/unit/web/*",
+    # The commands, what they print, and the adapters. None of them decides whether a gate opens.
+    "tests/compatibility/surface/*",
+    "tests/unit/adapters/*",
+    "tests/unit/cli/*",
+    "tests/unit/insight/*",
+    "tests/unit/operations/*",
+    # Many cases of what shorter tests of ``make test`` also run.
+    "tests/integration/admission/test_further_namespaces.py",
+    "tests/unit/policy/supply_chain/test_source.py",
     # It needs a program that ``make test`` does not compile.
     "tests/unit/admission/test_old_servers.py",
     # `make test-dates` runs `make test` under this tool, which cannot run under itself.

@@ -34,7 +34,7 @@ NAMES = (*PACKAGES, *VERIFIER, *COSIGN)
 NOT_FOR_DEMO = ("celcheck", "helm-engine", "sigstore-verifier", "cosign")
 """Programs that the demo can do without."""
 
-NOT_FOR_QUICK = ("celcheck", "cosign")
+NOT_FOR_QUICK = ("celcheck", "sigstore-verifier", "cosign")
 """Programs that no test of `make test` starts."""
 
 

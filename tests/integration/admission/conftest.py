@@ -16,9 +16,10 @@ from lockflight.devcluster.access import Person
 from lockflight.devcluster.cluster import Cluster
 from lockflight.devcluster.external import ClusterLike, open_cluster
 from lockflight.devcluster.operator import OperatorProcess, start_webhook
-from lockflight.devcluster.state import CommandFailedError, default_tools
+from lockflight.devcluster.state import CommandFailedError
 from tests.apiserver import connected
 from tests.documents import group_ids
+from tests.older import older_kubernetes
 
 from . import attacks_archive, attacks_guard, attacks_pins
 from .attacks_identity import TWO_LINES, decide, logged_in, requested
@@ -285,8 +286,8 @@ metadata: {name: admission-puts}
 roleRef: {apiGroup: rbac.authorization.k8s.io, kind: ClusterRole, name: admission-puts}
 subjects: [{kind: User, name: incident, apiGroup: rbac.authorization.k8s.io}]
 """
-OLDER = default_tools().name.startswith("kubernetes-")
-"""Whether LOCKFLIGHT_TOOLS names an older Kubernetes, where the webhook stamps."""
+OLDER = older_kubernetes() is not None
+"""Whether the webhook stamps, because this Kubernetes has no mutating policies."""
 SHIPPED = {
     name: text
     for name, text in policies(Guard(platforms=("KWOK",))).items()

@@ -80,6 +80,7 @@ def test_installed_policies_equal_the_shipped_ones(asked: Any) -> None:
     assert asked(_compared).differences == ()
 
 
+@pytest.mark.mutating_policies
 def test_the_api_server_adds_no_defaults_to_mutating_policies(world: World) -> None:
     """Argo CD does not know these defaults and would sync the operator's chart repeatedly."""
     shipped = {
@@ -97,6 +98,7 @@ def test_the_api_server_adds_no_defaults_to_mutating_policies(world: World) -> N
         }
 
 
+@pytest.mark.mutating_policies
 def test_foreign_mutating_policies_are_listed(asked: Any, world: World) -> None:
     path = f"{POLICIES}/mutatingadmissionpolicies"
     world.send("admin", "POST", path, SWAP)

@@ -103,6 +103,7 @@ def test_metadata_in_a_status_patch_is_dropped(world: World) -> None:
     assert annotations(world, change.path)[CREATOR] == "jo"
 
 
+@pytest.mark.mutating_policies
 def test_an_approval_is_refused_if_a_later_policy_changes_its_stamp(world: World) -> None:
     change = world.planned()
     only_this = f"object.metadata.name == '{change.path.rpartition('/')[2]}'"

@@ -1,5 +1,6 @@
 """Servers without mutating policies (before Kubernetes 1.36) while the webhook is down: clients send every field."""
 
+import json
 from collections.abc import Iterator
 from dataclasses import dataclass, replace
 
@@ -12,7 +13,7 @@ from tests.scans import SCAN_REPORT
 
 from .attacks_governance import EDITS
 from .attacks_guard import annotate, instant
-from .conftest import SHIPPED, apply, await_policies
+from .conftest import OLDER, SHIPPED, apply, await_policies
 from .world import API, MERGE_PATCH, ObjectWithEntries, RefusedError, World, attempts, digest, entry
 
 CREATOR, EDITORS = "lockflight.dev/creator", "lockflight.dev/editors"
@@ -23,16 +24,23 @@ SEEN = {"generation": 1, "planDigest": digest("the plan")}
 
 @pytest.fixture(scope="module")
 def strict(cluster: ClusterLike, world: World) -> Iterator[World]:
-    """The stack without the stamping policies."""
-    cluster.kubectl("delete", "-f", "-", stdin=STAMPS)
+    """The stack without the stamping policies, or on an older server, without the webhook."""
+    stamps = _webhook_configuration(cluster) if OLDER else STAMPS
+    cluster.kubectl("delete", "-f", "-", stdin=stamps)
     for _ in attempts("nothing stamps any more"):
         try:
             create(world, "jo", dry_run=True)
         except RefusedError:
             break
     yield world
-    apply(cluster, STAMPS)
+    apply(cluster, stamps)
     await_policies(world)
+
+
+def _webhook_configuration(cluster: ClusterLike) -> str:
+    (found,) = json.loads(cluster.kubectl("get", "mutatingwebhookconfigurations", "-o", "json"))["items"]
+    kept = {key: value for key, value in found["metadata"].items() if key in ("name", "labels", "annotations")}
+    return json.dumps(found | {"metadata": kept})
 
 
 def create(

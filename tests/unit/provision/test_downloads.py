@@ -192,7 +192,7 @@ def with_substitute(pinned: Checkout, mirror: Mirror) -> Checkout:
 FOR_DEMO = ("--substitutes", "--only", "kube-scheduler")
 
 
-def test_the_demo_uses_a_substitute_and_the_tests_replace_it(with_substitute: Checkout, mirror: Mirror) -> None:
+def test_the_demo_uses_a_substitute_and_the_setup_replaces_it(with_substitute: Checkout, mirror: Mirror) -> None:
     checkout, mirror.mishaps = with_substitute, [403]
     assert "Kubernetes 1.34.3" in checkout.prepare(*FOR_DEMO).stdout
     assert ((checkout.bin / "kube-scheduler").read_text(), built(checkout)) == ("an old scheduler", [])

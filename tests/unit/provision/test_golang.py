@@ -39,9 +39,13 @@ def test_the_demo_does_not_wait_for_programs_that_it_can_do_without(checkout: Ch
 
 def test_make_test_does_not_wait_for_programs_that_only_other_tests_start(checkout: Checkout) -> None:
     assert checkout.prepare("--quick").returncode == 0
-    assert {file.name for file in checkout.bin.iterdir() if file.is_file()} == {*PACKAGES, *VERIFIER} - {"celcheck"}
+    assert {file.name for file in checkout.bin.iterdir() if file.is_file()} == {*PACKAGES} - {"celcheck"}
     assert checkout.prepare().returncode == 0
-    assert checkout.log()[-2:] == ["go build ./celcheck", "go build github.com/sigstore/cosign/v3/cmd/cosign"]
+    assert checkout.log()[-3:] == [
+        "go build ./celcheck",
+        "go build ../sigstore-verifier",
+        "go build github.com/sigstore/cosign/v3/cmd/cosign",
+    ]
 
 
 def test_a_program_of_ours_is_built_again_when_its_source_changes(checkout: Checkout) -> None:
