@@ -156,8 +156,8 @@ spec:
                 description: A Helm chart in an OCI registry or a chart repository.
                 properties:
                   digest:
-                    description: Digest of the OCI manifest, or of the archive in a chart repository. Optional below tier
-                      UAT, where it is resolved once and stored in status.
+                    description: Digest of the OCI manifest, or of the archive in a chart repository. Without it, the
+                      digest is resolved once, and stored in status.
                     maxLength: 71
                     pattern: ^sha256:[0-9a-f]{64}$
                     type: string
@@ -198,8 +198,8 @@ spec:
                       description: A Helm chart in an OCI registry or a chart repository.
                       properties:
                         digest:
-                          description: Digest of the OCI manifest, or of the archive in a chart repository. Optional below
-                            tier UAT, where it is resolved once and stored in status.
+                          description: Digest of the OCI manifest, or of the archive in a chart repository. Without it,
+                            the digest is resolved once, and stored in status.
                           maxLength: 71
                           pattern: ^sha256:[0-9a-f]{64}$
                           type: string

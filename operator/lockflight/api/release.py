@@ -145,8 +145,8 @@ class Chart(Schema):
     )
     digest: Digest | None = Field(
         None,
-        description="Digest of the OCI manifest, or of the archive in a chart repository. Optional below tier UAT, "
-        "where it is resolved once and stored in status.",
+        description="Digest of the OCI manifest, or of the archive in a chart repository. Without it, the digest is "
+        "resolved once, and stored in status.",
     )
 
 

@@ -165,8 +165,8 @@ spec:
                 properties:
                   digest:
                     description: Digest of the OCI manifest, or of the archive in
-                      a chart repository. Optional below tier UAT, where it is resolved
-                      once and stored in status.
+                      a chart repository. Without it, the digest is resolved once,
+                      and stored in status.
                     maxLength: 71
                     pattern: ^sha256:[0-9a-f]{64}$
                     type: string
@@ -213,8 +213,8 @@ spec:
                       properties:
                         digest:
                           description: Digest of the OCI manifest, or of the archive
-                            in a chart repository. Optional below tier UAT, where
-                            it is resolved once and stored in status.
+                            in a chart repository. Without it, the digest is resolved
+                            once, and stored in status.
                           maxLength: 71
                           pattern: ^sha256:[0-9a-f]{64}$
                           type: string
