@@ -1,4 +1,17 @@
-"""The sorts of histories, and the seeds that name them."""
+"""The sorts of histories, and the seeds that name them.
+
+Most sorts use the rules of ``process init``:
+
+- ``process`` and ``long`` send two or twelve releases along random routes.
+- ``group`` has releases that belong together, and ``adoption`` begins with a service that plain Helm has deployed.
+- ``past`` puts a fix, a hold, a removal, or a rename between an approval and its deployment.
+- ``stop`` has a "no", the ways around it, and its end.
+- ``advice`` and ``obedient`` follow the next steps that Lockflight recommends.
+- ``twins`` plays a history with and without retention, and compares the answers.
+
+The others have one production environment. ``story`` begins with a rare situation, such as a restore, ``no`` with a
+"no", and ``mixed`` adds random settings and actions. In ``mistakes``, each attempt has exactly one mistake.
+"""
 
 from collections.abc import Callable
 from typing import NamedTuple

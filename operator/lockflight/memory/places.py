@@ -2,7 +2,14 @@
 
 ``Places`` is a fair semaphore, and a "place" is one unit of it. Stacks take turns at the common places, and none of
 them holds more than its share. Urgent work also has a reserve, which no stack can fill alone. Whose work it is, and
-whether it is urgent, is set once with ``working_for``. docs/architecture.md lists all places.
+whether it is urgent, is set once with ``working_for``. These are all places, as share/common/reserve:
+
+- reconciliations: 8/16/8; notifications: 7/8; forged requests of the self-test: 3/4
+- deployments and Helm tests at work, in each cluster: 4/5/3; with those that wait for pods, hooks, or a tool: 32/64/32
+- MiB of large charts, for planning and for each cluster, for 60 s at most: 6/6/6
+- renderings, verifications of attestations, and of signatures: 1/2/2 each; rendering or parsing a large chart: 1/1/2
+- chart downloads: 6/8/2; those from one host, and searches for signatures in one registry: 2/3/2 each
+- image digests from one registry: 8/9/8; queries to one metrics server: 60/80/20
 """
 
 import asyncio

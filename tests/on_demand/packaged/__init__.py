@@ -9,4 +9,8 @@ environment. NAME is the one in Chart.yaml, and every key is optional::
 
     integration: {namespace: istio-system}
     production: {namespace: istio-system, values: {autoscaleMin: 2}}
+
+At the end, the fields in ``diff -f`` have to be those that the approver sees, for the later version in the subfolder
+``next`` if there is one. Random ends of the names of tests are ignored. ``--only-preview`` leaves out the upgrade and
+the rollback. Charts share the two clusters unless their names collide; ``--alone`` separates them.
 """

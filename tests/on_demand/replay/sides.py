@@ -1,4 +1,8 @@
-"""The two checkouts that are compared. Each plays with its own operator, simulation, and recorder."""
+"""The two checkouts that are compared. Each plays with its own operator, simulation, and recorder.
+
+Both use your ``.venv``. A commit without ``replay/record.py`` is lent today's recorder. The other commit's files and
+transcripts stay in ``.tools/replay``.
+"""
 
 import hashlib
 import os

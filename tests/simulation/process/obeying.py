@@ -1,4 +1,12 @@
-"""People who do the next steps of a release, and what the judge expects of that. Invariants 12, 17, and 19."""
+"""People who do the next steps of a release, and what the judge expects of that. Invariants 12, 17, and 19.
+
+They do only what ``status.nextSteps`` says, and the release has to go live at the time that the judge has predicted.
+The run also fails if a step is refused, is needless, or ends another release's test unannounced, if a command, the
+train, or a main button names another first step, if the agenda or notifications ask for other decisions than the steps,
+or if a date in ``plan`` does not come true.
+
+A run counts the histories with a requirement, a waiting edit, and an exception from a freeze under invariant 12.
+"""
 
 import json
 import random
