@@ -121,7 +121,7 @@ spec:
                 maxLength: 253
                 type: string
               facts:
-                description: Facts behind the decision. docs/audit.md lists them for each action.
+                description: Facts behind the decision. See docs/kinds/auditrecord.md.
                 type: object
                 x-kubernetes-preserve-unknown-fields: true
               groups:

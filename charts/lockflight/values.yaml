@@ -112,7 +112,8 @@ archive:
   # stay in the cluster. See docs/archive.md for what the archive needs.
   kind: None
   directory:
-    # A PersistentVolumeClaim in the operator's namespace; its file system needs hard links.
+    # A PersistentVolumeClaim in the operator's namespace. Its file system needs hard links, and group 65532 has to be able to
+    # write to it.
     claimName: ""
     # With a size, such as 100Gi, the chart creates that claim (by default lockflight-archive), and never deletes it.
     size: ""
@@ -180,7 +181,9 @@ caBundle:
 proxy:
   # Such as http://proxy.example:3128. It is never used for the API server of this cluster, .svc, and .cluster.local.
   url: ""
-  # More hosts without the proxy: domains, addresses, and ranges, such as [corp.example, 10.0.0.0/8].
+  # More hosts without the proxy, as Go reads them: corp.example matches this name and all below it, .corp.example only those
+  # below, corp.example:8443 only this port, and * everything. A range such as 10.0.0.0/8 matches only URLs with an IP address,
+  # because host names are not resolved for this comparison.
   noProxy: []
   # A Secret with the keys username and password, if the proxy needs a login.
   secretName: ""
@@ -251,7 +254,15 @@ guard:
   platforms: []
   # Add-ons that do not run in their usual namespace: {Reloader: tools}
   namespaces: {}
-  # Your own profiles.
+  # Your own profiles; docs/profiles.md has an example. A line of a writer may end with limits, and a write has to meet all of
+  # them. A pattern has at most one *.
+  #   own           the object is not Helm's record, and has no field that Helm, Flux, or Argo CD wrote
+  #   names=a,b-*   the object has such a name
+  #   marked=key    the object has a label or annotation with this key; one that exists must have had it before the write
+  #   audiences=a   a token is requested for these audiences alone
+  #   only=a,b      it is an update that changes nothing else. It can name a top-level field (status), a field of the spec
+  #                 (spec.replicas) or of the metadata (finalizers), label:KEY, or annotation:KEY. For Deployments, StatefulSets,
+  #                 and DaemonSets, it can also name variable:NAME or podAnnotation:KEY in the pod template.
   profiles: []
   # Additional writers for every guarded namespace: "group:backup create,update secrets"; see docs/guard.md.
   writers: []
@@ -263,10 +274,14 @@ guard:
 
 # How names are attributed to persons, beyond the forms that are built in. See docs/persons.md.
 # Where rules need approval, a change here closes the gate Rules until the baselines are approved again.
+# In a pattern, * is the only special character. Each is tried on the whole name and on the person's ID, so jenkins covers
+# oidc:jenkins. The settings are printable ASCII without ", &, <, and >, and at most 60,000 bytes in all.
 identities:
-  # Further forms of names, each with one *: {match: "*@old.bank.example", person: "*@bank.example"}
+  # Up to 16 further forms of names, each with one *: {match: "*@old.bank.example", person: "*@bank.example"}. The first that
+  # matches counts. The text of its * replaces the * in person, and cannot contain :, #, or /, nor @ if person has one.
   patterns: []
-  # Names that follow no pattern: {person: sam@bank.example, names: [sam@home.example, octosam]}
+  # Names that follow no pattern, applied after the patterns: {person: sam@bank.example, names: [sam@home.example, octosam]}.
+  # At most 500 entries, with 16 names each. The three lists below take 64 entries each.
   aliases: []
   # IAM roles whose session names an identity provider sets: arn:aws:iam::111122223333:role/Okta-*
   federatedRoles: []
@@ -286,7 +301,9 @@ networkPolicy:
         values: [monitoring, prometheus, observability, kube-prometheus-stack, kube-system, gmp-system, gke-gmp-system,
                  cattle-monitoring-system, openshift-monitoring, openshift-user-workload-monitoring]
   # TCP ports that the pods may connect to, besides those of the addresses in these values: those of API servers,
-  # registries, mail servers, and other addresses in objects and Secrets.
+  # registries, mail servers, and other addresses in objects and Secrets. The operator gets the ports of archive.s3.endpoint,
+  # metricsServers, settings.plainHttpRegistries, settings.imageMirrors, and registryCredentials.workloadIdentity; the web pages
+  # that of web.oidc.issuer; the connector those of gitServers; and all three those of proxy.url and of URLs in extraEnv.
   egressPorts: [443, 6443]
 
 serviceMonitor:

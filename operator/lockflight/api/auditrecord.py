@@ -117,7 +117,7 @@ class AuditRecordSpec(Schema):
     )
     groups: Groups = Field((), description="Groups of the person at that time, as stamped by the API server.")
     facts: Annotated[dict[str, Any], Field(json_schema_extra={"x-kubernetes-preserve-unknown-fields": True})] = Field(
-        default_factory=dict, description="Facts behind the decision. docs/audit.md lists them for each action."
+        default_factory=dict, description="Facts behind the decision. See docs/kinds/auditrecord.md."
     )
     previous: Digest = Field(description="Hash of the previous record. In the first record, the digest of the stack.")
     hash: Digest = Field(description="SHA-256 over the canonical JSON (RFC 8785) of the fields above.")
