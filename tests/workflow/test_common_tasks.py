@@ -1,4 +1,4 @@
-"""The examples of docs/common-tasks.md, and the objects in the README, do what the pages say."""
+"""The examples of docs/common-tasks.md, and the object in the README, do what the pages say."""
 
 import re
 from pathlib import Path
@@ -103,14 +103,17 @@ async def test_a_service_is_added_without_an_approval(tmp_path: Path) -> None:
     assert company.waiting_rules() == set()
 
 
-async def test_the_objects_of_the_readme_reach_production() -> None:
+async def test_the_environment_of_the_readme_needs_two_approvals() -> None:
     world = FakeWorld()
     await world.environment("integration", {"tier": "Integration"})
     await world.environment("uat", {"tier": "UAT"})
     await world.create_target_namespace("production", "Production", "payments")
-    for obj in mappings(ROOT / "README.md"):
-        await _apply(world, obj)
-    promotion = await world.promote("payments-2.4.0", "uat")
+    (production,) = mappings(ROOT / "README.md")
+    await _apply(world, production)
+    release = await world.release("2.4.0")
+    await world.change("chg-1042", release)
+    await world.promote(release, "production")
+    promotion = await world.promote(release, "uat")
     await world.settle()
     await world.sign_off(promotion, "carol")
     for person in ("alice", "bob"):
