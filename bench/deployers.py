@@ -23,8 +23,9 @@ from lockflight.api.schema import at
 from lockflight.devcluster.deployers import DEPLOYER_TOOLS
 from lockflight.devcluster.state import default_tools
 from lockflight.insight.targets.deployers.objects import Placement, tool_objects
+from lockflight.policy.common.digests import content_digest
 from lockflight.policy.targets.deployers.argocd import APPLICATION
-from lockflight.policy.targets.deployers.artifact import MANIFEST_TYPE, blob_digest, build_artifact
+from lockflight.policy.targets.deployers.artifact import MANIFEST_TYPE, build_artifact
 from lockflight.policy.targets.deployers.flux import KUSTOMIZATION, SOURCE
 from lockflight.policy.targets.deployers.objects import Site, ToolKind
 
@@ -141,6 +142,6 @@ class _Alone:
             urllib.request.urlopen(request).close()  # noqa: S310 - the cluster's own registry
 
         for blob in (artifact.config, artifact.layer):
-            send("POST", f"blobs/uploads/?digest={blob_digest(blob)}", blob)
+            send("POST", f"blobs/uploads/?digest={content_digest(blob)}", blob)
         send("PUT", f"manifests/{artifact.digest}", artifact.manifest, MANIFEST_TYPE)
         return artifact.digest

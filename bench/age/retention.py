@@ -22,11 +22,11 @@ from lockflight.policy.audit.retention.archived import archived_file, archived_p
 from lockflight.policy.audit.retention.finished import FinishedObjects
 from lockflight.policy.audit.retention.plan import Periods, plan_retention
 from lockflight.policy.audit.retention.reasons import Stack
+from lockflight.policy.common.digests import content_digest
 from lockflight.policy.releases.past_builds import StackPast
 from lockflight.policy.releases.past_labels import Past
 from lockflight.policy.rules.baselines import baseline_for_tier
 from lockflight.policy.rules.effective import merge_baseline
-from lockflight.policy.supply_chain.trusted_signers import content_digest
 from lockflight.workflow.audit.archive import Retention
 
 _OBJECT_DAYS = 90

@@ -4,8 +4,9 @@ import json
 from collections import defaultdict
 
 from lockflight.api.signatures import SIGNATURE, VerifiedSignature
+from lockflight.policy.common.digests import content_digest
 from lockflight.policy.plans.images import repository_of
-from lockflight.policy.supply_chain.trusted_signers import Anchors, content_digest, fingerprint
+from lockflight.policy.supply_chain.trusted_signers import Anchors, fingerprint
 from lockflight.ports.errors import UnreachableError
 from lockflight.ports.signatures import SignedDocuments, Verification, VerifierError
 

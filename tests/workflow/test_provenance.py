@@ -14,8 +14,9 @@ from lockflight.api.artifacts import CheckedArtifact
 from lockflight.api.auditrecord import AuditAction
 from lockflight.api.release import Release
 from lockflight.api.signatures import SIGNATURE, SLSA_V1
+from lockflight.policy.common.digests import content_digest
 from lockflight.policy.supply_chain.artifacts import facts
-from lockflight.policy.supply_chain.trusted_signers import content_digest, fingerprint
+from lockflight.policy.supply_chain.trusted_signers import fingerprint
 from lockflight.ports.audit import DocumentArchive, read_document
 from lockflight.ports.errors import TamperedError, UnreachableError
 from lockflight.ports.helm import HelmJob, Rendered

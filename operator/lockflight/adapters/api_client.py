@@ -21,6 +21,8 @@ import aiohttp
 
 from lockflight.adapters import network
 from lockflight.adapters.kube_middleware import KubeMiddleware
+from lockflight.api.common import GROUP, VERSION
+from lockflight.api.kinds import Kind
 from lockflight.api.schema import read_json
 from lockflight.policy.plans.values.file import write_values_file
 from lockflight.policy.targets.clusters.api_answers import NO_ANSWER, Failure, Meaning, pause_before_retry, read_failure
@@ -101,6 +103,12 @@ class _SilenceError(UnreachableError):
 def path_of(*parts: str) -> str:
     """A URL path with all parts quoted."""
     return "/" + "/".join(quote(part, safe="") for part in parts)
+
+
+def object_path(kind: Kind, namespace: str | None, *rest: str) -> str:
+    """The path of Lockflight's objects of a kind, in all namespaces for None. ``rest``: a name, and a subresource."""
+    scope = ("namespaces", namespace) if namespace is not None else ()
+    return path_of("apis", GROUP, VERSION, *scope, kind.plural, *rest)
 
 
 Parser = Callable[[bytes], dict[str, Any]]

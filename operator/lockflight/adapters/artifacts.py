@@ -9,7 +9,8 @@ from lockflight.adapters.answers import Answer
 from lockflight.adapters.logins import Login
 from lockflight.adapters.registry_client import REFUSALS, RegistryClient, RegistryConnection
 from lockflight.api.schema import at, read_json
-from lockflight.policy.targets.deployers.artifact import MANIFEST_TYPE, Artifact, blob_digest
+from lockflight.policy.common.digests import content_digest
+from lockflight.policy.targets.deployers.artifact import MANIFEST_TYPE, Artifact
 from lockflight.policy.targets.deployers.objects import one_line
 from lockflight.ports.errors import RefusedError
 
@@ -39,7 +40,7 @@ class _Upload:
         self._api = client.registry_url(host)
 
     async def blob(self, content: bytes) -> None:
-        digest = blob_digest(content)
+        digest = content_digest(content)
         if await self._exists(f"blobs/{digest}"):
             return
         start = URL(f"{self._api}{self._path}/blobs/uploads/")

@@ -13,12 +13,12 @@ from lockflight.adapters.chart_schemas import external_references
 from lockflight.api import reasons
 from lockflight.api.schema import MOST_LEVELS, TOO_DEEP, read_json
 from lockflight.api.text import text_of
+from lockflight.memory import MIB
 from lockflight.policy.common.typed_file import decode_text
 from lockflight.policy.common.yaml import YamlError, read_documents
 from lockflight.policy.promotions.status_text import join_names
 from lockflight.ports.charts import ChartError
 
-MIB: Final = 1_048_576
 UNREADABLE: Final = (tarfile.TarError, OSError, EOFError, zlib.error)
 """What reading a damaged archive raises."""
 

@@ -19,7 +19,6 @@ from yarl import URL
 
 from lockflight.adapters import network
 from lockflight.adapters.answers import Answer, is_page, rate_limit
-from lockflight.adapters.chart_archive import MIB
 from lockflight.adapters.chart_index import MAX_INDEX_BYTES, chart_reference, resolve_reference
 from lockflight.adapters.helm_program import HelmEnvironment
 from lockflight.adapters.logins import Login
@@ -27,6 +26,7 @@ from lockflight.adapters.process import Finished, run
 from lockflight.adapters.registry_client import REFUSALS, RegistryClient
 from lockflight.api import reasons
 from lockflight.api.release import Chart
+from lockflight.memory import MIB
 from lockflight.ports.charts import CacheError, ChartError
 from lockflight.ports.errors import BusyError, PortError, RefusedError, UnreachableError
 lazy from lockflight.adapters.pki import write_private

@@ -1,7 +1,6 @@
 """Implements the Charts port: downloads with a cache by digest."""
 
 import asyncio
-import hashlib
 import json
 from collections.abc import Collection, Iterator
 from contextlib import contextmanager
@@ -9,7 +8,7 @@ from dataclasses import asdict, dataclass
 from pathlib import Path
 from typing import Protocol
 
-from lockflight.adapters.chart_archive import MIB, UNREADABLE, read_contents, schema_errors
+from lockflight.adapters.chart_archive import UNREADABLE, read_contents, schema_errors
 from lockflight.adapters.chart_downloads import ChartDownloads, chart_host, chart_title, disk, too_large
 from lockflight.adapters.chart_eviction import ChartArchives
 from lockflight.adapters.clock import SystemClock
@@ -19,8 +18,9 @@ from lockflight.adapters.process import program
 from lockflight.adapters.registry_client import RegistryClient
 from lockflight.api import reasons
 from lockflight.api.release import Chart
-from lockflight.memory import files
+from lockflight.memory import MIB, files
 from lockflight.memory.places import Places
+from lockflight.policy.common.digests import content_digest
 from lockflight.policy.releases.versions import is_same_chart_version
 from lockflight.ports.charts import ChartError, PulledChart, combine_errors
 
@@ -53,18 +53,13 @@ class ChartNote:
 _CHECKED = 1
 
 
-def sha256(data: bytes) -> str:
-    """``sha256:`` and the hexadecimal digest."""
-    return f"sha256:{hashlib.sha256(data).hexdigest()}"
-
-
 def _inspect(data: bytes, chart_name: str) -> tuple[ChartNote | None, list[ChartError]]:
     """The note, if the chart has a name and a version, and everything that is wrong with it."""
     note: ChartNote | None = None
     errors: list[ChartError] = []
     with _collecting(errors, chart_name):
         contents = read_contents(data, chart_name)
-        note = ChartNote(archive=sha256(data), name=contents.name, version=contents.version, checked=_CHECKED)
+        note = ChartNote(archive=content_digest(data), name=contents.name, version=contents.version, checked=_CHECKED)
         errors += contents.errors
     with _collecting(errors, chart_name):
         check_schemas(data, chart_name)
@@ -97,7 +92,7 @@ def load(path: Path) -> tuple[bytes, ChartNote]:
         raise ChartError(
             reasons.CHART_UNREADABLE, f"the cached chart {path.name} cannot be read", final=False
         ) from error
-    if sha256(data) != note.archive:
+    if content_digest(data) != note.archive:
         msg = f"the cached chart {path.name} was changed on disk and is pulled again"
         raise ChartError(reasons.DIGEST_MISMATCH, msg, final=False)
     return data, note

@@ -19,6 +19,7 @@ from lockflight.ports.operator import Clock, Severity
 _QUEUED = 10_000
 """A promotion causes about four events, and a thousand promotions can be approved at once."""
 _REMEMBERED = 4_096
+_ONCE_PER = timedelta(minutes=5)
 _MAX_MESSAGE_LENGTH = 1_024
 _PAUSE_WHILE_BUSY = timedelta(seconds=1)
 _COMPONENT = "lockflight"
@@ -34,16 +35,14 @@ class EventPoster:
         clock: Clock,
         instance: str,
         *,
-        once_per: timedelta = timedelta(minutes=5),
         drain_seconds: float = 3.0,
         busy: Callable[[], bool],
     ) -> None:
         """``instance``: the reporting instance. Identical events for the same object are posted at most once per
-        ``once_per``. While the operator is ``busy``, one event is posted per second, unless a warning is queued."""
+        five minutes. While the operator is ``busy``, one event is posted per second, unless a warning is queued."""
         self._client = client
         self._clock = clock
         self._instance = instance
-        self._once_per = once_per
         self._drain_seconds = drain_seconds
         self._queue: asyncio.Queue[tuple[str, Mapping[str, Any]]] = asyncio.Queue(_QUEUED)
         self._told: OrderedDict[tuple[str, str, str], datetime] = OrderedDict()
@@ -81,7 +80,7 @@ class EventPoster:
 
     def _was_just_posted(self, news: tuple[str, str, str], now: datetime) -> bool:
         last_posted = self._told.get(news)
-        if last_posted is not None and now - last_posted < self._once_per:
+        if last_posted is not None and now - last_posted < _ONCE_PER:
             return True
         self._told[news] = now
         self._told.move_to_end(news)

@@ -12,8 +12,7 @@ from typing import Any, Final, Protocol
 
 import structlog
 
-from lockflight.adapters.api_client import KubeClient, items_of, path_of
-from lockflight.api.common import GROUP, VERSION
+from lockflight.adapters.api_client import KubeClient, items_of, object_path
 from lockflight.api.kinds import Kind
 from lockflight.ports.errors import PortError, RefusedError
 
@@ -61,7 +60,7 @@ async def list_into(
     names: set[tuple[str, str]] = set()
     version = ""
     async with limits.requests or nullcontext():
-        async for page in client.pages(_path(kind, namespace), {"limit": _PAGE}):
+        async for page in client.pages(object_path(kind, namespace), {"limit": _PAGE}):
             version = str(page.get("metadata", {}).get("resourceVersion", ""))
             for item in items_of(page):
                 names.add((item["metadata"]["namespace"], item["metadata"]["name"]))
@@ -110,7 +109,7 @@ async def _watch(
         "allowWatchBookmarks": "true",
         "timeoutSeconds": str(seconds),
     }
-    async for event in client.events(_path(kind, namespace), query, silence=seconds + _OVERDUE):
+    async for event in client.events(object_path(kind, namespace), query, silence=seconds + _OVERDUE):
         obj = event.get("object") or {}
         if event.get("type") == "ERROR":
             return ""
@@ -121,8 +120,3 @@ async def _watch(
         elif event.get("type") in ("ADDED", "MODIFIED"):
             receiver.put(kind, obj)
     return version
-
-
-def _path(kind: Kind, namespace: str | None) -> str:
-    scope = ("namespaces", namespace) if namespace is not None else ()
-    return path_of("apis", GROUP, VERSION, *scope, kind.plural)

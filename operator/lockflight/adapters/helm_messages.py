@@ -91,7 +91,7 @@ def unapproved_result(difference: DifferenceFromPlan) -> HelmResult:
     return HelmResult(HelmOutcome.FAILED, f"{difference}: {advice}", summary=advice, difference=difference)
 
 
-def failure_summary(result: Finished, timeout: timedelta, warning: str = "") -> str:
+def failure_summary(result: Finished, timeout: timedelta) -> str:
     """The parts of an error that cannot contain values: timeouts, missing permissions, and each object's progress."""
     error = one_line(error_message(result, None))
     missing_right = _MISSING_RIGHT.search(error)
@@ -99,7 +99,7 @@ def failure_summary(result: Finished, timeout: timedelta, warning: str = "") -> 
         return f"{missing_right[0]}: {_HOW_TO_GRANT}"
     waiting = [match[0] for match in _NOT_READY.finditer(error)]
     if result.timed_out or _DEADLINE in error or waiting:
-        return "; ".join([f"it was not ready within {format_duration(timeout)}", *shown(waiting, 6)]) + warning
+        return "; ".join([f"it was not ready within {format_duration(timeout)}", *shown(waiting, 6)])
     if _UNKNOWN_FIELD.search(error):
         return f"an object has a field that the API server does not know: {_HOW_TO_IGNORE}"
     return ""

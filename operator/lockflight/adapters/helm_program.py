@@ -16,11 +16,13 @@ import yaml
 from lockflight.adapters.kubeconfig_files import KubeconfigFileError, document_of_pod, load_kubeconfig
 from lockflight.adapters.network import NO_WAY_OUT, go_environment, proxy_for
 from lockflight.adapters.process import run
+from lockflight.memory import MIB
 from lockflight.policy.common.digests import canonical_digest
 from lockflight.policy.common.yaml import Budget
 from lockflight.policy.plans.cluster_scoped import ClusterKinds, resource_name
 from lockflight.policy.plans.manifests import ManifestError, read_manifest
 from lockflight.policy.targets.clusters.kube_context import IMPERSONATION_DETAILS
+from lockflight.policy.targets.drift.facts import is_test_hook
 from lockflight.ports.helm import Rendered, RenderError
 lazy from lockflight.adapters.api_client import KubeClient
 
@@ -111,10 +113,9 @@ class HelmEnvironment:
 
 log = structlog.get_logger()
 
-_MIB: Final = 1_048_576
-HEADROOM: Final = 384 * _MIB
+HEADROOM: Final = 384 * MIB
 """Charts that render to 14 MiB need less than 200 MiB. The two that one stack can start fit into the limit."""
-_FIRST, _LAST, _STEP = 1_280 * _MIB, 16_384 * _MIB, 64 * _MIB
+_FIRST, _LAST, _STEP = 1_280 * MIB, 16_384 * MIB, 64 * MIB
 
 
 class HelmMemory:
@@ -155,8 +156,6 @@ def ran_out_of_memory(output: str) -> bool:
 
 
 DISCOVERY = "application/json;g=apidiscovery.k8s.io;v=v2;as=APIGroupDiscoveryList"
-_HOOK = "helm.sh/hook"
-_TESTS = frozenset({"test", "test-success"})
 
 
 @dataclass(frozen=True, slots=True)
@@ -206,7 +205,7 @@ def split(*texts: str) -> Rendered:
     except ManifestError as error:
         msg = f"the chart renders to something that cannot be applied: {error}"
         raise RenderError(msg) from None
-    tests = [_is_test(obj) for obj in objects]
+    tests = [is_test_hook(obj) for obj in objects]
     return Rendered(
         tuple(obj for obj, test in zip(objects, tests, strict=True) if not test),
         tuple(obj for obj, test in zip(objects, tests, strict=True) if test),
@@ -239,9 +238,3 @@ def _resources(group: Mapping[str, Any]) -> Iterator[tuple[str, Sequence[Mapping
     for version in group.get("versions") or ():
         api_version = f"{name}/{version['version']}" if name else str(version["version"])
         yield api_version, version.get("resources") or ()
-
-
-def _is_test(obj: Mapping[str, Any]) -> bool:
-    annotations = (obj.get("metadata") or {}).get("annotations") or {}
-    events = {event.strip() for event in str(annotations.get(_HOOK, "")).split(",")} - {""}
-    return bool(events) and events <= _TESTS

@@ -4,7 +4,6 @@ The client is our own, because the Helm engine, which has a library for it, is n
 """
 
 import asyncio
-import hashlib
 import re
 from collections.abc import Collection, Mapping
 from datetime import datetime, timedelta
@@ -16,6 +15,7 @@ from lockflight.adapters.answers import Answer
 from lockflight.adapters.logins import Login, Logins
 from lockflight.adapters.registry_client import MAX_MANIFEST_BYTES, REFUSALS, RegistryClient
 from lockflight.memory.places import Places
+from lockflight.policy.common.digests import content_digest
 from lockflight.policy.plans.images import BY_DIGEST, ImageName, parse_image, repository_of
 from lockflight.ports.charts import ImageError, MissingImageError
 from lockflight.ports.errors import BusyError, PortError, UnreachableError
@@ -140,7 +140,7 @@ def _digest_in(answer: Answer, name: ImageName, login: Login) -> str:
             return digest
         if answer.body.lstrip().startswith(b"{") and len(answer.body) <= MAX_MANIFEST_BYTES:
             # Registries may leave the header out.
-            return f"sha256:{hashlib.sha256(answer.body).hexdigest()}"
+            return content_digest(answer.body)
     if answer.status in REFUSALS or (answer.status == HTTPStatus.NOT_FOUND and login.unusable):
         msg = f"registry {name.registry} refuses access to {name}: {login.advice}"
     elif answer.status == HTTPStatus.NOT_FOUND:

@@ -11,7 +11,7 @@ from typing import Any, Protocol
 
 from pydantic import ValidationError
 
-from lockflight.adapters.api_client import MERGE_PATCH, AlreadyExistsError, KubeClient, items_of, path_of
+from lockflight.adapters.api_client import MERGE_PATCH, AlreadyExistsError, KubeClient, items_of, object_path, path_of
 from lockflight.adapters.replacing import Replacements
 from lockflight.adapters.target import Jobs, LiveObjects, PodLogs
 from lockflight.adapters.versioned import Items, VersionedLists, read_versions
@@ -23,6 +23,7 @@ from lockflight.api.common import (
     STATIC_POLICY,
     STATIC_SUFFIX,
     VERSION,
+    grouped,
 )
 from lockflight.api.kinds import BY_NAME
 from lockflight.api.models import AnyObject
@@ -305,9 +306,7 @@ class KubeCluster:
         kinds = {path_of(*root, "roles"): "Role", path_of(*root, "rolebindings"): "RoleBinding"}
         objects = await self._rbac.items(kinds, large=True)
         if objects is not self._namespaced_rbac[0]:
-            by_namespace: defaultdict[str, list[Mapping[str, Any]]] = defaultdict(list)
-            for obj in objects:
-                by_namespace[str(obj["metadata"]["namespace"])].append(obj)
+            by_namespace = grouped(objects, lambda each: str(each["metadata"]["namespace"]))
             self._namespaced_rbac = (objects, {name: RbacObjects(each) for name, each in by_namespace.items()})
         return self._namespaced_rbac[1]
 
@@ -349,8 +348,7 @@ def _bindings(namespace: str) -> str:
 
 
 def _object_path(kind: str, namespace: str | None, *name: str) -> str:
-    scope = ("namespaces", namespace) if namespace is not None else ()
-    return path_of("apis", GROUP, VERSION, *scope, BY_NAME[kind].plural, *name)
+    return object_path(BY_NAME[kind], namespace, *name)
 
 
 def _parsed(kind: str, obj: Mapping[str, Any]) -> AnyObject:

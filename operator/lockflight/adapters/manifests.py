@@ -4,7 +4,7 @@ from collections.abc import Mapping, Sequence
 from contextlib import suppress
 from typing import Any
 
-from lockflight.adapters.api_client import MERGE_PATCH, AlreadyExistsError, KubeClient, path_of
+from lockflight.adapters.api_client import MERGE_PATCH, AlreadyExistsError, KubeClient, object_path, path_of
 from lockflight.api.common import API_VERSION, GROUP, VERSION, Manifest
 from lockflight.api.kinds import BY_NAME
 from lockflight.policy.audit.backup.serialized import Serialized
@@ -59,5 +59,4 @@ class KubeManifests:
 
 
 def _path(manifest: Manifest, *rest: str) -> str:
-    namespace, plural = manifest["metadata"]["namespace"], BY_NAME[manifest["kind"]].plural
-    return path_of("apis", GROUP, VERSION, "namespaces", namespace, plural, *rest)
+    return object_path(BY_NAME[manifest["kind"]], manifest["metadata"]["namespace"], *rest)

@@ -402,7 +402,7 @@ def explain_answer(url: str, status: int, content_type: str) -> str | None:
     return f"{page}: check the address, and set the chart value proxy.url if this network needs a proxy"
 
 
-def explain_go(output: str, url: str, *, add_ca: str = ADD_CA) -> str | None:
+def explain_go(output: str, url: str) -> str | None:
     """Like ``explain``, for the error output of a Go program, such as Helm."""
     host, proxy = _host_and_port(urlsplit(url)), _proxy_in_use(url)
     untrusted = "x509: certificate signed by unknown authority" in output
@@ -414,7 +414,7 @@ def explain_go(output: str, url: str, *, add_ca: str = ADD_CA) -> str | None:
     except NetworkError as error:
         return str(error)
     if untrusted:
-        return f"the certificate of {host} is not trusted (unknown authority): {add_ca}"
+        return f"the certificate of {host} is not trusted (unknown authority): {ADD_CA}"
     if not proxy:
         return None
     if "proxyconnect " in output:

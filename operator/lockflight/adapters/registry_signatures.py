@@ -20,10 +20,12 @@ from lockflight.adapters.registry_client import (
 )
 from lockflight.adapters.signed_documents import MALFORMED, verify_document
 from lockflight.adapters.sigstore_verifier import MAX_AT_ONCE
+from lockflight.api.schema import map_at
 from lockflight.api.signatures import PROVENANCE_TYPES, SIGNATURE, is_sbom
 from lockflight.memory.places import Places
+from lockflight.policy.common.digests import content_digest
 from lockflight.policy.plans.images import ImageName, parse_image
-from lockflight.policy.supply_chain.trusted_signers import Anchors, content_digest
+from lockflight.policy.supply_chain.trusted_signers import Anchors
 from lockflight.ports.errors import PortError
 from lockflight.ports.signatures import SignedDocuments, Verification
 
@@ -210,7 +212,7 @@ class _Search:
         with self._place():
             if index := await self._repository.get(f"manifests/{self._tag}"):
                 referrers += self._candidates(index)
-        referrers.sort(key=lambda each: str(_annotations(each).get(_CREATED, "")), reverse=True)
+        referrers.sort(key=lambda each: str(map_at(each, "annotations").get(_CREATED, "")), reverse=True)
         return list(dict.fromkeys(each["digest"] for each in sorted(referrers, key=_claims_other_type)))
 
     async def _list_referrers(self, referrers: list[Mapping[str, Any]]) -> None:
@@ -291,14 +293,9 @@ class _Search:
 
 def _claims_other_type(descriptor: Mapping[str, Any]) -> bool:
     """Whether it claims to be no signature, provenance, or SBOM. Such documents, like scans, are read last."""
-    annotations = _annotations(descriptor)
+    annotations = map_at(descriptor, "annotations")
     claimed = str(annotations.get("dev.sigstore.bundle.predicateType") or annotations.get("predicateType") or SIGNATURE)
     return claimed not in (SIGNATURE, *PROVENANCE_TYPES) and not is_sbom(claimed)
-
-
-def _annotations(descriptor: Mapping[str, Any]) -> Mapping[str, Any]:
-    annotations = descriptor.get("annotations")
-    return annotations if isinstance(annotations, dict) else {}
 
 
 def _descriptors(manifest: Mapping[str, Any], field: str) -> list[Mapping[str, Any]]:

@@ -26,7 +26,8 @@ from lockflight.memory import files
 from lockflight.memory.places import Places
 from lockflight.policy.approvals.rights import Signature, Signer, TrustedSignature, UntrustedSignature
 from lockflight.policy.audit.checkpoints import checkpoint_text, signed_bytes
-from lockflight.policy.supply_chain.trusted_signers import anchors_of, content_digest, fingerprint, matching_identities
+from lockflight.policy.common.digests import content_digest
+from lockflight.policy.supply_chain.trusted_signers import anchors_of, fingerprint, matching_identities
 from lockflight.ports.signatures import VerifierError
 
 _BUNDLE: Final = "application/vnd.dev.sigstore.bundle"

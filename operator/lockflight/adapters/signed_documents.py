@@ -13,8 +13,9 @@ from typing import Any, Final
 from lockflight.adapters.public_keys import decode_base64, verify_envelope, verify_message
 from lockflight.adapters.sigstore_verifier import InvalidDocumentError, Signed, verify_keyless
 from lockflight.api.signatures import SIGNATURE, VerifiedSignature
+from lockflight.policy.common.digests import content_digest
 from lockflight.policy.supply_chain.signed_statements import Claim, read_simple_signing, read_statement
-from lockflight.policy.supply_chain.trusted_signers import Anchors, content_digest
+from lockflight.policy.supply_chain.trusted_signers import Anchors
 from lockflight.ports.signatures import Verification, VerifierError
 
 SIMPLE_SIGNING: Final = "simpleSigning"

@@ -5,7 +5,6 @@ Every request impersonates the namespace's "deployer", a user that only exists i
 
 import asyncio
 import re
-from collections import defaultdict
 from collections.abc import Collection, Mapping, Sequence
 from contextlib import suppress
 from datetime import datetime, timedelta
@@ -21,7 +20,7 @@ from lockflight.adapters.api_client import (
     path_of,
 )
 from lockflight.adapters.api_resources import ApiResource, ApiResources
-from lockflight.api.common import GROUP, format_duration
+from lockflight.api.common import GROUP, format_duration, grouped
 from lockflight.api.schema import METADATA, METADATA_LIST
 from lockflight.policy.plans.model import Ref, deployer_user
 from lockflight.ports.errors import GoneError, PortError
@@ -187,9 +186,7 @@ class LiveObjects:
 
 def _by_kind(refs: Sequence[Ref]) -> Sequence[Sequence[Ref]]:
     """The objects in groups that one request can list."""
-    groups: defaultdict[tuple[str, str, str], list[Ref]] = defaultdict(list)
-    for ref in refs:
-        groups[ref.api_version, ref.kind, ref.namespace].append(ref)
+    groups = grouped(refs, lambda each: (each.api_version, each.kind, each.namespace))
     return list(groups.values())
 
 

@@ -15,10 +15,10 @@ from typing import Any, Final
 from lockflight.adapters.api_client import MERGE_PATCH, KubeClient
 from lockflight.adapters.helm_storage import HelmStorage, secrets_path
 from lockflight.api.common import Manifest
+from lockflight.api.schema import annotation
 from lockflight.policy.plans.hooks import hook_events, is_hook, name_of
 from lockflight.policy.plans.model import HelmStatus, deployer_user
 from lockflight.policy.targets.deployers.artifact import TOOL_LABELS, write_documents
-from lockflight.policy.targets.deployers.objects import annotation
 from lockflight.ports.errors import GoneError
 from lockflight.ports.tools import NewRevision
 

@@ -7,12 +7,11 @@ such as a legal hold, is an annotation on the operator's namespace, which needs 
 from collections.abc import Iterator
 from typing import Any
 
+from lockflight.admission.accounts import USER
 from lockflight.admission.manifest import OPERATOR, Check, Match, literal, validating
 from lockflight.api.common import CANARY, GROUP
 from lockflight.policy.audit.archive import HOLD_ALL, LEGAL_HOLD_PREFIX, RESTORE_PREFIX
 from lockflight.policy.audit.backup.orders import BACKUP_ANSWER, BACKUP_PREFIX, RESTORE_ANSWER
-
-_USER = "request.userInfo.?username.orValue('')"
 
 
 def policies() -> Iterator[tuple[str, list[dict[str, Any]]]]:
@@ -23,7 +22,7 @@ def policies() -> Iterator[tuple[str, list[dict[str, Any]]]]:
             "audit",
             "Only the operator creates audit records, and deletes them after archiving. Nobody edits them.",
             Match(["auditrecords", "auditrecords/*"], ["CREATE", "UPDATE", "DELETE"]),
-            {"operator": f"{_USER} == {literal(OPERATOR)}"},
+            {"operator": f"{USER} == {literal(OPERATOR)}"},
             [
                 Check(
                     "request.operation != 'CREATE' || variables.operator",

@@ -8,7 +8,7 @@ from collections.abc import Iterator
 from typing import Any
 
 from lockflight.admission import authors, persons
-from lockflight.admission.accounts import CLEANS_UP
+from lockflight.admission.accounts import CLEANS_UP, USER
 from lockflight.admission.connector import DELETES_IMPORTED_FREEZE
 from lockflight.admission.guard import annotation_lines, malformed
 from lockflight.admission.manifest import OPERATOR, Check, Match, has_permission, literal, mutating, validating
@@ -41,15 +41,13 @@ _RULE_OBJECTS = (
     "standardchanges",
 )
 
-_USER = "request.userInfo.?username.orValue('')"
-
 
 def _status() -> list[dict[str, Any]]:
     return validating(
         "status",
         "Only the operator can write a status without a list for people.",
         Match([f"{plural}/status" for plural in _OBSERVED], ["UPDATE"]),
-        {"user": _USER},
+        {"user": USER},
         [
             Check(
                 f"variables.user == {literal(OPERATOR)} || object.?status == oldObject.?status",
@@ -66,7 +64,7 @@ def _in_use() -> list[dict[str, Any]]:
         "Objects that are in use cannot be deleted.",
         Match(["changerequests", "promotions", "releases"], ["DELETE"]),
         {
-            "user": _USER,
+            "user": USER,
             "collector": CLEANS_UP,
             "kubectl": "'kubectl -n ' + request.?namespace.orValue('') + ' patch '",
             "name": "oldObject.metadata.name",
@@ -124,7 +122,7 @@ def _rule_objects() -> list[dict[str, Any]]:
             ["CREATE", "UPDATE", "DELETE"],
         ),
         {
-            "user": _USER,
+            "user": USER,
             "resource": "request.resource.resource",
             "stack": "request.?namespace.orValue('')",
             # With generateName, there is no name yet, so govern is checked without one.
@@ -260,7 +258,7 @@ def _promoters() -> list[dict[str, Any]]:
         "operator creates promotions that follow a change.",
         Match(["promotions"], ["CREATE", "UPDATE"]),
         {
-            "user": _USER,
+            "user": USER,
             "operator": f"variables.user == {literal(OPERATOR)}",
             "creating": "request.operation == 'CREATE'",
             "confirming": (
@@ -296,7 +294,7 @@ def _changes() -> list[dict[str, Any]]:
         "changes",
         "Only the operator can create records of unauthorized modifications.",
         Match(["changerequests"], ["CREATE"]),
-        {"user": _USER, "operator": f"variables.user == {literal(OPERATOR)}"},
+        {"user": USER, "operator": f"variables.user == {literal(OPERATOR)}"},
         [
             Check(
                 f"variables.operator || !has(object.spec.{name})",
@@ -336,7 +334,7 @@ def _placeholders() -> list[dict[str, Any]]:
         Match(
             ["changerequests", "freezewindows", "promotions", "releases"],
             ["CREATE", "UPDATE"],
-            condition=f"{_USER} != {literal(OPERATOR)} && !(request.kind.kind == 'Release' && oldObject == null)",
+            condition=f"{USER} != {literal(OPERATOR)} && !(request.kind.kind == 'Release' && oldObject == null)",
         ),
         {
             "words": f"[{', '.join(map(literal, PLACEHOLDERS))}]",

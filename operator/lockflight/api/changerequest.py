@@ -486,6 +486,11 @@ class Approval(Decision):
     )
 
     @property
+    def decider(self) -> str:
+        """The person whose decision it is, whoever entered it; empty without a stamp."""
+        return self.on_behalf_of or self.by or ""
+
+    @property
     def deputy(self) -> str | None:
         """Who entered it in somebody else's name, unless that was decided in a ticket."""
         return self.by if self.on_behalf_of and not self.ticket else None

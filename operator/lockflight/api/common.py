@@ -2,7 +2,8 @@
 
 import math
 import re
-from collections.abc import Iterable, Mapping, Sequence
+from collections import defaultdict
+from collections.abc import Callable, Iterable, Mapping, Sequence
 from datetime import UTC, datetime, timedelta
 from enum import StrEnum
 from fnmatch import fnmatchcase
@@ -33,6 +34,10 @@ MAX_FREEZES = 64
 """How many freezes a gate, an authorization, or the use of a change lists."""
 MOST_IMAGES = 256
 """Of one release."""
+
+LONG_AGO: Final = datetime.min.replace(tzinfo=UTC)
+FAR_AHEAD: Final = datetime.max.replace(tzinfo=UTC)
+"""These two stand for a missing time, when times are sorted or compared."""
 
 CREATOR_ANNOTATION = f"{GROUP}/creator"
 EDITORS_ANNOTATION = f"{GROUP}/editors"
@@ -205,8 +210,11 @@ Unlisted = Annotated[dict[str, int], Field(max_length=2048)]
 UNLISTED: Final = "For each list in this status that is too long: how many entries it leaves out."
 
 
-def shortened(text: str, limit: int) -> str:
-    """The text, or else its beginning and an ellipsis, which have ``limit`` characters together."""
+def shortened(text: str, limit: int = 2048) -> str:
+    """The text, or else its beginning and an ellipsis, which have ``limit`` characters together.
+
+    The default is the length of most messages in a status.
+    """
     return text[: limit - 1] + "…" if len(text) > limit else text
 
 
@@ -230,9 +238,23 @@ def shown(texts: Iterable[str], limit: int) -> tuple[str, ...]:
     return rows if len(rows) <= limit else (*rows[: limit - 1], f"and {len(rows) - limit + 1} more")
 
 
+def abridged(texts: Iterable[str], limit: int, separator: str = ", ") -> str:
+    """The first ``limit`` texts in a sentence, followed by how many more there are."""
+    rows = list(texts)
+    return separator.join(rows if len(rows) <= limit else [*rows[:limit], f"and {len(rows) - limit} more"])
+
+
 def too_many(count: int, limit: int, advice: str) -> str:
     """The refusal of a list that cannot be kept whole."""
     return f"there are {count:,}, but at most {limit:,} are allowed: {advice}"
+
+
+def grouped[Item, Key](items: Iterable[Item], key: Callable[[Item], Key]) -> defaultdict[Key, list[Item]]:
+    """The items by their keys, in their order. Any other key has an empty list."""
+    groups = defaultdict[Key, list[Item]](list)
+    for item in items:
+        groups[key(item)].append(item)
+    return groups
 
 
 def _aware(value: object) -> object:

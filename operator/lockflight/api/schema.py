@@ -50,6 +50,22 @@ def at(value: Any, *path: str) -> Any:
     return value
 
 
+def text_at(value: Any, *path: str) -> str:
+    """The field at this path as text; empty if it is absent."""
+    return str(at(value, *path) or "")
+
+
+def map_at(value: Any, *path: str) -> Mapping[str, Any]:
+    """The object at this path; empty if it is absent, or of another type."""
+    found = at(value, *path)
+    return found if isinstance(found, Mapping) else {}
+
+
+def annotation(obj: Mapping[str, Any], key: str) -> str:
+    """An annotation of a Kubernetes object; empty if it is absent."""
+    return text_at(obj, "metadata", "annotations", key)
+
+
 def is_nested_deeper(value: Any, levels: int) -> bool:
     """Whether ``value`` has more than ``levels`` levels of objects and lists."""
     layer = [value]

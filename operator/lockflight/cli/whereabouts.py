@@ -9,6 +9,7 @@ from difflib import get_close_matches
 from functools import cached_property
 from typing import Final
 
+from lockflight.api.common import abridged
 from lockflight.api.kinds import ENVIRONMENT
 from lockflight.cli.client import Api
 from lockflight.operations.common.discovery import DEFAULT_ROOT, RulesReview, has_rights, root_in, stacks_in
@@ -71,9 +72,8 @@ class Whereabouts:
         if len(self.stacks) == 1:
             return f"{problem}: use -n {self.stacks[0]}"
         similar = get_close_matches(namespace, self.stacks, n=MAX_NAMED)
-        names = list(dict.fromkeys((*similar, *self.stacks)))
-        more = f", and {len(names) - MAX_NAMED} more" if len(names) > MAX_NAMED else ""
-        return f"{problem}: choose one with -n: {', '.join(names[:MAX_NAMED])}{more}"
+        names = dict.fromkeys((*similar, *self.stacks))
+        return f"{problem}: choose one with -n: {abridged(names, MAX_NAMED)}"
 
     def _review(self, namespace: str) -> RulesReview:
         if namespace not in self._reviews:

@@ -11,7 +11,7 @@ from lockflight.api import reasons
 from lockflight.api.changerequest import ChangePhase, ChangeRequest
 from lockflight.api.environment import Environment
 from lockflight.api.models import AnyObject
-from lockflight.api.promotion import Outcome, Promotion
+from lockflight.api.promotion import OPEN_OUTCOMES, Promotion
 from lockflight.api.release import Release
 from lockflight.policy.changes.covered_rollback import asks_for_back_out
 from lockflight.policy.common.internal_errors import internal_error_of
@@ -33,8 +33,6 @@ _USUAL: Final = 2
 _COMPARISON: Final = 3
 RESTING: Final = 4
 """The rank of releases at rest. Each is reconciled once after a start, to track its reads and set its timers."""
-
-_OPEN: Final = (Outcome.PASSED, Outcome.NOT_APPLICABLE)
 
 
 def rank(deps: Deps, key: Key) -> int:
@@ -66,7 +64,9 @@ def urgency(store: Store, key: Key) -> int:
         return _USUAL
     if obj.status.is_executing:
         return _FIRST
-    is_approved = any(gate.name == reasons.CHANGE_CONTROL and gate.outcome in _OPEN for gate in obj.status.gates)
+    is_approved = any(
+        gate.name == reasons.CHANGE_CONTROL and gate.outcome in OPEN_OUTCOMES for gate in obj.status.gates
+    )
     return _APPROVED if is_approved else _USUAL
 
 

@@ -12,7 +12,7 @@ import kopf
 import structlog
 from pydantic import ValidationError
 
-from lockflight.api.common import API_VERSION, GROUP, VERSION, Meta
+from lockflight.api.common import API_VERSION, GROUP, VERSION, Meta, abridged
 from lockflight.api.kinds import BY_NAME, LIVING
 from lockflight.api.models import AnyObject
 from lockflight.api.schema import MOST_LEVELS, TOO_DEEP
@@ -149,10 +149,8 @@ def key_of_raw(kind: str, metadata: Raw) -> Key:
 def explain(problem: ValidationError) -> str:
     """The location and cause of each error, without values, which may be long or confidential."""
     errors = problem.errors(include_url=False, include_input=False, include_context=False)
-    lines = [f"{'.'.join(map(str, error['loc']))}: {error['msg']}" for error in errors[:_SHOWN_ERRORS]]
-    if len(errors) > _SHOWN_ERRORS:
-        lines.append(f"and {len(errors) - _SHOWN_ERRORS} more")
-    return "; ".join(lines)
+    lines = [f"{'.'.join(map(str, error['loc']))}: {error['msg']}" for error in errors]
+    return abridged(lines, _SHOWN_ERRORS, "; ")
 
 
 # Lists all objects at startup, and regularly compares the store with the API server.

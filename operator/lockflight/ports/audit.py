@@ -26,9 +26,9 @@ from lockflight.policy.audit.chain import AuditEntry, Head, SealedRule
 from lockflight.policy.audit.losses import AcceptedGaps
 from lockflight.policy.audit.release_records import ReleaseRecords
 from lockflight.policy.audit.retention.archived import ArchivedObjects, archived_path, read_archived_file
+from lockflight.policy.common.digests import content_digest
 from lockflight.policy.history.deliveries import DeliveryRecords
 from lockflight.policy.supply_chain.artifacts.facts import document_path
-from lockflight.policy.supply_chain.trusted_signers import content_digest
 from lockflight.ports.errors import TamperedError, UnreachableError
 
 

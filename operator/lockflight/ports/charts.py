@@ -6,6 +6,7 @@ from pathlib import Path
 from typing import Final, Protocol
 
 from lockflight.api import reasons
+from lockflight.api.common import abridged
 from lockflight.api.environment_rules import Trust
 from lockflight.api.release import Chart
 from lockflight.policy.approvals.rights import Signature, UntrustedSignature
@@ -35,9 +36,8 @@ def combine_errors(errors: Sequence[ChartError]) -> ChartError:
     if len(errors) == 1:
         return errors[0]
     main = next((error for error in errors if error.final), errors[0])
-    messages = list(dict.fromkeys(map(str, errors)))
-    more = [f"and {len(messages) - _MAX_CAUSES} more"] if len(messages) > _MAX_CAUSES else []
-    return ChartError(main.reason, "; ".join([*messages[:_MAX_CAUSES], *more]), final=main.final)
+    messages = dict.fromkeys(map(str, errors))
+    return ChartError(main.reason, abridged(messages, _MAX_CAUSES, "; "), final=main.final)
 
 
 class ImageError(PortError):

@@ -13,9 +13,9 @@ from typing import Any, Final, cast
 
 from pydantic import ValidationError
 
-from lockflight.adapters.api_client import MERGE_PATCH, KubeClient, path_of
+from lockflight.adapters.api_client import MERGE_PATCH, KubeClient, object_path, path_of
 from lockflight.api.auditrecord import ACTION_LABEL, AuditRecord
-from lockflight.api.common import API_VERSION, CANARY, ENVIRONMENT_LABEL, GROUP, STACK_LABEL, VERSION
+from lockflight.api.common import API_VERSION, CANARY, ENVIRONMENT_LABEL, GROUP, STACK_LABEL
 from lockflight.api.kinds import AUDIT_RECORD, BY_NAME, ENVIRONMENT, LIVING, PROMOTION, Kind
 from lockflight.api.models import AnyObject
 from lockflight.api.schema import METADATA_LIST, TOO_DEEP
@@ -152,7 +152,7 @@ class Person(Rights):
         body = trial_promotion(environment, self.name)
         try:
             async with self._asking:
-                await self._client.write("POST", _path(PROMOTION, stack), body, query={"dryRun": "All"})
+                await self._client.write("POST", object_path(PROMOTION, stack), body, query={"dryRun": "All"})
             allowed = True
         except RefusedError:
             allowed = False
@@ -172,7 +172,7 @@ class Person(Rights):
     async def get[T: AnyObject](self, model: type[T], namespace: str, name: str) -> T | None:
         """One object, from the API server; None if it does not exist. Raises PortError."""
         try:
-            content = await self._client.get(_path(BY_NAME[model.__name__], namespace, name))
+            content = await self._client.get(object_path(BY_NAME[model.__name__], namespace, name))
         except GoneError:
             return None
         return _parsed(model, content)
@@ -182,7 +182,7 @@ class Person(Rights):
         objects: list[T] = []
         remaining = iter(names)
         while batch := list(islice(remaining, _AT_ONCE)):
-            paths = (_path(BY_NAME[model.__name__], namespace, name) for name in batch)
+            paths = (object_path(BY_NAME[model.__name__], namespace, name) for name in batch)
             for answer in await asyncio.gather(*map(self._client.get, paths), return_exceptions=True):
                 if isinstance(answer, GoneError):
                     continue
@@ -198,7 +198,7 @@ class Person(Rights):
         """The objects of a kind in a namespace, from the API server, except the names in ``skip``. Raises PortError."""
         objects: list[T] = []
         query = {"limit": _PAGE, **({"labelSelector": selector} if selector else {})}
-        async for item in self._client.all_items(_path(BY_NAME[model.__name__], namespace), query):
+        async for item in self._client.all_items(object_path(BY_NAME[model.__name__], namespace), query):
             if item["metadata"]["name"] not in skip:
                 with suppress(RefusedError):
                     objects.append(_parsed(model, item))
@@ -213,7 +213,7 @@ class Person(Rights):
         selector = f"{ACTION_LABEL} in ({','.join(DELIVERY_ACTIONS)})"
         selector += f",{STACK_LABEL}={stacks[0]}" if len(stacks) == 1 else ""
         query = {"labelSelector": selector, "limit": _PAGE_OF_RECORDS}
-        async for item in self._client.all_items(_path(AUDIT_RECORD, root), query):
+        async for item in self._client.all_items(object_path(AUDIT_RECORD, root), query):
             if (recorded := by_stack.get(stack_of_record(item["metadata"]["name"]))) is not None:
                 try:
                     recorded.add(_parsed(AuditRecord, item).spec)
@@ -223,7 +223,9 @@ class Person(Rights):
 
     async def recorded_stacks(self, root: str, besides: Iterable[str]) -> set[str]:
         """The stacks with audit records, without reading the records of those ``besides``. Raises PortError."""
-        others = await self._metadata(_path(AUDIT_RECORD, root), f"{STACK_LABEL} notin ({','.join((root, *besides))})")
+        others = await self._metadata(
+            object_path(AUDIT_RECORD, root), f"{STACK_LABEL} notin ({','.join((root, *besides))})"
+        )
         return {stack_of_record(meta["name"]) for meta in others}
 
     async def bound_namespaces(self, stack: str) -> list[str]:
@@ -242,22 +244,20 @@ class Person(Rights):
     async def create(self, kind: Kind, namespace: str, name: str, spec: Mapping[str, Any]) -> None:
         """Create an object. Raises PortError."""
         manifest = {"apiVersion": API_VERSION, "kind": kind.name, "metadata": {"name": name}, "spec": spec}
-        await self._client.write("POST", _path(kind, namespace), manifest, query=_MANAGER)
+        await self._client.write("POST", object_path(kind, namespace), manifest, query=_MANAGER)
 
     async def edit(self, kind: Kind, namespace: str, name: str, spec: Mapping[str, Any]) -> None:
         """Change these fields of a spec, as one of its editors; None removes one. Raises PortError."""
         patch: dict[str, Any] = {"spec": spec}
         if kind in LIVING:
-            patch = edit_patch(kind, await self._client.get(_path(kind, namespace, name)), spec, self.name)
-        await self._client.write("PATCH", _path(kind, namespace, name), patch, query=_MANAGER, content_type=MERGE_PATCH)
+            patch = edit_patch(kind, await self._client.get(object_path(kind, namespace, name)), spec, self.name)
+        await self._client.write(
+            "PATCH", object_path(kind, namespace, name), patch, query=_MANAGER, content_type=MERGE_PATCH
+        )
 
     async def delete(self, kind: Kind, namespace: str, name: str) -> None:
         """Delete an object. Raises PortError."""
-        await self._client.write("DELETE", _path(kind, namespace, name), {})
-
-
-def _path(kind: Kind, namespace: str, *name: str) -> str:
-    return path_of("apis", GROUP, VERSION, "namespaces", namespace, kind.plural, *name)
+        await self._client.write("DELETE", object_path(kind, namespace, name), {})
 
 
 def _parsed[T: AnyObject](model: type[T], content: Mapping[str, Any]) -> T:

@@ -8,8 +8,8 @@ from dataclasses import dataclass
 from typing import Any, Final
 
 from lockflight.adapters import api_client
-from lockflight.adapters.api_client import MERGE_PATCH, InvalidError, items_of, path_of
-from lockflight.api.common import API_VERSION, GROUP, VERSION
+from lockflight.adapters.api_client import MERGE_PATCH, InvalidError, items_of, object_path, path_of
+from lockflight.api.common import API_VERSION
 from lockflight.api.kinds import Kind
 from lockflight.operations.common.errors import (
     AlreadyExistsError,
@@ -66,7 +66,7 @@ class PersonApi:
 
     def get(self, kind: Kind, namespace: str, name: str) -> Manifest:
         """One object. Raises NotFoundError."""
-        return self._wait(self._person.client.get(_path(kind, namespace, name)))
+        return self._wait(self._person.client.get(object_path(kind, namespace, name)))
 
     def list(self, kind: Kind, namespace: str | None, selector: str | None = None) -> Sequence[Manifest]:
         """Objects in a namespace, or in all namespaces for None, optionally with a label selector."""
@@ -75,7 +75,7 @@ class PersonApi:
     def stream(self, kind: Kind, namespace: str | None, selector: str | None = None) -> Iterator[Manifest]:
         """Like ``list``, with only one page in memory at a time."""
         count, query = 0, {"limit": _PAGE, **({"labelSelector": selector} if selector else {})}
-        pages = self._person.client.pages(_path(kind, namespace), query)
+        pages = self._person.client.pages(object_path(kind, namespace or None), query)
 
         async def next_page() -> Manifest | None:
             return await anext(pages, None)
@@ -95,23 +95,23 @@ class PersonApi:
 
     def create(self, kind: Kind, namespace: str, body: Manifest) -> Manifest:
         """Create an object. Raises AlreadyExistsError."""
-        return self._write(kind, "POST", _path(kind, namespace), body, "application/json")
+        return self._write(kind, "POST", object_path(kind, namespace), body, "application/json")
 
     def try_create(self, kind: Kind, namespace: str, body: Manifest) -> None:
         """Like ``create``, without storing anything."""
-        self._wait(self._person.client.write("POST", _path(kind, namespace), body, query={"dryRun": "All"}))
+        self._wait(self._person.client.write("POST", object_path(kind, namespace), body, query={"dryRun": "All"}))
 
     def merge(self, kind: Kind, namespace: str, name: str, patch: Mapping[str, Any]) -> Manifest:
         """Apply a merge patch (RFC 7386)."""
         if self._is_dry_run and "spec" not in patch:
             msg = "a preview cannot ask the operator anything"
             raise ForbiddenError(msg)
-        return self._write(kind, "PATCH", _path(kind, namespace, name), patch, MERGE_PATCH)
+        return self._write(kind, "PATCH", object_path(kind, namespace, name), patch, MERGE_PATCH)
 
     def append(self, kind: Kind, namespace: str, name: str, field: str, entry: Mapping[str, Any]) -> Manifest:
         """Append an entry to a list in status with a JSON patch."""
         patch = [{"op": "add", "path": f"/status/{field}/-", "value": dict(entry)}]
-        return self._write(kind, "PATCH", f"{_path(kind, namespace, name)}/status", patch, _JSON_PATCH)
+        return self._write(kind, "PATCH", f"{object_path(kind, namespace, name)}/status", patch, _JSON_PATCH)
 
     def whoami(self) -> _User:
         return _User(self._person.name, self._person.groups)
@@ -164,10 +164,6 @@ class PersonApi:
             raise CliError(str(error)) from error
         except RefusedError as error:
             raise ForbiddenError(str(error)) from error
-
-
-def _path(kind: Kind, namespace: str | None, *name: str) -> str:
-    return path_of("apis", GROUP, VERSION, *(("namespaces", namespace) if namespace else ()), kind.plural, *name)
 
 
 class PageSession:

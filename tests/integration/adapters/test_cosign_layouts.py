@@ -21,7 +21,8 @@ from lockflight.adapters.registry_signatures import RegistrySignatures
 from lockflight.api.signatures import SIGNATURE, SLSA_V1
 from lockflight.devcluster.access import http_status
 from lockflight.devcluster.state import free_port
-from lockflight.policy.supply_chain.trusted_signers import Anchors, content_digest, fingerprint
+from lockflight.policy.common.digests import content_digest
+from lockflight.policy.supply_chain.trusted_signers import Anchors, fingerprint
 from tests.documents import ROOT
 from tests.fakes import FakeClock
 from tests.waiting import eventually

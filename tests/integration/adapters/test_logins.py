@@ -11,12 +11,13 @@ import pytest
 
 from lockflight.adapters import chart_downloads
 from lockflight.adapters.archive_s3 import S3Archive
-from lockflight.adapters.charts import ChartCache, sha256
+from lockflight.adapters.charts import ChartCache
 from lockflight.adapters.helm_program import HelmEnvironment
 from lockflight.adapters.images import ImageRegistries
 from lockflight.adapters.logins import Logins
 from lockflight.adapters.registry_client import RegistryClient
 from lockflight.api.release import Chart
+from lockflight.policy.common.digests import content_digest
 from lockflight.policy.plans.registries import RegistryIdentity
 from lockflight.ports.charts import ChartError, ImageError
 from lockflight.ports.errors import BusyError, PortError, RefusedError, UnreachableError
@@ -452,7 +453,7 @@ def repository(index, tls):
 async def test_a_classic_repository_gets_its_login(repository, tmp_path, helm_arguments):
     url = f"{repository.url}/charts"
     operator = Operator(tmp_path, auths={repository.host: {"username": "other", "password": "wrong"}, url: LOGIN})
-    assert await operator.classic(url) == await operator.classic(f"{url}/", "v1.0") == sha256(ARCHIVE)
+    assert await operator.classic(url) == await operator.classic(f"{url}/", "v1.0") == content_digest(ARCHIVE)
     with pytest.raises(ChartError, match="the index does not list it") as missing:
         await operator.classic(url, "2.0.0")
     assert (missing.value.reason, missing.value.final) == ("ChartNotFound", True)
@@ -470,7 +471,7 @@ async def test_the_password_of_a_repository_stays_on_its_host(repository, index,
         if by == "index":
             repository.files["/charts/index.yaml"].body = index.replace(b"sample-1.0.0.tgz", address.encode())
         operator = Operator(tmp_path, auths={repository.host: LOGIN})
-        assert await operator.classic(f"{repository.url}/charts") == sha256(ARCHIVE)
+        assert await operator.classic(f"{repository.url}/charts") == content_digest(ARCHIVE)
     assert [(each.target, each.authorization) for each in other.requests] == [("/a%2Fb.tgz?signature=a%2Bb", "")]
 
 
@@ -478,7 +479,7 @@ async def test_an_index_may_refer_to_a_registry(repository, private, index, tmp_
     address = f"oci://{private.host}/team/sample:1.0.0"
     repository.files["/charts/index.yaml"].body = index.replace(b"sample-1.0.0.tgz", address.encode())
     operator = Operator(tmp_path, auths={repository.host: LOGIN, private.host: LOGIN})
-    assert await operator.classic(f"{repository.url}/charts") == sha256(ARCHIVE)
+    assert await operator.classic(f"{repository.url}/charts") == content_digest(ARCHIVE)
 
 
 async def test_no_password_is_sent_without_tls(tmp_path):

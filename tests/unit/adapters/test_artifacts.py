@@ -15,7 +15,8 @@ from lockflight.adapters.logins import Logins
 from lockflight.adapters.registry_client import RegistryClient
 from lockflight.adapters.tools import AnyTools
 from lockflight.api.deployer import CONSENT_ANNOTATION, TARGET_LABEL
-from lockflight.policy.targets.deployers.artifact import blob_digest, build_artifact
+from lockflight.policy.common.digests import content_digest
+from lockflight.policy.targets.deployers.artifact import build_artifact
 from lockflight.ports.errors import GoneError, RefusedError
 from tests.fakes import FakeClock
 from tests.unit.policy.targets.test_tools import ARGO_CD, FLUX, obj
@@ -41,8 +42,8 @@ class Registry:
         if request.method == "POST":
             return web.Response(status=202, headers={"Location": "/upload?state=a%3D"})
         content = await request.read()
-        is_blob = request.raw_path == f"/upload?state=a%3D&digest={blob_digest(content)}"
-        self.stored[blob_digest(content)] = "blob" if is_blob else request.path
+        is_blob = request.raw_path == f"/upload?state=a%3D&digest={content_digest(content)}"
+        self.stored[content_digest(content)] = "blob" if is_blob else request.path
         return web.Response(status=201)
 
 
@@ -61,9 +62,9 @@ async def test_only_what_is_missing_is_uploaded(pushing):
     registry, push = pushing
     await push()
     tag = f"/v2/team/deployments/manifests/lockflight-{ARTIFACT.digest[7:]}"
-    complete = {blob_digest(ARTIFACT.config): "blob", blob_digest(ARTIFACT.layer): "blob", ARTIFACT.digest: tag}
+    complete = {content_digest(ARTIFACT.config): "blob", content_digest(ARTIFACT.layer): "blob", ARTIFACT.digest: tag}
     assert registry.stored == complete
-    del registry.stored[blob_digest(ARTIFACT.layer)]
+    del registry.stored[content_digest(ARTIFACT.layer)]
     await push()
     assert registry.stored == complete
     registry.may_push = False

@@ -7,7 +7,8 @@ from pathlib import Path
 
 import pytest
 
-from lockflight.adapters.charts import load, sha256, store
+from lockflight.adapters.charts import load, store
+from lockflight.policy.common.digests import content_digest
 from lockflight.ports.charts import ChartError
 from tests.fakes.charts import describe
 
@@ -29,7 +30,7 @@ CHART = archive(
 
 def test_name_and_version_are_read_from_the_chart() -> None:
     note = describe(CHART, "chart x")
-    assert (note.name, note.version, note.archive) == ("sample", "1.0.0", sha256(CHART))
+    assert (note.name, note.version, note.archive) == ("sample", "1.0.0", content_digest(CHART))
 
 
 @pytest.mark.parametrize(

@@ -15,7 +15,8 @@ from lockflight.adapters.logins import Logins
 from lockflight.adapters.registry_client import RegistryClient
 from lockflight.adapters.registry_signatures import RegistrySignatures
 from lockflight.api.signatures import SIGNATURE, SLSA_V1
-from lockflight.policy.supply_chain.trusted_signers import Anchors, content_digest
+from lockflight.policy.common.digests import content_digest
+from lockflight.policy.supply_chain.trusted_signers import Anchors
 from lockflight.ports.errors import BusyError, PortError
 from lockflight.ports.signatures import SignedDocuments
 from tests.fakes import FakeClock

@@ -14,7 +14,8 @@ from lockflight.adapters import sigstore_verifier
 from lockflight.adapters.cosign_layers import ATTESTATION_LAYER, SIGNATURE_LAYER, layer_document
 from lockflight.adapters.signed_documents import verify_document
 from lockflight.api.signatures import SIGNATURE, SLSA_V1, VerifiedSignature
-from lockflight.policy.supply_chain.trusted_signers import Anchors, content_digest, fingerprint
+from lockflight.policy.common.digests import content_digest
+from lockflight.policy.supply_chain.trusted_signers import Anchors, fingerprint
 from lockflight.ports.signatures import Verification, VerifierError
 from tests.signing import ISSUER, SUBJECT, Sigstore, about, b64, envelope, p256, pem, sign, simple_signing
 

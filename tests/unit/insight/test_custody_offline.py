@@ -11,8 +11,8 @@ from lockflight.api.signatures import SLSA_V1
 from lockflight.insight.audit.population import RecordedKind
 from lockflight.insight.supply_chain.deployments import Commit, Deployment
 from lockflight.insight.supply_chain.offline import GitCommit, recheck_commits, recheck_signatures
+from lockflight.policy.common.digests import content_digest
 from lockflight.policy.supply_chain.artifacts.facts import document_path
-from lockflight.policy.supply_chain.trusted_signers import content_digest
 from tests.unit.insight.chains import chain
 from tests.unit.policy.builders import NOW, STACK, digest
 

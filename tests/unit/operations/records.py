@@ -9,7 +9,7 @@ from lockflight.cli.client import Manifest
 from lockflight.policy.audit.archive import record_line, record_path
 from lockflight.policy.audit.chain import AuditEntry, Head, genesis, head_of, next_record
 from lockflight.policy.audit.retention.archived import ArchivedObjects, archived_file, archived_path, pruned_record
-from lockflight.policy.supply_chain.trusted_signers import content_digest
+from lockflight.policy.common.digests import content_digest
 from tests.fakes.archive import FakeArchive
 from tests.unit.cli.fakes import STACK, obj
 from tests.unit.operations.desk import ROOT, ago, digest

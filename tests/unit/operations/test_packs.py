@@ -9,8 +9,8 @@ from datetime import datetime
 
 from lockflight.insight.audit.queries import Scope
 from lockflight.operations.audit import packs
+from lockflight.policy.common.digests import content_digest
 from lockflight.policy.supply_chain.artifacts.facts import document_path
-from lockflight.policy.supply_chain.trusted_signers import content_digest
 from tests.trails import files_of, tar_archive
 from tests.unit.cli.fakes import DIGEST, STACK
 from tests.unit.operations.desk import (

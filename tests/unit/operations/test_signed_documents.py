@@ -5,8 +5,8 @@ from types import SimpleNamespace
 from lockflight.api.artifacts import CheckedArtifact
 from lockflight.operations.audit import signed_documents
 from lockflight.operations.audit.signed_documents import collect_documents
+from lockflight.policy.common.digests import content_digest
 from lockflight.policy.supply_chain.artifacts.facts import document_path
-from lockflight.policy.supply_chain.trusted_signers import content_digest
 from lockflight.ports.errors import PortError, UnreachableError
 from lockflight.ports.signatures import SignedDocuments
 from tests.fakes.archive import FakeArchive

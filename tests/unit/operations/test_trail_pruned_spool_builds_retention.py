@@ -20,8 +20,8 @@ from lockflight.policy.audit.chain import Finding, Flaw
 from lockflight.policy.audit.due_entries import promotion_entries
 from lockflight.policy.audit.retention.archived import ArchivedObjects, archived_file, archived_path, pruned_record
 from lockflight.policy.audit.retention.plan import Leaving
+from lockflight.policy.common.digests import content_digest
 from lockflight.policy.releases.past_labels import PAST_LABEL, PAST_OF_LABEL
-from lockflight.policy.supply_chain.trusted_signers import content_digest
 from tests.fakes.archive import FakeArchive
 from tests.fakes.labels import is_selected
 from tests.trails import check_chain

@@ -15,8 +15,8 @@ from lockflight.api.releasecalendar import ReleaseCalendar
 from lockflight.handlers.controller import reconcile
 from lockflight.insight.audit.packs import rule_version, rules_on
 from lockflight.policy.approvals.persons import Persons
+from lockflight.policy.common.digests import content_digest
 from lockflight.policy.rules.approved_versions import changes_since_approval
-from lockflight.policy.supply_chain.trusted_signers import content_digest
 from lockflight.workflow.audit.trail import queue_unsealed
 from lockflight.workflow.runtime.context import Options
 from lockflight.workflow.runtime.keys import Key

@@ -7,7 +7,7 @@ from typing import Any, Final
 
 from lockflight.api.common import Manifest
 from lockflight.api.deployer import IN_CLUSTER
-from lockflight.api.schema import at
+from lockflight.api.schema import annotation, at, text_at
 from lockflight.builders.adoption.origin import (
     Folder,
     GitPath,
@@ -23,7 +23,6 @@ from lockflight.builders.adoption.origin import (
 )
 from lockflight.builders.release_spec import values_from
 from lockflight.policy.targets.deployers.application_sets import generating_set
-from lockflight.policy.targets.deployers.objects import annotation, text_at
 
 SYNC_OPTIONS: Final = "argocd.argoproj.io/sync-options"
 

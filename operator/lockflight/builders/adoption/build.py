@@ -19,7 +19,7 @@ from typing import Any, Final
 import click
 
 from lockflight.api.common import Manifest
-from lockflight.api.schema import at
+from lockflight.api.schema import annotation, at
 from lockflight.builders.adoption.archive import chart_metadata, content_of, file_in_chart, with_version
 from lockflight.builders.adoption.comparison import Comparison
 from lockflight.builders.adoption.fitting import Fit, fitted
@@ -34,13 +34,13 @@ from lockflight.builders.manifests.sources import KUSTOMIZATIONS, SUFFIXES, read
 from lockflight.builders.release_source import without_credentials
 from lockflight.builders.release_spec import merged, read_values, values_from
 from lockflight.operations.common.errors import CliError
+from lockflight.policy.common.digests import content_digest
 from lockflight.policy.common.yaml import YamlError, read_documents
 from lockflight.policy.plans.adoption import is_spent_hook
 from lockflight.policy.plans.approved_objects import identity_of
 from lockflight.policy.plans.hooks import is_hook
 from lockflight.policy.plans.manifests import objects_in
 from lockflight.policy.promotions.status_text import join_names
-from lockflight.policy.targets.deployers.objects import annotation
 from lockflight.policy.targets.deployers.settings.patterns import glob
 from lockflight.policy.targets.drift.facts import is_test_hook
 from lockflight.writers.yaml_output import dump_documents
@@ -135,7 +135,7 @@ class Builder:
         printed = _run(self.helm, "pull", *self._transport, *where, f"--destination={folder}", "--", reference)
         archive = next(folder.iterdir())
         found = DIGEST_LINE.search(printed) if "oci" in chart else None
-        digest = found[1] if found else f"sha256:{hashlib.sha256(content_of(archive)).hexdigest()}"
+        digest = found[1] if found else content_digest(content_of(archive))
         # The tag of a chart that is named by its digest need not be a version.
         version = {"version": str(chart_metadata(archive)["version"])} if "digest" in chart else {}
         return archive, {**chart, **version, "digest": digest}

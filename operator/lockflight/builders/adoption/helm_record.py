@@ -13,12 +13,11 @@ from dataclasses import dataclass, field
 from typing import Any
 
 from lockflight.api.common import Manifest
-from lockflight.api.schema import at
+from lockflight.api.schema import at, text_at
 from lockflight.operations.common.errors import CliError
 from lockflight.policy.plans.adoption import rendered_as
 from lockflight.policy.plans.hooks import is_hook, name_of
 from lockflight.policy.plans.manifests import read_manifest
-from lockflight.policy.targets.deployers.objects import text_at
 from lockflight.policy.targets.drift.facts import normalize, pod_specs
 
 Values = Mapping[str, Any]

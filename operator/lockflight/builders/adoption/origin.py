@@ -9,11 +9,10 @@ from typing import Any, Final
 
 from lockflight.api.common import Manifest
 from lockflight.api.deployer import CONSENT_ANNOTATION, DeployerType
-from lockflight.api.schema import at
+from lockflight.api.schema import annotation, at
 from lockflight.builders.adoption.helm_record import HelmRecord
 from lockflight.operations.common.errors import CliError
 from lockflight.policy.promotions.status_text import join_names
-from lockflight.policy.targets.deployers.objects import annotation
 
 Lookup = Callable[[str, str, str], Manifest]
 """Reads an object by kind, namespace, and name. Raises CliError."""

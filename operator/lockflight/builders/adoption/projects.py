@@ -10,7 +10,7 @@ from collections.abc import Iterable, Iterator, Mapping, Sequence
 from dataclasses import dataclass
 from typing import Any, Final
 
-from lockflight.api.common import Manifest
+from lockflight.api.common import Manifest, grouped
 from lockflight.api.schema import at
 from lockflight.builders.adoption.origin import title
 from lockflight.policy.targets.deployers.settings.patterns import Pattern, glob, regex
@@ -136,9 +136,7 @@ class OldProject:
         return f"keeps {', '.join(carried['allow'])}{lost}{tokens}"
 
     def _global_lines(self, new_project: str) -> Iterator[str]:
-        by_subject: dict[str, list[_Policy]] = {}
-        for policy in _policies(policy_lines(self.rbac)):
-            by_subject.setdefault(policy.subject, []).append(policy)
+        by_subject = grouped(_policies(policy_lines(self.rbac)), lambda each: each.subject)
         for subject, policies in by_subject.items():
             kept = self._rights(policies, [f"{new_project}/any"])
             written = f'"{subject}"' if "," in subject else subject

@@ -15,13 +15,12 @@ from typing import Any, Final
 
 from lockflight.api.common import Manifest
 from lockflight.api.deployer import MANAGED_BY_LABEL, DeployerType
-from lockflight.api.schema import at
+from lockflight.api.schema import annotation, at
 from lockflight.builders.adoption.argocd import SYNC_OPTIONS
 from lockflight.builders.adoption.draft import Draft, Goal
 from lockflight.builders.adoption.helm_record import HelmRecord
 from lockflight.builders.adoption.origin import RESOURCES, Origin, title
 from lockflight.builders.adoption.script import OWN_MANAGER, PIPE, Step, apply_stack, close_guard, keep_open, kubectl_in
-from lockflight.policy.targets.deployers.objects import annotation
 
 OBJECTS: Final = "objects.yaml"
 RELEASE: Final = "release.yaml"

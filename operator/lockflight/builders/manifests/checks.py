@@ -8,6 +8,7 @@ from collections.abc import Iterator, Mapping, Sequence
 from dataclasses import dataclass, replace
 from typing import Any, Final
 
+from lockflight.api.common import abridged
 from lockflight.builders.manifests.chart import document_of, stored_size
 from lockflight.builders.manifests.sources import MAX_BYTES, SourceObject
 from lockflight.memory import MIB
@@ -48,9 +49,8 @@ def releasable(objects: Sequence[SourceObject], targets: Sequence[Target]) -> li
     problems += [problem for target in targets for problem in _other_namespaces(objects, target)]
     problems += _duplicates(objects, {target.namespace for target in targets})
     if problems:
-        lines = [f"{obj.location()}: {obj.title} {problem}" for obj, problem in problems[:_MAX_PROBLEMS]]
-        lines += [f"and {len(problems) - _MAX_PROBLEMS} more"] if len(problems) > _MAX_PROBLEMS else []
-        raise CliError("\n".join(lines))
+        lines = [f"{obj.location()}: {obj.title} {problem}" for obj, problem in problems]
+        raise CliError(abridged(lines, _MAX_PROBLEMS, "\n"))
     released = [_without_server_fields(obj) for obj in objects if not _is_namespace(obj)]
     if problem := _size_problem(released):
         msg = f"{join_names((str(obj.path) for obj in objects), limit=3)}: {problem}"

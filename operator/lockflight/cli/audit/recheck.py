@@ -10,6 +10,7 @@ from functools import cache
 from pathlib import Path
 from typing import Any
 
+from lockflight.api.common import counted
 from lockflight.api.signatures import VerifiedSignature
 from lockflight.api.text import text_of
 from lockflight.cli import output
@@ -22,7 +23,6 @@ from lockflight.memory import MIB
 from lockflight.memory import files as bounded
 from lockflight.operations.common.errors import CliError
 from lockflight.policy.audit.events import Applied
-from lockflight.policy.supply_chain.custody import count_of
 from lockflight.policy.supply_chain.trusted_signers import Anchors, fingerprint
 from lockflight.ports.signatures import VerifierError
 lazy from lockflight.adapters.signed_documents import verify_document
@@ -89,8 +89,8 @@ class PackCustody:
 def _basis(recheck: Recheck | None, noun: str, source: str, otherwise: str) -> str:
     if recheck is None:
         return otherwise
-    result = count_of(len(recheck.problems), "problem") if recheck.problems else "no problem"
-    return f"{source}: {count_of(len(recheck.checked), noun)} checked, {result}"
+    result = counted(len(recheck.problems), "problem") if recheck.problems else "no problem"
+    return f"{source}: {counted(len(recheck.checked), noun)} checked, {result}"
 
 
 def recheck_pack(

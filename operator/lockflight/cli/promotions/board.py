@@ -13,7 +13,7 @@ import click
 from lockflight.api import reasons
 from lockflight.api.address import cluster_of
 from lockflight.api.changerequest import ChangeRequest
-from lockflight.api.common import find
+from lockflight.api.common import find, grouped
 from lockflight.api.environment import Environment
 from lockflight.api.freezewindow import FreezeWindow
 from lockflight.api.health import HealthState
@@ -163,9 +163,7 @@ def show_stacks(app: App, root: str, *, all_namespaces: bool, by_cluster: bool =
 
 def _with_latest_targets(contents: _Contents, now: datetime) -> Iterator[Environment]:
     """The environments with what promotions have just left there. Their status follows a moment later."""
-    promotions = defaultdict[tuple[str, str], list[Promotion]](list)
-    for promotion in contents.promotions:
-        promotions[promotion.metadata.namespace, promotion.spec.environment_ref.name].append(promotion)
+    promotions = grouped(contents.promotions, lambda each: (each.metadata.namespace, each.spec.environment_ref.name))
     releases = defaultdict[str, dict[str, Release]](dict)
     for release in contents.releases:
         releases[release.metadata.namespace][release.metadata.name] = release

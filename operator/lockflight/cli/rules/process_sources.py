@@ -20,7 +20,7 @@ import click
 from pydantic import ValidationError
 
 from lockflight.api.changesystem import ChangeSystem
-from lockflight.api.common import GROUP, STACK_LABEL, VERSION, Manifest
+from lockflight.api.common import API_VERSION, GROUP, STACK_LABEL, Manifest
 from lockflight.api.environment import Environment
 from lockflight.api.freezewindow import FreezeWindow
 from lockflight.api.in_force import as_written
@@ -50,7 +50,6 @@ STANDARD_INPUT: Final = "-"
 _MAX_BYTES: Final = 16 * 1024 * 1024
 _SUFFIXES: Final = (".json", ".yaml", ".yml")
 _MANIFEST_KEY: Final = re.compile(r"""\b(apiVersion|kind)["']?\s*:""")
-_API_VERSION: Final = f"{GROUP}/{VERSION}"
 _RULE_KINDS: Final = {model.__name__: model for model in RULE_MODELS}
 _ROLE_KINDS: Final = ("ClusterRole", "Role")
 _BINDING_KINDS: Final = ("ClusterRoleBinding", "RoleBinding")
@@ -333,8 +332,8 @@ def _validated(source: Source, manifest: Manifest) -> Manifest:
     if kind not in BY_NAME:
         msg = f"{source.name}: there is no kind {kind}: rules are {', '.join(_RULE_KINDS)}"
         raise InvalidFileError(msg)
-    if manifest.get("apiVersion") != _API_VERSION:
-        raise _invalid(source, manifest, [f"apiVersion: it has to be {_API_VERSION}"])
+    if manifest.get("apiVersion") != API_VERSION:
+        raise _invalid(source, manifest, [f"apiVersion: it has to be {API_VERSION}"])
     result = validate(manifest)
     if result.invalid_fields:
         raise _invalid(source, manifest, result.invalid_fields)

@@ -103,17 +103,9 @@ def chosen_deployer(
         raise click.UsageError(msg) from None
 
 
-def objects_of_stack(
-    values: StackValues,
-    components: Sequence[str],
-    *,
-    applications: Sequence[str] = (),
-    environments: Sequence[str] = (),
-    cluster: str = "",
-    plain_http: bool,
-) -> Iterator[dict[str, Any]]:
-    """The tool's objects in one cluster; by default for all applications and environments. Raises click.UsageError."""
-    for tool, placement in _placements(values, components, applications, environments, cluster):
+def objects_of_stack(values: StackValues, components: Sequence[str], *, plain_http: bool) -> Iterator[dict[str, Any]]:
+    """The tool's objects in the hub, for all applications and environments. Raises click.UsageError."""
+    for tool, placement in _placements(values, components, (), (), ""):
         yield from tool_objects(tool, placement, plain_http=plain_http)
 
 

@@ -1,13 +1,13 @@
 """``drift show``, ``revert``, and ``accept``: show and resolve differences from what was last promoted."""
 
 from collections.abc import Sequence
-from datetime import UTC, datetime, timedelta
+from datetime import datetime, timedelta
 
 import click
 
 from lockflight.api import reasons
 from lockflight.api.changerequest import ChangeRequest
-from lockflight.api.common import Tier
+from lockflight.api.common import LONG_AGO, Tier
 from lockflight.api.environment import Environment
 from lockflight.api.environment_rules import DriftState, DriftStatus
 from lockflight.api.kinds import CHANGE_REQUEST, PROMOTION
@@ -29,7 +29,6 @@ from lockflight.policy.changes.unauthorized import record_name
 from lockflight.policy.common.commands import close_guard_command
 from lockflight.writers.notes import note
 
-_NEVER = datetime.min.replace(tzinfo=UTC)
 _RECORDED_WITHIN = timedelta(minutes=3)
 """The operator usually takes a second. After a restart, the environment has to wait for its turn."""
 
@@ -226,7 +225,7 @@ def _record(app: App, environment: Environment, application: str) -> str | None:
 
     def age(change: ChangeRequest) -> tuple[bool, datetime]:
         ended = change.status.has_ended
-        return not ended, change.metadata.creation_timestamp or _NEVER
+        return not ended, change.metadata.creation_timestamp or LONG_AGO
 
     return max(records, key=age).metadata.name if records else None
 

@@ -13,6 +13,7 @@ from zoneinfo import ZoneInfo
 from lockflight.api.approval_conditions import ApprovalCondition
 from lockflight.api.change_records import Review
 from lockflight.api.changerequest import Approval, ChangePhase, ChangeRequest, ChangeRequestStatus
+from lockflight.api.common import grouped
 from lockflight.api.environment import Environment
 from lockflight.api.freezewindow import FreezeWindow
 from lockflight.api.models import Rule
@@ -215,9 +216,7 @@ def minutes_document(  # noqa: PLR0913
     zone, recorded = items.zone, decisions(items)
     reviewed = reviews(items)
     attendance = [*((name, "yes") for name in present), *((name, "no") for name in absent)]
-    by_subject: dict[str, list[Decision]] = {}
-    for decision in recorded:
-        by_subject.setdefault(decision.subject.metadata.uid, []).append(decision)
+    by_subject = grouped(recorded, lambda each: each.subject.metadata.uid)
     rows = [_decided_row(decisions_on_it, zone) for decisions_on_it in by_subject.values()]
     headers = ("Change or rule", "Title", "Decisions", "Plan", "Approvals then", "State now", "Approvals")
     # In a table of their own, so that no comment can look like a decision.

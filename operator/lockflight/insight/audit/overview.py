@@ -55,14 +55,9 @@ class SharedRecords:
 
 
 def shared_records(
-    chains: Mapping[str, Sequence[AuditRecord]],
-    root: str,
-    start: datetime,
-    *,
-    complete: bool = False,
-    survey: ChainSurvey | None,
+    chains: Mapping[str, Sequence[AuditRecord]], root: str, start: datetime, *, survey: ChainSurvey | None
 ) -> SharedRecords:
-    """The operator's own chain, verified for a period from ``start``. With ``complete``, the archive was also read.
+    """The operator's own chain, verified for a period from ``start``.
 
     With a ``survey`` of it, ``chains`` need not have all its records.
     """
@@ -70,7 +65,7 @@ def shared_records(
     if not chain:
         message = f"no audit record of {root} could be read, so it is unknown whether rules there were changed"
         return SharedRecords(root, (), (Finding(Flaw.NOT_COMPARED, "", message),))
-    flaws = survey.flaws() if survey else verify_chain(root, chain, (), complete=complete)
+    flaws = survey.flaws() if survey else verify_chain(root, chain, (), complete=False)
     return SharedRecords(root, chain, (*flaws, *left({root: chain}, start)))
 
 

@@ -16,6 +16,7 @@ from lockflight.api.analysis import AnalysisState, WatchStatus
 from lockflight.api.auditrecord import AuditAction, AuditRecord, AuditRecordSpec
 from lockflight.api.change_records import ReviewOutcome
 from lockflight.api.changerequest import ChangeRequest, Use
+from lockflight.api.common import abridged
 from lockflight.api.promotion import Action, Phase, Promotion
 from lockflight.api.reasons import STANDARD_PATTERN
 from lockflight.formats import records as older
@@ -472,9 +473,8 @@ def _joined(rows: Iterable[RecordedChange]) -> Iterable[RecordedChange]:
         key = spec.subject.uid if row.kind is RecordedKind.BY_HAND else row.record.metadata.name
         by_change.setdefault((key, row.environment), []).append(row)
     for found in by_change.values():
-        texts = list(dict.fromkeys(row.what for row in found))
-        more = [f"and {len(texts) - _MAX_TEXTS} more"] if len(texts) > _MAX_TEXTS else []
-        row = replace(found[0], what="; ".join([*texts[:_MAX_TEXTS], *more]))
+        texts = dict.fromkeys(row.what for row in found)
+        row = replace(found[0], what=abridged(texts, _MAX_TEXTS, "; "))
         if row.kind is RecordedKind.BY_HAND:
             hands = hands_in(each.record.spec for each in found)
             row = replace(row, by=hands.changed_by, guard_opened_by=hands.guard_opened_by)

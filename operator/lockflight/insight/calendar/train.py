@@ -5,7 +5,6 @@ risk. The "candidate" is the release that has its application's place on the tra
 built after the cut-off, and asks to replace the candidate. A ``Way`` is what a release has yet to pass.
 """
 
-from collections import defaultdict
 from collections.abc import Callable, Collection, Iterable, Iterator, Mapping, Sequence
 from contextlib import suppress
 from dataclasses import dataclass, field, replace
@@ -19,7 +18,7 @@ from typing import Any, Final
 from zoneinfo import ZoneInfo
 
 from lockflight.api.changerequest import ChangePhase, ChangeRequest
-from lockflight.api.common import ChangeType, Tier, find
+from lockflight.api.common import ChangeType, Tier, find, grouped
 from lockflight.api.environment import Environment
 from lockflight.api.freezewindow import FreezeWindow
 from lockflight.api.next_steps import NextStep, StepAction
@@ -416,18 +415,12 @@ class StackContent:
     @cached_property
     def promotions_by_release(self) -> Mapping[str, Sequence[Promotion]]:
         """Its promotions, by the name of their release."""
-        found = defaultdict(list)
-        for promotion in self.promotions:
-            found[promotion.spec.release_ref.name].append(promotion)
-        return dict(found)
+        return grouped(self.promotions, lambda each: each.spec.release_ref.name)
 
     @cached_property
     def changes_by_release(self) -> Mapping[str, Sequence[ChangeRequest]]:
         """Its changes, by the name of their release."""
-        found = defaultdict(list)
-        for change in self.changes:
-            found[change.spec.release].append(change)
-        return dict(found)
+        return grouped(self.changes, lambda each: each.spec.release)
 
 
 def train_view(

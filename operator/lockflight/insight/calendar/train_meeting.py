@@ -10,7 +10,7 @@ from dataclasses import dataclass, replace
 from datetime import datetime, tzinfo
 from typing import Final
 
-from lockflight.api.common import Tier, counted
+from lockflight.api.common import Tier, counted, grouped
 from lockflight.api.next_steps import StepAction
 from lockflight.api.promotion import Promotion
 from lockflight.api.releasecalendar import TrainStatus
@@ -228,9 +228,7 @@ def _open_points(view: TrainView, rows: Sequence[Row]) -> list[MeetingPoint]:
 
 
 def _grouped(rows: Iterable[Row]) -> Iterator[MeetingPoint]:
-    by_words = defaultdict[tuple[str, str], list[Row]](list)
-    for row in rows:
-        by_words[row.text, row.who].append(row)
+    by_words = grouped(rows, lambda each: (each.text, each.who))
     for (text, who), own in by_words.items():
         yield MeetingPoint(
             text=text, who=who, by=min(filter(None, (each.by for each in own)), default=None), rows=tuple(own)

@@ -7,7 +7,7 @@ from collections.abc import Collection, Iterator
 from typing import Final
 
 from lockflight.api.address import cluster_of
-from lockflight.api.common import Manifest
+from lockflight.api.common import grouped
 from lockflight.api.environment_rules import AccessLevel
 from lockflight.insight.approvals.whoami import describe
 from lockflight.insight.doctor.platform import advised_guard
@@ -40,9 +40,7 @@ def names(survey: Survey) -> Iterator[Finding]:
 
 def _deciders(survey: Survey) -> list[str]:
     """The users to whom RBAC gives an approval role by name."""
-    by_namespace: dict[str, list[Manifest]] = {}
-    for obj in survey.rbac:
-        by_namespace.setdefault(obj["metadata"].get("namespace", ""), []).append(obj)
+    by_namespace = grouped(survey.rbac, lambda each: each["metadata"].get("namespace", ""))
     objects = {namespace: RbacObjects(each) for namespace, each in by_namespace.items()}
     return sorted(
         {
@@ -140,9 +138,7 @@ def rights(survey: Survey) -> Iterator[Finding]:
 
 def _emergency_access(survey: Survey, group: RbacSubject, tiers: Collection[str]) -> Iterator[Finding]:
     """Check that somebody may open the guard in an emergency, and that ``group`` already has rights behind it."""
-    by_namespace: dict[str, list[Manifest]] = {}
-    for obj in survey.rbac:
-        by_namespace.setdefault(obj["metadata"].get("namespace", ""), []).append(obj)
+    by_namespace = grouped(survey.rbac, lambda each: each["metadata"].get("namespace", ""))
     cluster = RbacObjects(by_namespace.get("", ()))
     if not cluster:
         return

@@ -4,7 +4,7 @@ from collections.abc import Iterator
 
 from lockflight.api.common import Manifest
 from lockflight.api.deployer import MANAGED_BY_LABEL, DeployerType
-from lockflight.api.schema import at
+from lockflight.api.schema import at, text_at
 from lockflight.insight.doctor.survey import Finding, Level, Survey, ToolTarget
 from lockflight.policy.targets.access.rbac import OPERATORS_CONTROLLER, Holding, RbacObjects, holdings
 from lockflight.policy.targets.deployers.application_sets import (
@@ -16,7 +16,7 @@ from lockflight.policy.targets.deployers.application_sets import (
     threat,
 )
 from lockflight.policy.targets.deployers.argocd import APPLICATION
-from lockflight.policy.targets.deployers.objects import Site, describe, is_pinned, one_line, text_at
+from lockflight.policy.targets.deployers.objects import Site, describe, is_pinned, one_line
 
 _CHECK = "deployer"
 

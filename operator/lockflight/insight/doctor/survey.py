@@ -13,7 +13,7 @@ from functools import cached_property
 from typing import Any, Final
 
 from lockflight.admission.writers import PLATFORMS, Guard
-from lockflight.api.common import Manifest
+from lockflight.api.common import Manifest, abridged
 from lockflight.api.deployer import Tool
 from lockflight.api.environment import Environment
 from lockflight.api.identities import Identities
@@ -262,6 +262,4 @@ def installed_values(deployment: Manifest, account: Manifest, network_policy: Ma
 
 def first_few(names: Iterable[str]) -> str:
     """A list in a sentence, which names only the first few of many."""
-    distinct = list(dict.fromkeys(names))
-    unlisted = len(distinct) - _MAX_LISTED
-    return ", ".join(distinct[:_MAX_LISTED]) + (f", and {unlisted} more" if unlisted > 0 else "")
+    return abridged(dict.fromkeys(names), _MAX_LISTED)

@@ -14,8 +14,8 @@ from typing import Final, Literal, Self
 from lockflight.api import reasons
 from lockflight.api.address import cluster_of
 from lockflight.api.analysis import AnalysisState
-from lockflight.api.common import Tier, find
-from lockflight.api.environment import Environment, TargetStatus, UnknownTarget
+from lockflight.api.common import Tier, find, grouped
+from lockflight.api.environment import Environment, TargetStatus
 from lockflight.api.environment_rules import DriftStatus
 from lockflight.api.freezewindow import FreezeWindow
 from lockflight.api.health import HealthState, TargetHealth
@@ -204,7 +204,7 @@ class Stack:
                 cell = cells[key := (health.application, environment.metadata.name)]
                 cells[key] = replace(cell, unhealthy=(*cell.unhealthy, health))
         for key, each in unknown.items():
-            cells[key] = replace(cells[key], parts=(Part(describe_unknown(each)), *cells[key].parts))
+            cells[key] = replace(cells[key], parts=(Part(str(each)), *cells[key].parts))
         for key, outcome in self.setbacks().items():
             cells[key] = replace(cells.get(key) or Cell(None, ()), setback=outcome)
         shown = {each.metadata.name for each in self.environments}
@@ -298,10 +298,7 @@ def stacks(
 
 
 def _by_stack[T: (Environment, Release, Promotion)](objects: Iterable[T]) -> defaultdict[str, list[T]]:
-    by_stack = defaultdict[str, list[T]](list)
-    for each in objects:
-        by_stack[each.metadata.namespace].append(each)
-    return by_stack
+    return grouped(objects, lambda each: each.metadata.namespace)
 
 
 def _stack(
@@ -309,9 +306,7 @@ def _stack(
 ) -> Stack:
     by_name = {release.metadata.name: release for release in releases}
     overviews = [overview(promotion, by_name.get(promotion.spec.release_ref.name)) for promotion in promotions]
-    of_release = defaultdict[str, list[Promotion]](list)
-    for promotion in promotions:
-        of_release[promotion.spec.release_ref.name].append(promotion)
+    of_release = grouped(promotions, lambda each: each.spec.release_ref.name)
     steps = {key: steps_in_date(each.status.next_steps, of_release[key]) for key, each in by_name.items()}
     return Stack(
         name,
@@ -451,11 +446,6 @@ def _cell(
         )
         parts.append(Part(text, ended))
     return Cell(runs, tuple(parts), versions, drifted, tuple(targets))
-
-
-def describe_unknown(target: UnknownTarget) -> str:
-    """What can be said of an application that was deployed after the backup."""
-    return str(target)
 
 
 def _action(promotion: Promotion) -> str:

@@ -19,7 +19,7 @@ from lockflight.api.environment_rules import DriftState
 from lockflight.api.freezewindow import FreezeWindow
 from lockflight.api.health import HealthState
 from lockflight.api.promotion import Phase, Promotion
-from lockflight.insight.promotions.board import Cell, PromotionOverview, Stack, describe_unknown
+from lockflight.insight.promotions.board import Cell, PromotionOverview, Stack
 from lockflight.insight.promotions.headline import (
     Headline,
     Tone,
@@ -217,7 +217,7 @@ class Pipeline:
         yield from notes
         for unknown in environment.status.unknown_targets or ():
             if unknown.application == application:
-                yield Note(Headline(f"What runs is {describe_unknown(unknown)}", Tone.PEOPLE))
+                yield Note(Headline(f"What runs is {unknown}", Tone.PEOPLE))
         # A target whose promotion has a note already needs none for its verification.
         states = (_verification(target) for target in cell.targets if target.promotion_uid not in explained)
         yield from map(Note, dict.fromkeys(state for state in states if state.tone is not Tone.GOOD))

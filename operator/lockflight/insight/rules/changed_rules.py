@@ -1,14 +1,13 @@
 """Builds the table of the rules that were edited in a period, from the audit trail: who, what, and who approved."""
 
 import json
-from collections import defaultdict
 from collections.abc import Iterable, Iterator, Mapping, Sequence
 from datetime import UTC
 from math import inf
 from typing import Any, Final
 
 from lockflight.api.auditrecord import AuditRecord, AuditRecordSpec
-from lockflight.api.common import shortened
+from lockflight.api.common import grouped, shortened
 from lockflight.api.environment import Environment
 from lockflight.insight.audit.population import approvers, describe_approval
 from lockflight.insight.common.document import Block, clean, table
@@ -44,9 +43,10 @@ def changed_rules(in_period: Iterable[AuditRecord], all_records: Sequence[AuditR
 
     An approval may come after the period, so it is looked for in ``all_records``.
     """
-    decisions = defaultdict[str, list[Decided]](list)
-    for decision in Decided.among(r for r in all_records if r.spec.subject.kind not in ("ChangeRequest", "Promotion")):
-        decisions[decision.record.subject.uid].append(decision)
+    decisions = grouped(
+        Decided.among(r for r in all_records if r.spec.subject.kind not in ("ChangeRequest", "Promotion")),
+        lambda each: each.record.subject.uid,
+    )
     versions = {(each.record.subject.uid, each.generation or 0): each for each in RulesChanged.among(all_records)}
     effects = list(TookEffect.among(all_records))
     # The record of a deletion may have no spec. A Notifier that was ever a team's stays in the list.

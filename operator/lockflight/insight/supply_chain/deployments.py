@@ -8,11 +8,11 @@ deployment of that application in that environment. A "start" is the record of a
 from collections import defaultdict
 from collections.abc import Callable, Iterator, Mapping, Sequence
 from dataclasses import dataclass, replace
-from datetime import UTC, datetime
-from typing import Final
+from datetime import datetime
 
 from lockflight.api.artifacts import CheckedArtifact
 from lockflight.api.auditrecord import AuditRecord, record_name
+from lockflight.api.common import LONG_AGO
 from lockflight.api.reviews import GapCause, Merge, ReviewedRange, Reviews, ReviewState
 from lockflight.insight.audit.population import RecordedChange, RecordedKind, recorded_changes
 from lockflight.insight.supply_chain.commits import SealedHistories, SealedHistory
@@ -20,8 +20,6 @@ from lockflight.policy.approvals.persons import Persons
 from lockflight.policy.audit.events import Applied, ReviewRule
 from lockflight.policy.history.trail import SealedOutcomes
 from lockflight.policy.supply_chain.reviews.commits import JudgedCommit, dropping_pull_requests, judge_commits
-
-_BEGINNING: Final = datetime.min.replace(tzinfo=UTC)
 
 Place = tuple[str, str, str]
 """Stack, environment, and application."""
@@ -110,7 +108,7 @@ def deployments_in(
 ) -> tuple[Deployment, ...]:
     """The deployments and rollbacks in [begin, end), oldest first. Raises ValueError for facts that are invalid."""
     by_place: dict[Place, list[RecordedChange]] = defaultdict(list)
-    for change in recorded_changes(records, _BEGINNING, end, tier):
+    for change in recorded_changes(records, LONG_AGO, end, tier):
         brings_release = change.start and not change.start.is_uninstall_rollback
         if change.kind in (RecordedKind.DEPLOYMENT, RecordedKind.ROLLBACK) and brings_release:
             by_place[_place(change)].append(change)

@@ -10,12 +10,12 @@ from lockflight.api.signatures import PROVENANCE_TYPES, VerifiedSignature
 from lockflight.insight.audit.population import RecordedKind
 from lockflight.insight.supply_chain.deployments import Commit, Deployment, short
 from lockflight.policy.approvals.persons import BUILT_IN
+from lockflight.policy.common.digests import content_digest
 from lockflight.policy.promotions.status_text import join_names
 from lockflight.policy.supply_chain.artifacts.facts import document_path
 from lockflight.policy.supply_chain.git import repository_name
 from lockflight.policy.supply_chain.reviews.chain import authors_in
 from lockflight.policy.supply_chain.reviews.graph import first_parent_line
-from lockflight.policy.supply_chain.trusted_signers import content_digest
 
 
 @dataclass(frozen=True, slots=True)

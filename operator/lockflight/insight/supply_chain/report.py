@@ -11,7 +11,7 @@ from typing import Final
 
 from lockflight.api.artifacts import Artifact
 from lockflight.api.auditrecord import AuditAction, AuditRecord
-from lockflight.api.common import Tier
+from lockflight.api.common import Tier, counted, grouped
 from lockflight.api.identities import Identities
 from lockflight.insight.audit.population import RecordedKind, recorded_changes
 from lockflight.insight.audit.queries import Scope
@@ -21,7 +21,6 @@ from lockflight.policy.approvals.counted import decider
 from lockflight.policy.approvals.persons import BUILT_IN, Persons, persons_with
 from lockflight.policy.audit.events import Applied, Decided, Event, Finished, RulesChanged
 from lockflight.policy.audit.rule_edits import IDENTITIES_KIND, IDENTITIES_NAME
-from lockflight.policy.supply_chain.custody import count_of
 
 WHOLE_TRAIL: Final = Scope(datetime.min.replace(tzinfo=UTC), datetime.max.replace(tzinfo=UTC), Tier.PRODUCTION.value)
 """The scope of a pack without a period."""
@@ -56,7 +55,7 @@ class Custody:
     def failure(self) -> str:
         """Why it does not show an unbroken chain, even if the records are complete; empty if it does."""
         if gaps := sum(each.kind is Kind.GAP for each in self.exceptions):
-            return f"the commit ranges have {count_of(gaps, 'gap')}"
+            return f"the commit ranges have {counted(gaps, 'gap')}"
         if self.deployments and not self.is_checked:
             return "nothing was checked, because no environment had entry.reviews or entry.artifacts"
         return ""
@@ -100,9 +99,7 @@ def custody_of(
 
 
 def _by_place(deployments: Iterable[Deployment]) -> Mapping[Place, Sequence[Deployment]]:
-    by_place: dict[Place, list[Deployment]] = defaultdict(list)
-    for deployment in deployments:
-        by_place[deployment.place].append(deployment)
+    by_place = grouped(deployments, lambda each: each.place)
     return dict(sorted(by_place.items()))
 
 
@@ -114,7 +111,7 @@ def _not_checked(deployments: Sequence[Deployment]) -> Iterator[CustodyException
     }
     for rule, without in unchecked.items():
         if without:
-            text = f"{count_of(len(without), 'deployment')} without {rule}, of which this is the first"
+            text = f"{counted(len(without), 'deployment')} without {rule}, of which this is the first"
             yield CustodyException(Kind.NOT_CHECKED, without[0].first, text)
 
 

@@ -5,6 +5,7 @@ from typing import Any, Final
 
 from lockflight.api import reasons
 from lockflight.api.artifacts import CheckedArtifact
+from lockflight.api.common import counted
 from lockflight.insight.audit.population import RecordedChange, describe_approval
 from lockflight.insight.common.wording import one_line
 from lockflight.insight.supply_chain.deployments import Commit, Deployment, short
@@ -12,7 +13,6 @@ from lockflight.insight.supply_chain.exceptions import CustodyException
 from lockflight.insight.supply_chain.report import Custody
 from lockflight.policy.audit.events import Decided
 from lockflight.policy.supply_chain.artifacts.facts import statement_of
-from lockflight.policy.supply_chain.custody import count_of
 
 EXCEPTION_HEADERS: Final = ("Exception", "At", "Environment", "Application", "Version", "Details", "Record")
 RANGE_HEADERS: Final = ("Environment", "Application", "From", "To", "Deployments", "Commits", "Ranges")
@@ -81,8 +81,8 @@ def describe_artifact(artifact: CheckedArtifact) -> str:
 def summary(custody: Custody) -> str:
     """The result in one sentence."""
     commits = len({commit.id for each in custody.deployments for commit in each.commits})
-    counts = f"{count_of(commits, 'commit')} in {count_of(len(custody.deployments), 'deployment')}"
-    return f"{counts}, {count_of(len(custody.exceptions), 'exception')}" + (
+    counts = f"{counted(commits, 'commit')} in {counted(len(custody.deployments), 'deployment')}"
+    return f"{counts}, {counted(len(custody.exceptions), 'exception')}" + (
         f": {custody.failure}." if custody.failure else "."
     )
 

@@ -14,7 +14,7 @@ from typing import TYPE_CHECKING, Final
 from lockflight.api import reasons
 from lockflight.api.changerequest import Approval, ChangePhase, ChangeRequest
 from lockflight.api.cluster import Cluster
-from lockflight.api.common import STATIC_SUFFIX, Manifest, Tier, find, format_duration
+from lockflight.api.common import STATIC_SUFFIX, Manifest, Tier, find, format_duration, grouped
 from lockflight.api.environment import Environment
 from lockflight.api.freezewindow import FreezeWindow
 from lockflight.api.kinds import BY_NAME
@@ -131,9 +131,7 @@ def findings(installation: InstalledVersion, version: str, now: datetime) -> lis
         *_wider_stops(installation, now),
         *_personal_notifiers(installation),
     ]
-    by_namespace: dict[str, list[AnyObject]] = {}
-    for obj in installation.objects:
-        by_namespace.setdefault(obj.metadata.namespace, []).append(obj)
+    by_namespace = grouped(installation.objects, lambda each: each.metadata.namespace)
     root, persons = installation.root, installation.persons
     for namespace, objects in by_namespace.items():
         shared = by_namespace.get(root, []) if namespace != root else []

@@ -71,8 +71,8 @@ def _voided_by(app: Session, rule: Rule) -> Iterator[str]:
 
 def _is_approved_without(change: ChangeRequest, to_decide: ToDecide, person: str, persons: Persons) -> bool:
     """Whether others have given all approvals that the status counts. False if anything may rest on this person."""
-    last = {(each.on_behalf_of or each.by or "", each.role): (n, each) for n, each in change.status.decisions.items()}
-    own = [each for each in change.status.approvals if persons.same(each.on_behalf_of or each.by or "", person)]
+    last = {(each.decider, each.role): (n, each) for n, each in change.status.decisions.items()}
+    own = [each for each in change.status.approvals if persons.same(each.decider, person)]
     if any(each.confirms or each.accepts_loss_of or change.spec.freeze_override for each in own):
         return False
     roles = [

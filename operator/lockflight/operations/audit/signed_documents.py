@@ -7,9 +7,9 @@ from typing import Final
 from lockflight.api.signatures import is_sbom
 from lockflight.insight.supply_chain.deployments import Deployment
 from lockflight.memory import MIB
+from lockflight.policy.common.digests import content_digest
 from lockflight.policy.supply_chain.artifacts.facts import document_path
 from lockflight.policy.supply_chain.artifacts.listing import reference_of
-from lockflight.policy.supply_chain.trusted_signers import content_digest
 from lockflight.ports.audit import Archive, read_document
 from lockflight.ports.errors import PortError, UnreachableError
 from lockflight.ports.signatures import ArtifactSignatures

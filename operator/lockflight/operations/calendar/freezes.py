@@ -34,7 +34,7 @@ from lockflight.operations.common.session import Session
 from lockflight.operations.common.stacks import calendars_of_stack
 from lockflight.policy.approvals.required import merge_role_counts
 from lockflight.policy.calendar.boarding import UnknownTrain
-from lockflight.policy.calendar.freezes import ActiveFreeze, describe_frozen_train, freeze_key, frozen_trains, is_lifted
+from lockflight.policy.calendar.freezes import FreezeTime, describe_frozen_train, freeze_key, frozen_trains, is_lifted
 from lockflight.policy.calendar.on_train import place_of, stops_in_force
 from lockflight.policy.calendar.recurrence import Span
 from lockflight.policy.calendar.times import InvalidTime
@@ -119,7 +119,7 @@ def environments_in_scope(app: Session) -> Sequence[Environment]:
     return [each for each in list_all(app, Environment, None) if each.metadata.namespace != app.root]
 
 
-def still_covering(app: Session, freeze: FreezeWindow) -> list[ActiveFreeze]:
+def still_covering(app: Session, freeze: FreezeWindow) -> list[FreezeTime]:
     """The other freezes that hold some of what ``freeze`` holds, now or when it begins, as far as the person sees."""
     span = _next_span(freeze, app.now())
     if span is None:
@@ -136,7 +136,7 @@ def still_covering(app: Session, freeze: FreezeWindow) -> list[ActiveFreeze]:
     others.pop(freeze_key(freeze), None)
     spans = ((other, _next_span(other, at)) for other in versions_in_force(others.values()) if not is_lifted(other))
     return [
-        ActiveFreeze(other, its_span)
+        FreezeTime(other, its_span)
         for other, its_span in spans
         if its_span is not None and its_span.covers(at) and _overlap(freeze, other, environments, app.root)
     ]

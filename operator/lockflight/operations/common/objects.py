@@ -10,7 +10,7 @@ from typing import TYPE_CHECKING, Any
 from pydantic import ValidationError
 
 from lockflight.api.ballots import signed
-from lockflight.api.common import WALL_CLOCK, WALL_CLOCK_ADVICE, listed, too_many
+from lockflight.api.common import WALL_CLOCK, WALL_CLOCK_ADVICE, abridged, listed, too_many
 from lockflight.api.kinds import BY_NAME, PROMOTION, RELEASE, Kind
 from lockflight.api.promotion import Phase
 from lockflight.api.schema import MOST_LEVELS, TOO_DEEP
@@ -103,8 +103,7 @@ def get[T: AnyObject](app: Session, model: type[T], name: str) -> T:
         return parse(app, model, app.api.get(kind, app.namespace, name))
     except NotFoundError as error:
         similar = _similar_names(app, kind, name)
-        more = f", and {len(similar) - _MAX_NAMED} more" if len(similar) > _MAX_NAMED else ""
-        msg = f"{error}; {app.namespace} has {', '.join(similar[:_MAX_NAMED])}{more}" if similar else str(error)
+        msg = f"{error}; {app.namespace} has {abridged(similar, _MAX_NAMED)}" if similar else str(error)
         raise NotFoundError(msg, advice=if_archived(app, name) if kind is RELEASE else "") from error
 
 

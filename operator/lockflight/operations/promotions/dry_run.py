@@ -18,6 +18,7 @@ from lockflight.api.models import AnyObject
 from lockflight.api.next_steps import StepAction
 from lockflight.api.promotion import Action, ChangeRef
 from lockflight.api.release import Release
+from lockflight.api.release_record import UNKNOWN_DIGEST
 from lockflight.api.releasecalendar import ReleaseCalendar
 from lockflight.api.removals import RemovalOptions
 from lockflight.api.standardchange import StandardChange
@@ -42,7 +43,6 @@ from lockflight.policy.releases.routes.expected import SOMEBODY
 from lockflight.policy.releases.way_ahead import environments_ahead
 
 _PLANNED: Final = "planned"
-_UNKNOWN_DIGEST: Final = f"sha256:{'0' * 64}"
 
 
 @dataclass(frozen=True, slots=True)
@@ -83,7 +83,7 @@ class DryRun:
         self._is_planned = False
         if planned and self._objects and self._objects.store.get(Release, app.namespace, release) is None:
             meta = planned.metadata.with_fields(uid=f"{_PLANNED}-release", creation_timestamp=app.now())
-            resolved = planned.with_fields(metadata=meta, status=planned.status.with_fields(digest=_UNKNOWN_DIGEST))
+            resolved = planned.with_fields(metadata=meta, status=planned.status.with_fields(digest=UNKNOWN_DIGEST))
             self._objects, self._is_planned = self._objects.including(resolved), True
 
     def foreseen(self, change: str | None = None) -> DryRunResult:

@@ -32,7 +32,7 @@ class Deferral:
     @property
     def by(self) -> str:
         """Who has deferred."""
-        return self.entry.on_behalf_of or self.entry.by or "?"
+        return self.entry.decider or "?"
 
     @property
     def ended_by(self) -> str | None:
@@ -51,7 +51,7 @@ def all_deferrals(change: ChangeRequest) -> Iterator[Deferral]:
     status = change.status
 
     def deferral(index: int, entry: Approval, start: int, source: str | None = None) -> Deferral:
-        later = status.later_words(entry.on_behalf_of or entry.by or "", entry.role, start).values()
+        later = status.later_words(entry.decider, entry.role, start).values()
         # A withdrawal that names a condition takes back that condition, and leaves the deferral open.
         decisions = (each for each in later if not (each.takes_back and each.choice == "Withdrawn"))
         return Deferral(index, entry, answers_to(change, index), next(decisions, None), source)

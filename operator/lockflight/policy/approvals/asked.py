@@ -44,7 +44,7 @@ def _who_has_decided(change: ChangeRequest) -> list[tuple[str, str]]:
     """Person and role of each standing decision about the current plan."""
     status = change.status
     uncounted = {each.index for each in status.uncounted_approvals or ()}
-    latest = {(same_person(e.on_behalf_of or e.by or ""), e.role): (n, e) for n, e in status.decisions.items()}
+    latest = {(same_person(e.decider), e.role): (n, e) for n, e in status.decisions.items()}
     current = (change.metadata.generation, status.plan_digest)
     return [
         key

@@ -65,7 +65,7 @@ def conditions_to_count(change: ChangeRequest) -> Iterator[tuple[ApprovalConditi
     status, found = change.status, list[tuple[ApprovalCondition, int]]()
     for index, text in sorted(enforced_conditions(change).items()):
         entry = status.approvals[index]
-        person = entry.on_behalf_of or entry.by or "?"
+        person = entry.decider or "?"
         found.append((ApprovalCondition(index=index, role=entry.role, by=person, text=text), index + 1))
     for each in status.inherited_pauses or ():
         if each.type is EventType.CONDITION and each.role and not each.lapsed:
@@ -98,7 +98,7 @@ def state_of_condition(change: ChangeRequest, index: int) -> ApprovalCondition |
     if (later := status.confirmation_of(index)) is None:
         return None
     entry, word, seen_at = status.approvals[index], status.approvals[later], {e.index: e.at for e in status.observed}
-    person, text = entry.on_behalf_of or entry.by or "?", condition_of(entry) or "?"
+    person, text = entry.decider or "?", condition_of(entry) or "?"
     confirmed = ApprovalCondition(index=index, role=entry.role, by=person, text=text)
     return confirmed.with_fields(confirmed_by=word.on_behalf_of or word.by, ended_at=seen_at.get(later))
 

@@ -25,7 +25,7 @@ def counted_approvals(change: ChangeRequest, indexes: Iterable[int]) -> tuple[Co
     """Return the approvals of the change at these indexes, oldest first."""
     entries = {index: change.status.approvals[index] for index in sorted(indexes)}
     confirmers = {
-        (earlier, entry.role): _person(entry)
+        (earlier, entry.role): entry.decider
         for index, entry in entries.items()
         for earlier in entry.confirms or ()
         if earlier < index
@@ -34,7 +34,7 @@ def counted_approvals(change: ChangeRequest, indexes: Iterable[int]) -> tuple[Co
     def counted(index: int, entry: Approval) -> CountedApproval:
         # Whoever confirms their own condition replaces the approval that has it.
         own = (
-            n for n in entry.confirms or () if 0 <= n < index and _person(change.status.approvals[n]) == _person(entry)
+            n for n in entry.confirms or () if 0 <= n < index and change.status.approvals[n].decider == entry.decider
         )
         source = index if condition_of(entry) else next(own, index)
         condition = condition_of(change.status.approvals[source])
@@ -51,15 +51,11 @@ def counted_approvals(change: ChangeRequest, indexes: Iterable[int]) -> tuple[Co
     return tuple(counted(index, entry) for index, entry in entries.items())
 
 
-def _person(entry: Approval) -> str:
-    return entry.on_behalf_of or entry.by or ""
-
-
 def approvals_at_stake(change: ChangeRequest) -> list[Approval]:
     """The approvals that count now, and that an edit or a new plan would void."""
     status, current = change.status, (None, change.metadata.generation)
     uncounted = {each.index for each in status.uncounted_approvals or ()}
-    latest = {(_person(entry), entry.role): (index, entry) for index, entry in status.decisions.items()}
+    latest = {(entry.decider, entry.role): (index, entry) for index, entry in status.decisions.items()}
     counted = (entry for index, entry in latest.values() if index not in uncounted)
     return [entry for entry in counted if entry.decision == "Approved" and entry.generation in current]
 

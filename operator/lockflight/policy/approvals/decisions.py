@@ -146,7 +146,7 @@ def _rejected_before_edit(change: ChangeRequest) -> str:
     """Who has rejected an earlier generation. An edit is possible while the change is in use, or no operator runs."""
     rejections = (entry for entry in change.status.approvals if entry.decision == "Rejected")
     earlier = (entry for entry in rejections if entry.generation not in (None, change.metadata.generation))
-    return next((entry.on_behalf_of or entry.by or "an unknown user" for entry in earlier), "")
+    return next((entry.decider or "an unknown user" for entry in earlier), "")
 
 
 def _ticket_for(

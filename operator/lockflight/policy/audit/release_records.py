@@ -18,7 +18,7 @@ from lockflight.api.auditrecord import AuditAction, AuditRecordSpec
 from lockflight.api.common import Schema, Tier
 from lockflight.api.environment import HelmRevision, RemovedTarget
 from lockflight.api.history import EventType, HistoryEvent
-from lockflight.api.promotion import Action, Phase
+from lockflight.api.promotion import FAILED_PHASES, Action, Phase
 from lockflight.api.release_record import (
     UNKNOWN,
     UNKNOWN_DIGEST,
@@ -43,7 +43,6 @@ MAX_PROMOTIONS: Final = 32
 MAX_LINKED: Final = 300
 """How many promotions, events, versions, and failures a record Archived takes, of each. It has to fit into etcd."""
 _MAX_LINKED_COMMENT: Final = 128
-_FAILED: Final = (Phase.FAILED, Phase.ROLLED_BACK)
 _ROUTINE: Final = (EventType.FAILED, EventType.BACKED_OUT, EventType.ROLLED_BACK)
 _FROM_UAT: Final = (Tier.UAT, Tier.PRODUCTION)
 
@@ -369,7 +368,7 @@ class ReleaseRecords:
             self._update(uid, verified_at=spec.instant, verified_in=spec.sequence)
         # Version 0.2.0 did not count deleted failures for the risk, and a higher risk would void approvals.
         is_from_0_2_0 = promotion.reversible is None and promotion.unreadable is None
-        if ((measured and measured.has_failed_watch) or phase in _FAILED) and not is_from_0_2_0:
+        if ((measured and measured.has_failed_watch) or phase in FAILED_PHASES) and not is_from_0_2_0:
             self._update(uid, failed=True)
         if left_nothing:
             self._update(uid, left_changes=False)

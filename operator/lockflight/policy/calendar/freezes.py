@@ -40,11 +40,16 @@ def approvals_to_lift(freeze: FreezeWindow) -> tuple[RoleCount, ...]:
 
 
 @dataclass(frozen=True, slots=True)
-class ActiveFreeze:
+class FreezeTime:
     """One occurrence of a freeze."""
 
     freeze: FreezeWindow
     span: Span
+
+    @property
+    def name(self) -> str:
+        """The freeze as namespace/name."""
+        return freeze_key(self.freeze)
 
     def local_time(self, when: datetime) -> str:
         """A time in the freeze's time zone and in UTC, or "it is lifted" if it has no end."""
@@ -71,9 +76,9 @@ class FreezeStatus:
 
     since: datetime
     until: datetime
-    active: tuple[ActiveFreeze, ...]
+    active: tuple[FreezeTime, ...]
     """By name."""
-    upcoming: tuple[ActiveFreeze, ...]
+    upcoming: tuple[FreezeTime, ...]
     """The next occurrence of each window, soonest first."""
     invalid: tuple[InvalidFreeze, ...]
 
@@ -120,8 +125,8 @@ _CACHE: OrderedDict[int, _CacheEntry] = OrderedDict()
 
 
 def _freeze_status(freezes: Sequence[FreezeWindow], target: Target, now: datetime) -> FreezeStatus:
-    active: list[ActiveFreeze] = []
-    upcoming: list[ActiveFreeze] = []
+    active: list[FreezeTime] = []
+    upcoming: list[FreezeTime] = []
     broken: list[InvalidFreeze] = []
     for freeze in versions_in_force(freezes):
         if is_lifted(freeze) or not freeze_selects(freeze, target):
@@ -132,9 +137,9 @@ def _freeze_status(freezes: Sequence[FreezeWindow], target: Target, now: datetim
             broken.append(InvalidFreeze(freeze, str(error)))
             continue
         if nearest.current is not None:
-            active.append(ActiveFreeze(freeze, nearest.current))
+            active.append(FreezeTime(freeze, nearest.current))
         if nearest.next is not None:
-            upcoming.append(ActiveFreeze(freeze, nearest.next))
+            upcoming.append(FreezeTime(freeze, nearest.next))
     upcoming.sort(key=lambda occurrence: occurrence.span.start)
     ends = [spell.span.end for spell in active]
     starts = [spell.span.start for spell in upcoming[:1]]
@@ -150,19 +155,6 @@ def _freeze_status(freezes: Sequence[FreezeWindow], target: Target, now: datetim
 LOOK_AHEAD: Final = timedelta(days=366)
 """How far ahead trains are compared with freezes."""
 _MAX_TRAINS: Final = 32
-
-
-@dataclass(frozen=True, slots=True)
-class FreezeTime:
-    """One occurrence of a freeze."""
-
-    freeze: FreezeWindow
-    span: Span
-
-    @property
-    def name(self) -> str:
-        """The freeze as namespace/name."""
-        return f"{self.freeze.metadata.namespace}/{self.freeze.metadata.name}"
 
 
 def freeze_times(freeze: FreezeWindow, period: Span) -> Iterator[FreezeTime]:

@@ -207,7 +207,7 @@ def count_without_ratifiers(change: ChangeRequest, ballot: Ballot[Approval], rig
         ratifying = {
             index: "ratifies the emergency"
             for index, entry in enumerate(ballot.entries)
-            if not is_among(entry.on_behalf_of or entry.by or "", approvers, rights.persons)
+            if not is_among(entry.decider, approvers, rights.persons)
         }
         count = replace(ballot, void={**ratifying, **ballot.void}).count(rights, now)
         if count.complete:

@@ -15,7 +15,7 @@ from lockflight.api.changerequest import (
     DeclaredRisk,
 )
 from lockflight.api.common import ChangeType, RiskLevel, Tier
-from lockflight.api.promotion import Action, Phase, Promotion
+from lockflight.api.promotion import FAILED_PHASES, Action, Phase, Promotion
 from lockflight.api.release import DeploymentRecord, EarlierDeploymentRecord, Release
 from lockflight.api.release_record import RecordedPromotion
 from lockflight.api.removals import Removal
@@ -30,11 +30,7 @@ from lockflight.policy.plans.adoption import nothing_changes
 from lockflight.policy.plans.difference import PlanDifference, VersionStep, compare_with_plan, running_version
 from lockflight.policy.plans.model import DIGEST_VERSION, Plan, PlanProblem, Revision
 from lockflight.policy.plans.removals import with_staying
-from lockflight.policy.promotions.gate_input import (
-    DEPLOYED_PHASES,
-    FAILED_PHASES,
-    GateInput,
-)
+from lockflight.policy.promotions.gate_input import DEPLOYED_PHASES, GateInput
 from lockflight.policy.promotions.observed import if_read
 from lockflight.policy.promotions.progress import failed_watch
 from lockflight.policy.promotions.status_text import join_names

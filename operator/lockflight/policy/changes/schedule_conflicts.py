@@ -8,9 +8,9 @@ from datetime import UTC, datetime, timedelta
 from typing import Final
 
 from lockflight.api.changerequest import ChangePhase, ChangeRequest, Conflict, Schedule, Slot
+from lockflight.api.common import FAR_AHEAD
 from lockflight.policy.calendar.recurrence import Span
 
-_FAR: Final = datetime.max.replace(tzinfo=UTC)
 _SEARCHED: Final = timedelta(days=92)
 """How far after the last scheduled change a free slot is searched."""
 _YEAR: Final = timedelta(days=366)
@@ -113,5 +113,5 @@ def _overlap(one: Schedule, other: Schedule) -> bool:
 
 
 def _schedule_order(change: ChangeRequest) -> tuple[datetime, datetime, str]:
-    start = change.spec.schedule.start if change.spec.schedule else _FAR
-    return start, change.metadata.creation_timestamp or _FAR, change.metadata.name
+    start = change.spec.schedule.start if change.spec.schedule else FAR_AHEAD
+    return start, change.metadata.creation_timestamp or FAR_AHEAD, change.metadata.name

@@ -22,15 +22,20 @@ def canonical_digest(value: Any, *, strict: bool = False) -> str:
     ``strict``: large integers are invalid, too, so that any implementation of RFC 8785 can check the digest.
     """
     try:
-        return "sha256:" + hashlib.sha256(canonical_json(value)).hexdigest()
+        return content_digest(canonical_json(value))
     except ValueError as error:
         if isinstance(error, rfc8785.IntegerDomainError) and not strict:
             # RFC 8785 has no integers beyond 2^53, but CRDs do: maximum: 9223372036854775807. No JSON begins like this.
             exact = json.dumps(value, sort_keys=True, separators=(",", ":"), allow_nan=False)
-            return "sha256:" + hashlib.sha256(f"exact:{exact}".encode()).hexdigest()
+            return content_digest(f"exact:{exact}".encode())
         location, cause = _invalid_field(value) or ("", error)
         msg = f"{location or 'the value'} cannot be written as canonical JSON: {cause}"
         raise ValueError(msg) from error
+
+
+def content_digest(content: bytes) -> str:
+    """``sha256:`` and the hexadecimal digest, as registries and signatures name content."""
+    return f"sha256:{hashlib.sha256(content).hexdigest()}"
 
 
 def canonical_json(value: Any) -> bytes:

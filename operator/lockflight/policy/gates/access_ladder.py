@@ -12,6 +12,7 @@ from typing import Final
 
 from lockflight.api import reasons
 from lockflight.api.address import namespace_in
+from lockflight.api.common import abridged
 from lockflight.api.deployer import MANAGED_BY_LABEL
 from lockflight.api.environment_rules import AccessLevel
 from lockflight.api.next_steps import NextStep
@@ -142,8 +143,7 @@ def _above_upstream(ladder: Ladder, holdings: Sequence[Holding]) -> Iterator[str
 
 
 def _first_few(texts: Sequence[str]) -> str:
-    unlisted = len(texts) - _MAX_LISTED
-    return "; ".join(texts[:_MAX_LISTED]) + (f"; and {unlisted} more" if unlisted > 0 else "")
+    return abridged(texts, _MAX_LISTED, "; ")
 
 
 GATE: Final = Gate(

@@ -10,7 +10,7 @@ from datetime import datetime
 from typing import Final, NamedTuple
 
 from lockflight.api import reasons
-from lockflight.api.common import Tier
+from lockflight.api.common import Tier, abridged
 from lockflight.api.environment_rules import DATA_CLASS_LABEL, DataClass, parse_data_class
 from lockflight.api.next_steps import DELIVERY_TEAM, PLATFORM_TEAM, NextStep
 from lockflight.api.reasons import Reason
@@ -151,8 +151,7 @@ def _contains(use: DataUse, name: str) -> bool:
 
 
 def _first_few(texts: Sequence[str]) -> str:
-    unlisted = len(texts) - _MAX_LISTED
-    return "; ".join(texts[:_MAX_LISTED]) + (f"; and {unlisted} more" if unlisted > 0 else "")
+    return abridged(texts, _MAX_LISTED, "; ")
 
 
 GATE: Final = Gate(

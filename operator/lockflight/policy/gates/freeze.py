@@ -33,7 +33,7 @@ from lockflight.policy.calendar.freeze_overrides import (
     target_in,
     unplaced_freezes,
 )
-from lockflight.policy.calendar.freezes import ActiveFreeze, InvalidFreeze, freeze_key, freezes_for_target
+from lockflight.policy.calendar.freezes import FreezeTime, InvalidFreeze, freeze_key, freezes_for_target
 from lockflight.policy.calendar.on_train import lift_command
 from lockflight.policy.calendar.times import InvalidTime
 from lockflight.policy.calendar.windows import FOREVER, critical_days
@@ -57,10 +57,10 @@ FREEZE_INVALID = Reason("FreezeInvalid", "Freeze is invalid")
 class _UpcomingFreezes:
     """The coming freezes that apply to this promotion, soonest first, checked only as they are read."""
 
-    occurrences: Sequence[ActiveFreeze]
+    occurrences: Sequence[FreezeTime]
     applies: Callable[[FreezeWindow], bool]
 
-    def __iter__(self) -> Iterator[ActiveFreeze]:
+    def __iter__(self) -> Iterator[FreezeTime]:
         return (occurrence for occurrence in self.occurrences if self.applies(occurrence.freeze))
 
 
@@ -126,18 +126,18 @@ def _with_mistakes(s: GateInput, verdict: Verdict, closing: Sequence[FreezeWindo
 
 def _frozen(
     inputs: GateInput,
-    active: Sequence[ActiveFreeze],
+    active: Sequence[FreezeTime],
     invalid: Sequence[InvalidFreeze],
-    upcoming: Iterable[ActiveFreeze],
+    upcoming: Iterable[FreezeTime],
     expected: timedelta,
     now: datetime,
 ) -> Verdict:
     """Name all freezes that apply, and those that follow without a gap in which the deployment would fit."""
-    freezes: list[ActiveFreeze | InvalidFreeze] = [*active, *invalid]
+    freezes: list[FreezeTime | InvalidFreeze] = [*active, *invalid]
     overrides = {id(each): freeze_override(inputs, each.freeze, now) for each in freezes}
 
-    def describe(each: ActiveFreeze | InvalidFreeze) -> str:
-        text = f"{each} until {each.local_time(each.span.end)}" if isinstance(each, ActiveFreeze) else str(each)
+    def describe(each: FreezeTime | InvalidFreeze) -> str:
+        text = f"{each} until {each.local_time(each.span.end)}" if isinstance(each, FreezeTime) else str(each)
         override = overrides[id(each)]
         return f"{text}; {override.reason}" if override is not None else text
 
@@ -159,8 +159,8 @@ def _frozen(
 
 
 def _reopening(
-    active: Sequence[ActiveFreeze], upcoming: Iterable[ActiveFreeze], expected: timedelta
-) -> tuple[list[ActiveFreeze], datetime | None]:
+    active: Sequence[FreezeTime], upcoming: Iterable[FreezeTime], expected: timedelta
+) -> tuple[list[FreezeTime], datetime | None]:
     """Return the freezes that follow without a sufficient gap, and when the last one ends; None: it has no end."""
     end, later_freezes = max((occurrence.span.end for occurrence in active), default=FOREVER), []
     for occurrence in upcoming:
@@ -173,7 +173,7 @@ def _reopening(
 
 
 def _with_steps(
-    inputs: GateInput, verdict: Verdict, closing: Sequence[ActiveFreeze | InvalidFreeze], now: datetime
+    inputs: GateInput, verdict: Verdict, closing: Sequence[FreezeTime | InvalidFreeze], now: datetime
 ) -> Verdict:
     """Return the verdict with the way past the freezes: wait for their end, or lift those that have none.
 
@@ -183,7 +183,7 @@ def _with_steps(
     """
     change, request = inputs.change, inputs.request
     rows = [
-        (each, blocking_freeze(inputs, each.freeze, each.span if isinstance(each, ActiveFreeze) else None, now))
+        (each, blocking_freeze(inputs, each.freeze, each.span if isinstance(each, FreezeTime) else None, now))
         for each in closing
     ]
     if verdict.retry_at is not None:
@@ -252,7 +252,7 @@ def _holds(s: PartialInput, freeze: FreezeWindow, now: datetime) -> bool:
     return found is not None and bool(found.active or found.invalid) and not freeze_permits(s, freeze, now)
 
 
-def _lifting(found: ActiveFreeze | InvalidFreeze, needs: Sequence[RoleCount], why: str) -> NextStep:
+def _lifting(found: FreezeTime | InvalidFreeze, needs: Sequence[RoleCount], why: str) -> NextStep:
     """Return the step to lift a freeze. It goes to approvers or the platform team, since its author may not."""
     if needs:
         why += f"; lifting it needs the approval of {describe_people(needs)}, besides the approver or governor who asks"

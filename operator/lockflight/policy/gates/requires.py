@@ -13,7 +13,7 @@ from typing import Final, NamedTuple
 
 from lockflight.api import reasons
 from lockflight.api.common import Tier
-from lockflight.api.next_steps import DELIVERY_TEAM, NextStep, StepAction, StepObject
+from lockflight.api.next_steps import NextStep, StepObject
 from lockflight.api.promotion import Action, Phase
 from lockflight.api.reasons import Awaits, Reason
 from lockflight.api.release import Release
@@ -24,17 +24,16 @@ from lockflight.policy.calendar.on_train import describe_stop, place_of
 from lockflight.policy.calendar.times import InvalidTime
 from lockflight.policy.calendar.windows import FOREVER
 from lockflight.policy.changes.covered_rollback import undoes_installation
-from lockflight.policy.common.commands import create_release_command, promote_command, remove_command
+from lockflight.policy.common.commands import create_release_command, remove_command
 from lockflight.policy.common.gate_steps import in_progress, team_repairs, wait_until
-from lockflight.policy.common.request import Request
-from lockflight.policy.common.steps import create_object, patch_spec, step
+from lockflight.policy.common.steps import patch_spec
 from lockflight.policy.common.verdicts import RECHECK_INTERVAL, Verdict, not_applicable, passed, waiting
 from lockflight.policy.gates.gate import Bearing, Gate
 from lockflight.policy.plans.adoption import verified_or_adopted
 from lockflight.policy.promotions.gate_input import GateInput, PartialInput
 from lockflight.policy.promotions.observed import RelatedApplication
 from lockflight.policy.promotions.queue import creation_order
-from lockflight.policy.releases.build_steps import fixed_version, with_steps_of
+from lockflight.policy.releases.build_steps import fixed_version, promote_to, with_steps_of
 from lockflight.policy.releases.related_applications import accepts, required_version
 from lockflight.policy.releases.routes.expected import with_expected_route
 from lockflight.policy.releases.routes.replacement import current_train
@@ -222,22 +221,7 @@ def _waiting_for_release(inputs: GateInput, needed: Release, reason: str, messag
             what = f"the next train, because {name}, which it needs, was dropped from train {place.train_name}"
             wait = wait_until(request, what, train.production_until)
             return waiting(reason, f"{message}, but {describe_stop(drop)}", wait).behind(needed, drop)
-    return waiting(reason, message, promote_other(request, needed)).behind(needed)
-
-
-def promote_other(request: Request, other: Release) -> NextStep:
-    """Return the step to promote a release of another application to the same environment."""
-    stack, name, environment = request.stack, other.metadata.name, request.environment
-    spec = {"releaseRef": {"name": name}, "environmentRef": {"name": environment}}
-    return step(
-        StepAction.PROMOTE,
-        DELIVERY_TEAM,
-        f"promote {name} to {environment}",
-        other,
-        environment=environment,
-        command=promote_command(stack, name, environment),
-        kubectl=create_object("Promotion", stack, f"{name}-{environment}", spec),
-    )
+    return waiting(reason, message, promote_to(needed, request.environment, again=False)).behind(needed)
 
 
 def _is_on_the_older_line(s: PartialInput, now: datetime) -> bool:

@@ -8,14 +8,14 @@ healthy for that long, too. The times come from the release's DeploymentRecord f
 
 from collections.abc import Iterable, Iterator, Mapping, Sequence
 from dataclasses import replace
-from datetime import UTC, datetime, timedelta
+from datetime import datetime, timedelta
 from itertools import chain
 from typing import Final
 
 from lockflight.api import reasons
 from lockflight.api.analysis import Analysis, AnalysisState
 from lockflight.api.change_records import Bypass
-from lockflight.api.common import ChangeType, Tier, format_duration, parse_duration
+from lockflight.api.common import LONG_AGO, ChangeType, Tier, format_duration, parse_duration
 from lockflight.api.health import InterruptionCause
 from lockflight.api.next_steps import NextStep, StepAction
 from lockflight.api.promotion import Action, Promotion
@@ -329,9 +329,6 @@ GATE: Final = Gate(
 # and the gate opens without it when they stop.
 
 
-_LONG_AGO: Final = datetime.min.replace(tzinfo=UTC)
-
-
 def with_crashes(soaked: Verdict, inputs: GateInput, now: datetime) -> Verdict:
     """Close the open verdict ``soaked`` if the release keeps crashing upstream, and nobody has approved it since."""
     change, roles = inputs.change, accepting_roles(inputs.effective)
@@ -356,7 +353,7 @@ def with_crashes(soaked: Verdict, inputs: GateInput, now: datetime) -> Verdict:
     deciding = {*roles, *(need.role for need in change.status.required_approvals or ())}
     if person := ballot.approver_since(since, "", deciding, inputs.observed.rights, now):
         return passed(f"{soaked.message}; {problem}, and {person} has approved it since")
-    if not roles or not ballot.approver_since(_LONG_AGO, "", deciding, inputs.observed.rights, now):
+    if not roles or not ballot.approver_since(LONG_AGO, "", deciding, inputs.observed.rights, now):
         return undecided
     whole, role = inputs.objects.bulk_change or change, roles[0]
     name = whole.metadata.name
@@ -388,7 +385,7 @@ def _crashes_upstream(inputs: GateInput) -> Iterator[tuple[datetime, str]]:
         name: each.environment for name, each in inputs.objects.upstream.items() if each.spec.tier is not Tier.LOCAL
     }
     deployment_records = list(filter(None, (find_deployment_record(inputs, name) for name in shared)))
-    last_verified = max((each.verified_at for each in deployment_records if each.verified_at), default=_LONG_AGO)
+    last_verified = max((each.verified_at for each in deployment_records if each.verified_at), default=LONG_AGO)
     for deployment_record in deployment_records:
         found: Iterable[datetime | None] = ()
         if deployment_record.running_since is None:

@@ -19,9 +19,8 @@ from lockflight.policy.common.gate_steps import in_progress, repair, team_repair
 from lockflight.policy.common.internal_errors import internal_error_of
 from lockflight.policy.common.request import Request
 from lockflight.policy.common.verdicts import RECHECK_INTERVAL, Verdict, waiting
-from lockflight.policy.gates.requires import promote_other
 from lockflight.policy.promotions.gate_input import PartialInput
-from lockflight.policy.releases.build_steps import fixed_version, unhold_step
+from lockflight.policy.releases.build_steps import fixed_version, promote_to, unhold_step
 from lockflight.policy.releases.groups import (
     Companion,
     Companions,
@@ -115,7 +114,7 @@ def _obstacle(s: PartialInput, companion: Companion, now: datetime) -> Verdict |
         fix = fixed_version(release, f"because {name} {setback}")
         return behind(f"which {setback}: promote a fix; {way_out}", fix, reasons.COMPANION_FAILED)
     if companion.progress is ProgressInGroup.NOT_PROMOTED and promotion is None:
-        return behind("which is not promoted yet", promote_other(request, release))
+        return behind("which is not promoted yet", promote_to(release, request.environment, again=False))
     has_begun = companion.progress in (ProgressInGroup.UNDER_WAY, ProgressInGroup.DONE)
     # The companion has passed its own gate Hold, so only this verdict lets its hold stop the rest of the group.
     if has_begun and release.spec.hold is not None:
@@ -129,7 +128,9 @@ def _obstacle(s: PartialInput, companion: Companion, now: datetime) -> Verdict |
     if companion.progress is ProgressInGroup.NOT_PROMOTED:
         # A promotion that is no longer wanted, but has not ended yet, is being aborted.
         ending = promotion.status.phase if promotion.status.has_ended else Phase.ABORTED
-        return behind(f"whose promotion is {ending}: see {why}; {way_out}", promote_other(request, release))
+        return behind(
+            f"whose promotion is {ending}: see {why}; {way_out}", promote_to(release, request.environment, again=False)
+        )
     # After an internal error, the stored verdicts may be out of date, so they do not count as open.
     stored = () if internal_error_of(promotion) else promotion.status.gates
     gates = stored if companion.checked_gates is None else companion.checked_gates

@@ -12,7 +12,7 @@ from typing import Final
 
 from lockflight.api.auditrecord import AuditAction, AuditRecordSpec
 from lockflight.api.changerequest import ChangeRequest
-from lockflight.api.common import Tier
+from lockflight.api.common import Tier, grouped
 from lockflight.api.promotion import Promotion
 from lockflight.api.release import Release, ReleaseType
 from lockflight.policy.audit.events import Applied, ChangeEnded, Finished, Measured, PromotionEvent, Verified
@@ -163,9 +163,9 @@ class DeliveryRecords:
 
 
 def _by_target(deployments: Iterable[Deployment], releases: Mapping[str, Release]) -> list[History]:
-    targets = defaultdict[tuple[str, str], list[Deployment]](list)
-    for each in sorted(deployments, key=lambda each: each.started_at):
-        targets[each.application, each.environment].append(each)
+    targets = grouped(
+        sorted(deployments, key=lambda each: each.started_at), lambda each: (each.application, each.environment)
+    )
     siblings = defaultdict[str, dict[str, Release]](dict)
     for name, release in releases.items():
         siblings[release.spec.application][name] = release

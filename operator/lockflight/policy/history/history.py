@@ -4,7 +4,6 @@ It joins promotions, the audit trail, and each release's "deployment record", th
 passed an environment. Any of them may have been deleted. ``helm.py`` adds the questions about Helm's revisions.
 """
 
-from collections import defaultdict
 from collections.abc import Iterable, Iterator, Mapping, Sequence
 from dataclasses import KW_ONLY, dataclass, replace
 from datetime import datetime
@@ -13,6 +12,7 @@ from itertools import chain, dropwhile, takewhile
 from typing import NamedTuple
 
 from lockflight.api.changerequest import ChangeRequest
+from lockflight.api.common import grouped
 from lockflight.api.environment import Environment
 from lockflight.api.promotion import Action, Phase, Promotion
 from lockflight.api.release import DeploymentRecord, Release
@@ -93,10 +93,7 @@ class History:
     @cached_property
     def outcomes_by_release(self) -> Mapping[str, Sequence[Outcome]]:
         """By the name of the release."""
-        found = defaultdict[str, list[Outcome]](list)
-        for each in self.outcomes:
-            found[each.release].append(each)
-        return dict(found)
+        return grouped(self.outcomes, lambda each: each.release)
 
     def undone_by(self, promotion: Promotion) -> tuple[Outcome, ...]:
         """Return the outcome of each release that a rollback or a removal took back. The last is the one that ran."""

@@ -6,6 +6,7 @@ superseded, although that one goes on running.
 
 from collections.abc import Iterable
 
+from lockflight.api.common import grouped
 from lockflight.api.environment import Environment, TargetStatus
 from lockflight.policy.plans.model import HelmStatus, Revision, short_digest, version_label
 
@@ -14,9 +15,9 @@ _REMOVED = (HelmStatus.UNINSTALLING, HelmStatus.UNINSTALLED)
 
 def running_revisions(revisions: Iterable[Revision]) -> tuple[Revision, ...]:
     """The revision that runs of each Helm release, by name. Pass whole histories, and filter the result."""
-    histories: dict[str, list[Revision]] = {}
-    for each in sorted(revisions, key=lambda each: (each.helm_release, each.revision)):
-        histories.setdefault(each.helm_release, []).append(each)
+    histories = grouped(
+        sorted(revisions, key=lambda each: (each.helm_release, each.revision)), lambda each: each.helm_release
+    )
     return tuple(filter(None, map(_running, histories.values())))
 
 

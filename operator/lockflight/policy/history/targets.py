@@ -3,10 +3,10 @@
 A row outlasts its promotion and its release. So it is updated with the deployments since, and not worked out anew.
 """
 
-from collections import defaultdict
 from collections.abc import Iterable, Mapping, Sequence
 from typing import Final
 
+from lockflight.api.common import grouped
 from lockflight.api.environment import HelmRevision, TargetStatus
 from lockflight.api.promotion import Action, Phase, Promotion
 from lockflight.api.release import Release
@@ -26,9 +26,7 @@ def target_statuses(
 ) -> tuple[TargetStatus, ...]:
     """One row for each application of which something is installed. ``promotions`` are those into the namespace."""
     tracked = [each for each in History("", promotions, releases).known if each.untracked_since is None]
-    by_application = defaultdict[str, list[Deployment]](list)
-    for each in tracked:
-        by_application[each.application].append(each)
+    by_application = grouped(tracked, lambda each: each.application)
     rows, fold = {row.application: row for row in stored}, _Fold(tracked, releases)
     continued = (fold.continued(rows.get(name), by_application[name]) for name in sorted({*rows, *by_application}))
     return tuple(filter(None, continued))

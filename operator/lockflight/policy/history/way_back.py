@@ -7,10 +7,9 @@ soak, and sign-offs, so it could bring back what was just rolled back.
 
 from collections.abc import Collection, Iterable, Mapping
 from dataclasses import dataclass
-from datetime import UTC, datetime
-from typing import Final
 
 from lockflight.api.address import namespace_in
+from lockflight.api.common import LONG_AGO
 from lockflight.api.promotion import Action, PlanStatus, Promotion
 from lockflight.api.release import Release, ReleaseType
 from lockflight.api.release_record import UNKNOWN
@@ -21,8 +20,6 @@ from lockflight.policy.plans.model import Revision, short_digest
 from lockflight.policy.promotions.gate_input import BuildId, PartialInput, TargetPromotions
 from lockflight.policy.promotions.progress import execution_start
 from lockflight.policy.releases.versions import version_order
-
-_LONG_AGO: Final = datetime.min.replace(tzinfo=UTC)
 
 
 @dataclass(frozen=True, slots=True)
@@ -121,7 +118,7 @@ def _release_of_last(history: HelmHistory, builds: Collection[BuildId]) -> Relea
     """Return the release of the build that arrived last, because components can return to different builds."""
     in_order = sorted(builds, key=lambda each: each.digest)
     if len(in_order) > 1:
-        in_order.sort(key=lambda each: history.last_arrival(each) or _LONG_AGO, reverse=True)
+        in_order.sort(key=lambda each: history.last_arrival(each) or LONG_AGO, reverse=True)
     return history.releases.by_build.get(in_order[0]) if in_order else None
 
 

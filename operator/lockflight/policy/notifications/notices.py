@@ -5,14 +5,14 @@ These are: a decision does not count, a change is incomplete, a release would un
 
 from collections.abc import Iterable, Iterator, Mapping, Sequence
 from dataclasses import replace
-from datetime import UTC, datetime, timedelta
+from datetime import datetime, timedelta
 from typing import Final
 
 from lockflight.api import reasons
 from lockflight.api.ballots import UncountedDecision
 from lockflight.api.changerequest import Approval, ChangeRequest
 from lockflight.api.cluster import Cluster
-from lockflight.api.common import GROUP, Decision, RoleCount, Tier, find
+from lockflight.api.common import GROUP, LONG_AGO, Decision, RoleCount, Tier, find
 from lockflight.api.environment import Environment
 from lockflight.api.governance import approval_numbers
 from lockflight.api.models import Rule
@@ -31,7 +31,6 @@ from lockflight.policy.targets.clusters.outage import OUTAGE_ADVICE, outage_of
 
 _AFTER_END: Final = timedelta(days=7)
 """How long after a change expired its approvers are still told."""
-_LONG_AGO: Final = datetime.min.replace(tzinfo=UTC)
 
 
 def change_notices(change: ChangeRequest, now: datetime) -> Iterator[Item]:
@@ -154,7 +153,7 @@ def _about(subject: ChangeRequest | Promotion | Release | Rule | Cluster, item_t
         stack=meta.namespace,
         kind=subject.kind,
         name=meta.name,
-        at=meta.creation_timestamp or _LONG_AGO,
+        at=meta.creation_timestamp or LONG_AGO,
         title=title,
     )
 

@@ -7,9 +7,9 @@ whose binding is removed would pass as a member of whatever group remains.
 
 from collections.abc import Collection, Iterable, Iterator, Mapping, Sequence
 from dataclasses import dataclass
-from datetime import UTC, datetime
 from typing import Any, Final
 
+from lockflight.api.common import LONG_AGO
 from lockflight.api.notifier import MAX_ACCOUNTS, Account, News, Notifier
 from lockflight.policy.approvals.persons import Persons
 from lockflight.policy.approvals.rights import APPROVAL_ROLES
@@ -17,7 +17,6 @@ from lockflight.policy.approvals.separation_of_duties import is_certainly
 from lockflight.policy.notifications.message import Item
 from lockflight.policy.targets.access.rbac import RbacSubject, binding_subjects, role_rules
 
-_NEVER: Final = datetime.min.replace(tzinfo=UTC)
 _Objects = Sequence[Mapping[str, Any]]
 
 
@@ -51,13 +50,13 @@ EVERYTHING: Final = ReceiverRights()
 
 def latest_accounts(person: str, accounts: Iterable[Account], persons: Persons) -> tuple[Account, ...]:
     """For each user name of the person, the account that was seen last. An assumed one yields to any that was seen."""
-    latest = {each.user: each for each in sorted(accounts, key=lambda each: each.seen_at or _NEVER)}
+    latest = {each.user: each for each in sorted(accounts, key=lambda each: each.seen_at or LONG_AGO)}
     own = sorted((each for each in latest.values() if is_certainly(each.user, person, persons)), key=_newest_first)
     return tuple(own[:MAX_ACCOUNTS])
 
 
 def _newest_first(account: Account) -> tuple[float, str]:
-    return -(account.seen_at or _NEVER).timestamp(), account.user
+    return -(account.seen_at or LONG_AGO).timestamp(), account.user
 
 
 def creator_account(notifier: Notifier) -> Iterator[Account]:

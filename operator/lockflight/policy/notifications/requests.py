@@ -12,7 +12,7 @@ from typing import Final
 
 from lockflight.api.canaries import CanaryState
 from lockflight.api.changerequest import ChangePhase, ChangeRequest
-from lockflight.api.common import ChangeType, shown
+from lockflight.api.common import LONG_AGO, ChangeType, shown
 from lockflight.api.coverage import Coverage
 from lockflight.api.environment import Environment
 from lockflight.api.environment_rules import RATIFICATION
@@ -63,7 +63,6 @@ _MAX_REPLACED: Final = 5
 _MAX_CONCERNS: Final = 5
 _MAX_COMMENT: Final = 200
 _APPROVED: Final = (ChangePhase.SCHEDULED, ChangePhase.IMPLEMENT)
-_LONG_AGO: Final = datetime.min.replace(tzinfo=UTC)
 
 
 def change_requests(
@@ -104,7 +103,7 @@ def _request(subject: ChangeRequest | Promotion | Rule, step: NextStep, item_typ
         stack=meta.namespace,
         kind=subject.kind,
         name=meta.name,
-        at=meta.creation_timestamp or _LONG_AGO,
+        at=meta.creation_timestamp or LONG_AGO,
         title=plain(f"{step.what[:1].upper()}{step.what[1:]}"),
         command=step.command or "",
         role=step.who or "",
@@ -187,7 +186,7 @@ def _undone(change: ChangeRequest, stack: str | None = None) -> Iterator[str]:
 
 def _deciding_meeting(change: ChangeRequest, meetings: Iterable[Meeting]) -> Meeting | None:
     """The first meeting that has the change on its agenda, unless that is too late. Only normal changes wait for it."""
-    raised, due = change.metadata.creation_timestamp or _LONG_AGO, decide_by(change)
+    raised, due = change.metadata.creation_timestamp or LONG_AGO, decide_by(change)
     if change.spec.type is not ChangeType.NORMAL or owes_ratification(change):
         return None
     in_time = (m for m in meetings if raised < m.submit_by and (due is None or m.at < due))
@@ -301,7 +300,7 @@ def review_requests_among(steps: Iterable[NextStep], change: ChangeRequest, now:
     step = next((each for each in steps if each.action is StepAction.REVIEW and each.is_on(change.kind, meta)), None)
     if step is None:
         return
-    waiting_since = review_waits_until(change) or meta.creation_timestamp or _LONG_AGO
+    waiting_since = review_waits_until(change) or meta.creation_timestamp or LONG_AGO
     waiting_since = min(waiting_since, step.by - DUE_SOON) if step.by else waiting_since
     if now < waiting_since:
         return
@@ -334,7 +333,7 @@ def promotion_requests(
     version = (
         f"{status.application or promotion.spec.release_ref.name} {release.spec.version if release else ''}".strip()
     )
-    waiting_since = status.verified_at or status.deployed_at or meta.creation_timestamp or _LONG_AGO
+    waiting_since = status.verified_at or status.deployed_at or meta.creation_timestamp or LONG_AGO
     for step in (each for each in steps if each.action is StepAction.SIGN_OFF):
         replaced = [describe_replacement(each) for each in replaced_failures(release, (promotion,))] if release else []
         yield replace(

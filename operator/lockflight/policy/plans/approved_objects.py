@@ -11,7 +11,7 @@ from collections.abc import Iterable, Iterator, Mapping, Sequence
 from dataclasses import dataclass, replace
 from typing import Any, Final
 
-from lockflight.api.common import Manifest
+from lockflight.api.common import Manifest, grouped
 from lockflight.policy.common.numbers import is_same_number
 from lockflight.policy.plans.images import images_of
 from lockflight.policy.plans.placement import further_namespace
@@ -267,18 +267,13 @@ def random_names(planned: Objects, again: Objects) -> tuple[str, ...]:
 
 def _by_namespace(objects: Iterable[Manifest], target: str) -> defaultdict[str, list[Manifest]]:
     """The objects by further namespace; those of the namespace ``target`` have the empty name."""
-    result: defaultdict[str, list[Manifest]] = defaultdict(list)
-    for obj in objects:
-        result[further_namespace(obj, target)].append(obj)
-    return result
+    return grouped(objects, lambda each: further_namespace(each, target))
 
 
 def pairs_of(planned: Objects, again: Objects) -> Mapping[_Identity, Sequence[Pair]]:
     """The objects of both renderings, by their identity in ``planned``. Objects with random names keep their
     order."""
-    remaining: dict[_Identity, list[Manifest]] = defaultdict(list)
-    for obj in again:
-        remaining[identity_of(obj)].append(obj)
+    remaining = grouped(again, identity_of)
     known = set(map(identity_of, planned))
     renamed: dict[str, Iterator[Manifest]] = {}
     result: dict[_Identity, list[Pair]] = defaultdict(list)

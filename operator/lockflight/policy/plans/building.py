@@ -9,6 +9,7 @@ from typing import Any, Final
 from lockflight.api import reasons
 from lockflight.api.common import Tier, parse_duration
 from lockflight.api.release import Release
+from lockflight.api.schema import map_at
 from lockflight.policy.common.digests import canonical_digest
 from lockflight.policy.plans.add_ons import (
     further_resources,
@@ -231,19 +232,14 @@ def _helm_record(secret: Mapping[str, Any]) -> bool:
     meta = secret.get("metadata") or {}
     if any(str(meta.get(key)).startswith(_HELM_RECORD) for key in ("name", "generateName")):
         return True
-    return secret.get("type") == _HELM_TYPE or _labels(secret).get("owner") == "helm"
+    return secret.get("type") == _HELM_TYPE or map_at(secret, "metadata", "labels").get("owner") == "helm"
 
 
 def _helm_fields(secret: Mapping[str, Any]) -> Iterator[Any]:
     """The fields by which Helm recognizes its release records."""
     yield secret.get("type")
-    yield from _labels(secret)
-    yield _labels(secret).get("owner")
-
-
-def _labels(obj: Mapping[str, Any]) -> Mapping[str, Any]:
-    labels = (obj.get("metadata") or {}).get("labels")
-    return labels if isinstance(labels, Mapping) else {}
+    yield from map_at(secret, "metadata", "labels")
+    yield map_at(secret, "metadata", "labels").get("owner")
 
 
 def without_secret_data(obj: Mapping[str, Any]) -> Mapping[str, Any]:

@@ -132,10 +132,10 @@ def compare_objects(old: Iterable[Footprint], new: Iterable[Footprint]) -> Itera
                 yield _compare(was, becomes)
 
 
-def fields_of(value: Any, path: str = "") -> dict[str, Any]:
+def fields_of(value: Any) -> dict[str, Any]:
     """Path and value of every leaf field."""
     values = Values(ABSENT, ABSENT, value, value)
-    return {leaf: found.new for leaf, found in _differences(values, path)}
+    return {leaf: found.new for leaf, found in _differences(values, "")}
 
 
 def _owners(parts: Mapping[str, Mapping[str, RenderedObject]]) -> Mapping[str, str]:

@@ -6,13 +6,13 @@ environment is protected. Rollbacks keep all data, because a permission would ta
 
 from collections.abc import Collection, Mapping
 from hashlib import sha256
-from typing import Any, Final
+from typing import Final
 
 from lockflight.api.common import Manifest
 from lockflight.api.promotion import Action
 from lockflight.api.release import Release
 from lockflight.api.replacing import NEVER_REPLACED
-from lockflight.api.schema import at
+from lockflight.api.schema import at, map_at
 from lockflight.policy.plans.approved_objects import identity_of
 from lockflight.policy.plans.placement import qualified_name
 
@@ -123,8 +123,6 @@ def deletes_claims(obj: Manifest, when: str) -> bool:
 
 
 def _filled_keys(obj: Manifest) -> set[str]:
-    return {str(key) for field in _KEY_FIELDS for key, value in _map(obj.get(field)).items() if value not in (None, "")}
-
-
-def _map(value: Any) -> Mapping[str, Any]:
-    return value if isinstance(value, Mapping) else {}
+    return {
+        str(key) for field in _KEY_FIELDS for key, value in map_at(obj.get(field)).items() if value not in (None, "")
+    }

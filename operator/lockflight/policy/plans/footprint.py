@@ -16,6 +16,7 @@ from typing import Any, Final
 
 from lockflight.api.common import Manifest
 from lockflight.api.environment_rules import DATA_CLASS_LABEL
+from lockflight.api.schema import map_at
 from lockflight.policy.common.numbers import rounded
 from lockflight.policy.common.pointers import shorten_path
 from lockflight.policy.plans.add_ons import in_further_namespaces, wildcard_role
@@ -65,25 +66,21 @@ def _host_access_of(spec: Mapping[str, Any]) -> Iterator[tuple[str, Any]]:
     for volume in _maps(spec.get("volumes")):
         if volume.get("hostPath") is not None:
             yield "host path", volume["hostPath"]
-    if _map(_map(spec.get("securityContext")).get("windowsOptions")).get("hostProcess"):
+    if map_at(map_at(spec.get("securityContext")).get("windowsOptions")).get("hostProcess"):
         yield "host process", True
     for kind in ("containers", "initContainers", "ephemeralContainers"):
         for container in _maps(spec.get(kind)):
-            context = _map(container.get("securityContext"))
+            context = map_at(container.get("securityContext"))
             if context.get("privileged"):
                 yield "privileged container", container.get("name")
-            if _map(context.get("windowsOptions")).get("hostProcess"):
+            if map_at(context.get("windowsOptions")).get("hostProcess"):
                 yield "host process", container.get("name")
             if context.get("procMount") not in (None, "", "Default"):
                 yield "unmasked /proc", container.get("name")
-            added = _map(context.get("capabilities")).get("add")
+            added = map_at(context.get("capabilities")).get("add")
             names = {str(each).upper().removeprefix("CAP_") for each in added} if isinstance(added, list) else set()
             if names - _HARMLESS:
                 yield "added capabilities", sorted(names - _HARMLESS)
-
-
-def _map(value: Any) -> Mapping[str, Any]:
-    return value if isinstance(value, Mapping) else {}
 
 
 def _maps(value: Any) -> list[Mapping[str, Any]]:
@@ -177,7 +174,7 @@ def _rendered_object(obj: Manifest, again: Manifest, target: str) -> RenderedObj
 
 def _compared_form(obj: Manifest) -> Any:
     """The data of a Secret is decoded, so that its random parts can be found."""
-    if obj.get("kind") != "Secret" or not (data := _map(obj.get("data"))):
+    if obj.get("kind") != "Secret" or not (data := map_at(obj.get("data"))):
         return _plain(obj)
     return _plain({**obj, "data": {key: _decoded(value).decode("latin-1") for key, value in data.items()}})
 
@@ -255,7 +252,7 @@ def data_uses(component: str, objects: Iterable[Mapping[str, Any]], target: str 
 
 
 def _data_uses_of(component: str, obj: Mapping[str, Any]) -> Iterator[DataUse]:
-    kind, meta = str(obj.get("kind", "")), _map(obj.get("metadata"))
+    kind, meta = str(obj.get("kind", "")), map_at(obj.get("metadata"))
     name = str(meta.get("name") or meta.get("generateName") or "?")
     carrier_name = f"{kind} {name}"
     if kind in LABELED_KINDS:
@@ -308,12 +305,12 @@ def _ephemeral(value: Any, path: str) -> Iterator[tuple[str, str, str | None]]:
         for index, member in enumerate(value):
             yield from _ephemeral(member, f"{path}[{_key(member, index)}]")
     if isinstance(value, Mapping):
-        template = _map(_map(value.get("ephemeral")).get("volumeClaimTemplate"))
+        template = map_at(map_at(value.get("ephemeral")).get("volumeClaimTemplate"))
         if template:
             yield (
                 str(value.get("name")),
                 f"{path}.ephemeral.volumeClaimTemplate",
-                _label(_map(template.get("metadata"))),
+                _label(map_at(template.get("metadata"))),
             )
         for key, member in value.items():
             yield from _ephemeral(member, f"{path}.{key}" if path else str(key))
@@ -321,12 +318,12 @@ def _ephemeral(value: Any, path: str) -> Iterator[tuple[str, str, str | None]]:
 
 def _claims(component: str, obj: Mapping[str, Any], name: str) -> Iterator[DataUse]:
     """The volumes that a StatefulSet creates or finds for its pods."""
-    spec = _map(obj.get("spec"))
-    replicas, start = spec.get("replicas", 1), _map(spec.get("ordinals")).get("start", 0)
+    spec = map_at(obj.get("spec"))
+    replicas, start = spec.get("replicas", 1), map_at(spec.get("ordinals")).get("start", 0)
     if not isinstance(replicas, int) or not isinstance(start, int):
         replicas, start = 1, 0
     for template in spec.get("volumeClaimTemplates") or ():
-        meta = _map(_map(template).get("metadata"))
+        meta = map_at(map_at(template).get("metadata"))
         usage = f"StatefulSet {name}, spec.volumeClaimTemplates[{meta.get('name')}]"
         for number in range(start, start + min(max(replicas, 1), _SETS)):
             ref = _ref("PersistentVolumeClaim", f"{meta.get('name')}-{name}-{number}")
@@ -339,7 +336,7 @@ def _key(member: Any, index: int) -> str:
 
 
 def _label(meta: Mapping[str, Any]) -> str | None:
-    label = _map(meta.get("labels")).get(DATA_CLASS_LABEL)
+    label = map_at(meta.get("labels")).get(DATA_CLASS_LABEL)
     return None if label is None else str(label)
 
 

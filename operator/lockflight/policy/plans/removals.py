@@ -13,7 +13,7 @@ from lockflight.api.address import namespace_in
 from lockflight.api.common import Manifest
 from lockflight.api.promotion import Action
 from lockflight.api.removals import MAX_DETAIL, MAX_NAME, Effect, Removal
-from lockflight.api.schema import at
+from lockflight.api.schema import annotation, at
 from lockflight.policy.plans.approved_objects import Objects, identity_of
 from lockflight.policy.plans.data_objects import (
     KINDS_WITH_DATA,
@@ -396,16 +396,12 @@ def _removal(name: str, effect: Effect, detail: str = "") -> Removal:
     return Removal(object=name[:MAX_NAME], effect=effect, detail=detail[:MAX_DETAIL] or None)
 
 
-def _annotation(obj: Manifest, name: str) -> str:
-    return str(at(obj, "metadata", "annotations", name) or "")
-
-
 def _asks_to_keep(obj: Manifest) -> bool:
-    return _annotation(obj, "helm.sh/resource-policy").strip().lower() == "keep" and not _annotation(obj, SPARED)
+    return annotation(obj, "helm.sh/resource-policy").strip().lower() == "keep" and not annotation(obj, SPARED)
 
 
 def _words(obj: Manifest, name: str) -> set[str]:
-    return {word.strip().lower() for word in _annotation(obj, name).split(",")} - {""}
+    return {word.strip().lower() for word in annotation(obj, name).split(",")} - {""}
 
 
 def _describe_generated(keys: Iterable[str]) -> str:

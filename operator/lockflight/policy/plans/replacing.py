@@ -9,7 +9,7 @@ from typing import Any
 
 from lockflight.api.address import namespace_in
 from lockflight.api.common import Manifest
-from lockflight.api.schema import at
+from lockflight.api.schema import map_at
 from lockflight.policy.plans.approved_objects import identity_of
 
 _POD_CONTROLLERS = (("apps", "Deployment"), ("apps", "DaemonSet"), ("apps", "ReplicaSet"))
@@ -19,14 +19,14 @@ _WITH_DEPENDENTS = (("batch", "Job"), ("", "Service"))
 
 def belongs_to(live: Manifest, helm_release: str, namespace: str) -> bool:
     """Whether Helm counts the live object as part of the Helm release."""
-    annotations = _at(live, "metadata", "annotations")
+    annotations = map_at(live, "metadata", "annotations")
     owner = annotations.get("meta.helm.sh/release-name"), annotations.get("meta.helm.sh/release-namespace")
     return owner == (helm_release, namespace_in(namespace))
 
 
 def is_unbound(claim: Manifest) -> bool:
     """Whether a live claim has never had a volume, so that it holds no data."""
-    return _at(claim, "status").get("phase") == "Pending" and not _at(claim, "spec").get("volumeName")
+    return map_at(claim, "status").get("phase") == "Pending" and not map_at(claim, "spec").get("volumeName")
 
 
 def orphans_dependents(live: Manifest, successor: Manifest) -> bool:
@@ -36,7 +36,7 @@ def orphans_dependents(live: Manifest, successor: Manifest) -> bool:
     """
     kind = identity_of(live)[:2]
     if kind in _POD_CONTROLLERS:
-        return _selects(successor, _at(live, "spec", "template", "metadata", "labels"))
+        return _selects(successor, map_at(live, "spec", "template", "metadata", "labels"))
     return kind not in _WITH_DEPENDENTS
 
 
@@ -49,7 +49,7 @@ def pods_in_the_way(successor: Manifest, pods: Iterable[Manifest]) -> list[Manif
         pod
         for pod in pods
         if re.fullmatch(rf"{re.escape(name)}-[0-9]+", pod["metadata"]["name"])
-        and "statefulset.kubernetes.io/pod-name" in _at(pod, "metadata", "labels")
+        and "statefulset.kubernetes.io/pod-name" in map_at(pod, "metadata", "labels")
         and not any(owner.get("controller") for owner in pod["metadata"].get("ownerReferences") or ())
         and not _fits(successor, pod)
     ]
@@ -57,23 +57,23 @@ def pods_in_the_way(successor: Manifest, pods: Iterable[Manifest]) -> list[Manif
 
 def _fits(stateful_set: Manifest, pod: Manifest) -> bool:
     """Whether the controller can adopt the pod. It would try in vain to add a volume to a running one."""
-    spec = _at(stateful_set, "spec")
-    mounted = {_at(volume, "persistentVolumeClaim").get("claimName") for volume in pod["spec"].get("volumes") or ()}
-    templates = (_at(template, "metadata").get("name") for template in spec.get("volumeClaimTemplates") or ())
+    spec = map_at(stateful_set, "spec")
+    mounted = {map_at(volume, "persistentVolumeClaim").get("claimName") for volume in pod["spec"].get("volumes") or ()}
+    templates = (map_at(template, "metadata").get("name") for template in spec.get("volumeClaimTemplates") or ())
     return (
-        _selects(stateful_set, _at(pod, "metadata", "labels"))
+        _selects(stateful_set, map_at(pod, "metadata", "labels"))
         and {f"{template}-{pod['metadata']['name']}" for template in templates} <= mounted
         and (pod["spec"].get("subdomain") or "") == (spec.get("serviceName") or "")
     )
 
 
 def _selects(workload: Manifest, labels: Mapping[str, Any]) -> bool:
-    return selector_matches(_at(workload, "spec", "selector"), labels)
+    return selector_matches(map_at(workload, "spec", "selector"), labels)
 
 
 def selector_matches(selector: Mapping[str, Any], labels: Mapping[str, Any]) -> bool:
     """Whether a label selector selects an object with these labels."""
-    return all(labels.get(key) == value for key, value in _at(selector, "matchLabels").items()) and all(
+    return all(labels.get(key) == value for key, value in map_at(selector, "matchLabels").items()) and all(
         _holds(requirement, labels) for requirement in selector.get("matchExpressions") or ()
     )
 
@@ -83,8 +83,3 @@ def _holds(requirement: Mapping[str, Any], labels: Mapping[str, Any]) -> bool:
     if operator in ("In", "NotIn"):
         return (labels.get(key) in (requirement.get("values") or ())) == (operator == "In")
     return key in labels if operator == "Exists" else key not in labels
-
-
-def _at(obj: Mapping[str, Any], *path: str) -> Mapping[str, Any]:
-    found = at(obj, *path)
-    return found if isinstance(found, Mapping) else {}

@@ -133,7 +133,7 @@ def limit_changes(changes: Iterable[FieldChange], limit: int) -> LimitedChanges:
     return LimitedChanges(tuple(rows[number] for number in kept_numbers), len(rows) - len(kept_numbers))
 
 
-def shortened(change: WholeChange) -> FieldChange:
+def for_short_list(change: WholeChange) -> FieldChange:
     """The change for the short list: long values are reduced to the first place where they differ."""
     old, new = _excerpts(change.old, change.new)
     field = None if change.field is None else _cut(change.field)

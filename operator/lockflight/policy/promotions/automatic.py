@@ -10,7 +10,7 @@ from datetime import datetime, timedelta
 
 from lockflight.api.common import Tier
 from lockflight.api.environment import Require
-from lockflight.api.promotion import ChangeRef, Following, Phase, Promotion
+from lockflight.api.promotion import FAILED_PHASES, ChangeRef, Following, Phase, Promotion
 from lockflight.api.release import Release
 from lockflight.api.routes import RouteKind
 from lockflight.policy.common.object_names import promotion_name
@@ -19,7 +19,6 @@ from lockflight.policy.releases.versions import version_order
 from lockflight.policy.rules.tightening import hold_in_force
 from lockflight.policy.targets.absence import why_it_stays_away
 
-_FAILED = (Phase.FAILED, Phase.ROLLED_BACK)
 RETRY_AFTER = timedelta(minutes=5)
 """Most causes that go away by themselves, such as a node that restarts, are gone by then."""
 
@@ -81,7 +80,9 @@ def _retry(
     release: Release, environment: str, effective: EffectiveEnvironment, of_release: Sequence[Promotion]
 ) -> AutomaticPromotion | None:
     """The next retry if all promotions of the release so far were automatic and failed, and another one is allowed."""
-    ended = [p.status.finished_at for p in of_release if p.status.phase in _FAILED and p.metadata.may_be_by_operator]
+    ended = [
+        p.status.finished_at for p in of_release if p.status.phase in FAILED_PHASES and p.metadata.may_be_by_operator
+    ]
     times = [ended_at for ended_at in ended if ended_at is not None]
     if not of_release or len(times) < len(of_release) or len(of_release) > (effective.spec.auto_retries or 0):
         return None

@@ -15,7 +15,7 @@ from typing import Any, NamedTuple, Self, TypeGuard, cast
 
 from lockflight.api.changerequest import ChangeRequest
 from lockflight.api.changesystem import ChangeSystem
-from lockflight.api.common import Tier
+from lockflight.api.common import Tier, grouped
 from lockflight.api.delegation import Delegation
 from lockflight.api.environment import Entry, Environment, EnvironmentSpec, Exit
 from lockflight.api.freezewindow import FreezeWindow
@@ -44,7 +44,6 @@ from lockflight.policy.releases.services import service_of
 from lockflight.policy.rules.baselines import calendar_namespaces
 
 DEPLOYED_PHASES = (Phase.SUCCEEDED, Phase.AWAITING_SIGN_OFF)
-FAILED_PHASES = (Phase.FAILED, Phase.ROLLED_BACK)
 
 
 class TargetPromotions(tuple[Promotion, ...]):
@@ -149,10 +148,7 @@ class ApplicationReleases(dict[str, Release]):
     @cached_property
     def by_version(self) -> Mapping[str, list[Release]]:
         """Releases by version. Several can have the same one."""
-        releases = defaultdict(list)
-        for release in self.values():
-            releases[release.spec.version].append(release)
-        return dict(releases)
+        return grouped(self.values(), lambda each: each.spec.version)
 
     @cached_property
     def irreversible(self) -> tuple[Release, ...]:

@@ -15,14 +15,13 @@ from typing import Any, Final
 from lockflight.api.address import cluster_of, namespace_in
 from lockflight.api.common import Manifest
 from lockflight.api.deployer import DeployerType
-from lockflight.api.schema import at
+from lockflight.api.schema import annotation, at
 from lockflight.policy.history.helm import HelmHistory
 from lockflight.policy.plans.data_objects import claim_templates
 from lockflight.policy.plans.hooks import is_hook, name_of
 from lockflight.policy.plans.model import Ref, Revision
 from lockflight.policy.plans.removals import is_lasting_hook
 from lockflight.policy.promotions.status_text import join_names
-from lockflight.policy.targets.deployers.objects import annotation
 from lockflight.policy.targets.drift.facts import CONTAINERS, pod_specs, ref_of
 from lockflight.policy.targets.drift.field_managers import APPLIED_BY_ANNOTATION
 from lockflight.policy.targets.drift.ownership import SPARED

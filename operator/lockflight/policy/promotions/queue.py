@@ -4,12 +4,12 @@ A waiting promotion is "superseded", and ends, when one of a higher version can 
 """
 
 from collections.abc import Iterator
-from datetime import UTC, datetime
+from datetime import datetime
 from typing import Final
 
 from lockflight.api import reasons
-from lockflight.api.common import Tier
-from lockflight.api.promotion import Action, Outcome, Phase, Promotion
+from lockflight.api.common import FAR_AHEAD, Tier
+from lockflight.api.promotion import OPEN_OUTCOMES, Action, Outcome, Phase, Promotion
 from lockflight.api.release import Release, ReleaseType
 from lockflight.api.routes import RouteKind
 from lockflight.policy.common.internal_errors import internal_error_of
@@ -21,7 +21,6 @@ from lockflight.policy.promotions.waves import is_between_clusters
 from lockflight.policy.releases.versions import version_order
 from lockflight.policy.targets.drift.manifest_comparison import Drift
 
-_OPEN: Final = (Outcome.PASSED, Outcome.NOT_APPLICABLE)
 CALENDAR_GATES: Final = (reasons.FREEZE, reasons.CHANGE_WINDOW)
 """The gates that forbid a start at certain times. While one is closed, a canary stays paused.
 
@@ -30,7 +29,6 @@ A rollback overtakes the promotions that wait for them.
 _TIME_GATES: Final = (*CALENDAR_GATES, reasons.CONCURRENCY)
 """A promotion that waits only for these keeps its place in the queue."""
 _TIME_REASONS: Final = (reasons.TICKET_NOT_DUE, reasons.TICKET_READING_DUE)
-_NEVER: Final = datetime.max.replace(tzinfo=UTC)
 
 
 def superseded_by(s: PartialInput) -> Promotion | None:
@@ -68,12 +66,12 @@ def _leaves_us_our_place(s: PartialInput, peer: Promotion) -> bool:
     if s.effective is None or peer.status.execution:
         return False
     own, other = s.request.release, peer.spec.release_ref.name
-    if is_abandoned(s, peer, _NEVER) or (is_approved(s, own) and not is_approved(s, other)):
+    if is_abandoned(s, peer, FAR_AHEAD) or (is_approved(s, own) and not is_approved(s, other)):
         return True
     if s.effective.spec.tier.rank <= Tier.INTEGRATION.rank:
         return False
     is_unasked = peer.metadata.may_be_by_operator and not peer.spec.confirmed
-    return is_unasked and rank_of(s, peer, _NEVER) > rank_of(s, s.request, _NEVER)
+    return is_unasked and rank_of(s, peer, FAR_AHEAD) > rank_of(s, s.request, FAR_AHEAD)
 
 
 def next_to_be_tested(s: GateInput, now: datetime) -> Promotion | None:
@@ -146,7 +144,7 @@ def _takes_later_train(s: PartialInput, release: Release, other: Release) -> boo
         s.effective is not None and s.effective.spec.tier.rank >= Tier.UAT.rank
     )
     times = {each.calendar: each.production for each in other.status.trains}
-    return knows_trains and any(each.production > times.get(each.calendar, _NEVER) for each in release.status.trains)
+    return knows_trains and any(each.production > times.get(each.calendar, FAR_AHEAD) for each in release.status.trains)
 
 
 def promotion_ahead(s: GateInput, *, urgent: bool, overtakes: bool, now: datetime) -> Promotion | None:
@@ -179,7 +177,7 @@ def promotion_ahead(s: GateInput, *, urgent: bool, overtakes: bool, now: datetim
 
 
 def _waits_only_for_its_turn(promotion: Promotion) -> bool:
-    return all(gate.outcome in _OPEN or gate.name == reasons.CONCURRENCY for gate in promotion.status.gates)
+    return all(gate.outcome in OPEN_OUTCOMES or gate.name == reasons.CONCURRENCY for gate in promotion.status.gates)
 
 
 def _waits_for_next_cluster(promotion: Promotion) -> bool:
@@ -199,12 +197,12 @@ def _is_queued(promotion: Promotion) -> bool:
 
 def _waits_for_calendar(promotion: Promotion) -> bool:
     calendar_gates = (gate for gate in promotion.status.gates if gate.name in CALENDAR_GATES)
-    return any(gate.outcome not in _OPEN for gate in calendar_gates)
+    return any(gate.outcome not in OPEN_OUTCOMES for gate in calendar_gates)
 
 
 def creation_order(promotion: Promotion) -> tuple[datetime, str]:
     """Sort key: creation time, then name."""
-    return promotion.metadata.creation_timestamp or _NEVER, promotion.metadata.name
+    return promotion.metadata.creation_timestamp or FAR_AHEAD, promotion.metadata.name
 
 
 def _type(release: Release) -> ReleaseType:
@@ -221,7 +219,7 @@ def _can_supersede(peer: Promotion, request: Request) -> bool:
         return (
             phase in (Phase.SUCCEEDED, Phase.AWAITING_VERIFICATION, Phase.AWAITING_SIGN_OFF)
             and arrived is not None
-            and (request.created_at or _NEVER) < arrived
+            and (request.created_at or FAR_AHEAD) < arrived
         )
     return _may_run(peer)
 
@@ -236,7 +234,9 @@ def _may_run(peer: Promotion) -> bool:
     if any(gate.reason == reasons.HOTFIX_NOT_INCLUDED for gate in peer.status.gates):
         return False
     rows = {gate.name: gate.outcome for gate in peer.status.gates}
-    return rows.get(reasons.ORDER) in _OPEN and Outcome.DENIED not in rows.values() and not internal_error_of(peer)
+    return (
+        rows.get(reasons.ORDER) in OPEN_OUTCOMES and Outcome.DENIED not in rows.values() and not internal_error_of(peer)
+    )
 
 
 def _waits_only_for_time(peer: Promotion) -> bool:
@@ -245,7 +245,7 @@ def _waits_only_for_time(peer: Promotion) -> bool:
     if any(gate.reason in reasons.GIVES_WAY for gate in peer.status.gates):
         return False
     return not internal_error_of(peer) and all(
-        gate.outcome in _OPEN
+        gate.outcome in OPEN_OUTCOMES
         or gate.reason in _TIME_REASONS
         or (gate.name in _TIME_GATES and gate.outcome is Outcome.WAITING)
         for gate in peer.status.gates
@@ -254,7 +254,7 @@ def _waits_only_for_time(peer: Promotion) -> bool:
 
 def _queue_order(s: GateInput, request: Request) -> tuple[datetime, datetime, str]:
     """Sort key: start of the schedule if there is one, then creation time and name."""
-    age, ref = request.created_at or _NEVER, request.change
+    age, ref = request.created_at or FAR_AHEAD, request.change
     starts = [
         change.spec.schedule.start
         for change in s.objects.environment_changes

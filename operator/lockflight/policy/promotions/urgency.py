@@ -9,12 +9,10 @@ from lockflight.api import reasons
 from lockflight.api.change_records import Bypass
 from lockflight.api.changerequest import ChangePhase, ChangeRequest
 from lockflight.api.common import Tier
-from lockflight.api.promotion import Action, Outcome, Promotion
+from lockflight.api.promotion import OPEN_OUTCOMES, Action, Outcome, Promotion
 from lockflight.policy.common.internal_errors import internal_error_of
 from lockflight.policy.promotions.gate_input import PartialInput
 from lockflight.policy.rules.tightening import EmergencyTerms, emergency_terms
-
-_OPEN = (Outcome.PASSED, Outcome.NOT_APPLICABLE)
 
 
 def has_emergency_ahead(s: PartialInput) -> bool:
@@ -55,7 +53,7 @@ def goes_ahead_of_verification(promotion: Promotion, changes: Iterable[ChangeReq
     """
     gates = promotion.status.gates
     # A ticket is only read again when nothing else is missing.
-    obstacles = {gate.reason for gate in gates if gate.outcome not in _OPEN} - {reasons.TICKET_READING_DUE}
+    obstacles = {gate.reason for gate in gates if gate.outcome not in OPEN_OUTCOMES} - {reasons.TICKET_READING_DUE}
     if obstacles != {reasons.TARGET_BUSY} or promotion.spec.abort or internal_error_of(promotion):
         return False
     # Where no change is required, nobody has approved the emergency that names the release.

@@ -9,12 +9,12 @@ because their results would not say for which cluster they are. An "address" is 
 from collections import defaultdict
 from collections.abc import Callable, Collection, Iterable, Mapping, Sequence
 from dataclasses import dataclass, replace
-from datetime import UTC, datetime, timedelta
+from datetime import datetime, timedelta
 
 from lockflight.api import reasons
 from lockflight.api.address import address_of, cluster_of, namespace_in
 from lockflight.api.analysis import AnalysisState, WatchStatus
-from lockflight.api.common import parse_duration
+from lockflight.api.common import LONG_AGO, parse_duration
 from lockflight.api.environment import Environment, HelmRevision, RemovedTarget, TargetStatus
 from lockflight.api.promotion import Action, Phase, Promotion, PromotionStatus, WaveStatus
 from lockflight.api.release import Release
@@ -30,9 +30,6 @@ from lockflight.policy.promotions.gate_input import PartialInput, TargetPromotio
 from lockflight.policy.promotions.progress import DONE_WAVE_STATES, clusters_with_release, start_order
 from lockflight.policy.targets.clusters.outage import CLUSTER_PROBLEMS
 from lockflight.policy.targets.drift.manifest_comparison import Drift
-
-_LONG_AGO = datetime.min.replace(tzinfo=UTC)
-
 
 # Promotions and targets, as they concern one cluster
 
@@ -175,7 +172,7 @@ def _installed(
         row
         for address in sorted({*shown, *into})
         for row in statuses(address, shown[address], into.get(address, ()), releases)
-        if row.deployed_at > removed_at.get((row.application, row.namespace), _LONG_AGO)
+        if row.deployed_at > removed_at.get((row.application, row.namespace), LONG_AGO)
     ]
 
 

@@ -60,7 +60,7 @@ def pass_first(request: Request, upstream: str) -> NextStep:
 
 
 def promote_to(release: Release, environment: str, *, again: bool = True) -> NextStep:
-    """Return the step that deploys the release to another environment than the one whose gate is closed."""
+    """Return the step that promotes a release, other than by the promotion whose gate is closed."""
     stack, name = release.metadata.namespace, release.metadata.name
     spec = {"releaseRef": {"name": name}, "environmentRef": {"name": environment}}
     return step(

@@ -5,7 +5,6 @@ something has happened. Of the past ones, a "notable" one is still read for the 
 marks past builds with the labels in ``past_labels.py``, so that commands need not list thousands of objects.
 """
 
-from collections import defaultdict
 from collections.abc import Callable, Collection, Iterable, Iterator, Mapping, Sequence
 from dataclasses import dataclass
 from datetime import datetime
@@ -14,7 +13,7 @@ from typing import Any
 
 from lockflight.api import reasons
 from lockflight.api.changerequest import ENDED, ChangeRequest
-from lockflight.api.common import Tier, find
+from lockflight.api.common import Tier, find, grouped
 from lockflight.api.environment import Environment
 from lockflight.api.freezewindow import FreezeWindow
 from lockflight.api.promotion import Action, Phase, Promotion
@@ -83,9 +82,7 @@ class StackPast:
 
     def past_builds(self, releases: Mapping[str, Release], promotions: Sequence[Promotion]) -> dict[str, Past]:
         """Return one application's past builds, by the name of the release, which may have been deleted."""
-        into = defaultdict[str, list[Promotion]](list)
-        for promotion in promotions:
-            into[promotion.spec.environment_ref.name].append(promotion)
+        into = grouped(promotions, lambda each: each.spec.environment_ref.name)
         present = with_origins(self._present(releases, into), releases)
         notable = with_origins(self._notable(releases, into), releases)
         names = {*releases, *map(_release_of, promotions)} - present

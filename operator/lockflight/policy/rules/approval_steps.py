@@ -20,7 +20,7 @@ def rule_steps(rule: Rule, purpose: str = "") -> Iterator[NextStep]:
         for each in status.approvals
         if (each.generation, each.plan_digest) == (meta.generation, status.plan_digest)
     )
-    last = {(same_person(each.on_behalf_of or each.by or ""), each.role): each.decision for each in current}
+    last = {(same_person(each.decider), each.role): each.decision for each in current}
     for need in status.roles_asked if status.how_to_approve else ():
         decided = (person for (person, role), decision in last.items() if (role, decision) == (need.role, "Approved"))
         yield step(

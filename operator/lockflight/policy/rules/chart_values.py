@@ -9,7 +9,7 @@ from collections.abc import Iterable, Mapping
 from functools import lru_cache
 from typing import Any
 
-from lockflight.api.common import Tier
+from lockflight.api.common import Tier, grouped
 from lockflight.api.environment import Environment
 from lockflight.api.identities import Identities
 from lockflight.api.in_force import CHART_VALUES
@@ -68,7 +68,4 @@ def _changed(approved: Iterable[str], current: Iterable[str]) -> set[str]:
 
 def _by_name(entries: Iterable[str]) -> dict[str, list[str]]:
     """Group the entries by the name or host with which each line begins, and keep their order, which matters."""
-    grouped: dict[str, list[str]] = {}
-    for entry in entries:
-        grouped.setdefault(entry.partition(" ")[0].partition(":")[0], []).append(entry)
-    return grouped
+    return grouped(entries, lambda each: each.partition(" ")[0].partition(":")[0])

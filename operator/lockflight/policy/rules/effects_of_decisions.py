@@ -117,7 +117,7 @@ def stopped_by_withdrawal(rule: Rule, root: str, environments: Sequence[Environm
     if in_force is None or in_force.plan_digest != status.plan_digest or status.missing_approvals or is_new_freeze:
         return None
     entries = (each for each in status.approvals if each.plan_digest == in_force.plan_digest)
-    last = {(each.on_behalf_of or each.by or "", each.role): each.decision for each in entries}
+    last = {(each.decider, each.role): each.decision for each in entries}
     standing = [key for key, decision in last.items() if decision == "Approved"]
     others = [(name, role) for name, role in standing if name != person]
     needs = _needs(rule, root, environments)

@@ -10,6 +10,7 @@ from typing import Final
 from lockflight.api import reasons
 from lockflight.api.artifacts import CheckedArtifact
 from lockflight.api.changerequest import ChangeRequest
+from lockflight.api.common import counted
 from lockflight.api.custody import BuildCounts, CustodySummary, ReviewCounts
 from lockflight.api.environment import EnvironmentSpec
 from lockflight.api.evidence import EvidenceWord
@@ -80,13 +81,13 @@ def custody_facts(release: Release, gate_input: PartialInput) -> Applied:
     if entry is not None and entry.reviews is not None:
         rule = entry.reviews.with_fields(starting_commits=None)
         review_rule = ReviewRule.like(rule) | ReviewRule(branches=tuple(review_branches(entry)))
-    counted = (
+    valid_waivers = (
         evidence_waivers(release, gate_input.effective.spec, gate_input.observed.rights) if gate_input.effective else []
     )
     uncounted = [
         index
         for index, each in enumerate(release.status.evidence)
-        if each.result == "NotApplicable" and not each.findings and each not in counted
+        if each.result == "NotApplicable" and not each.findings and each not in valid_waivers
     ]
     return Applied(commit=built_from, review_rule=review_rule, uncounted_waivers=tuple(uncounted))
 
@@ -123,13 +124,9 @@ def describe_custody(summary: CustodySummary) -> str:
     if summary.builds:
         parts.append(_builds(summary.builds, after_commits=bool(summary.reviews and summary.reviews.commits)))
     if summary.waivers:
-        parts.append(count_of(summary.waivers, "waiver"))
+        parts.append(counted(summary.waivers, "waiver"))
     text = "; ".join(parts)
     return f"{text[:1].upper()}{text[1:]}."
-
-
-def count_of(number: int, noun: str) -> str:
-    return f"{number} {noun}{'' if number == 1 else 's'}"
 
 
 def _reviews(counts: ReviewCounts) -> str:
@@ -138,15 +135,15 @@ def _reviews(counts: ReviewCounts) -> str:
     remarks = (
         f"{counts.unreviewed} not reviewed" if counts.unreviewed else "",
         f"{counts.exempt} exempt from review" if counts.exempt else "",
-        f"{count_of(counts.dropping, 'pull request')} may undo earlier changes unseen" if counts.dropping else "",
+        f"{counted(counts.dropping, 'pull request')} may undo earlier changes unseen" if counts.dropping else "",
         "with a gap before them" if counts.has_gap else "",
     )
-    commits = f"{count_of(counts.commits, 'commit')} in {count_of(counts.pull_requests, 'pull request')}"
+    commits = f"{counted(counts.commits, 'commit')} in {counted(counts.pull_requests, 'pull request')}"
     return f"{commits}, {', '.join(filter(None, remarks)) or 'all reviewed'}"
 
 
 def _builds(counts: BuildCounts, *, after_commits: bool) -> str:
-    images, built = count_of(counts.images, "image"), f"built from {'them' if after_commits else 'its source'}"
+    images, built = counted(counts.images, "image"), f"built from {'them' if after_commits else 'its source'}"
     if counts.unproven or counts.unread:
         lacking = {"without the required signatures": counts.unproven, "whose signatures are not known": counts.unread}
         nouns = "chart or image", "charts or images"

@@ -1,7 +1,6 @@
 """Matches verified signatures against ``entry.trust``, the keys and Sigstore identities that an Environment trusts."""
 
 import base64
-import hashlib
 from collections.abc import Iterable, Mapping
 from dataclasses import dataclass, field
 from datetime import datetime
@@ -9,6 +8,7 @@ from fnmatch import fnmatchcase
 
 from lockflight.api.environment_rules import SignerIdentity, SigstoreTrust, Trust
 from lockflight.api.signatures import VerifiedSignature
+from lockflight.policy.common.digests import content_digest
 
 
 @dataclass(frozen=True, slots=True)
@@ -38,11 +38,6 @@ def anchors_of(trusts: Iterable[Trust], named_roots: Mapping[str, str]) -> Ancho
         {name: content for name, content in roots.items() if content},
         tuple(sorted(name for name, content in roots.items() if not content)),
     )
-
-
-def content_digest(content: bytes) -> str:
-    """The digest of a document, key, or root."""
-    return f"sha256:{hashlib.sha256(content).hexdigest()}"
 
 
 def fingerprint(pem: str) -> str:

@@ -8,6 +8,7 @@ from collections import Counter
 from collections.abc import Iterator, Sequence
 from dataclasses import dataclass, replace
 
+from lockflight.api.common import abridged
 from lockflight.readers.reports.files import Report, Source
 from lockflight.readers.reports.kinds import GATLING_ASSERTIONS, GATLING_STATISTICS, Format
 from lockflight.readers.reports.sarif_levels import LEVELS
@@ -92,6 +93,5 @@ def _digest(reports: Sequence[Report]) -> str:
     return "sha256:" + hashlib.sha256("".join(lines).encode()).hexdigest()
 
 
-def _some(names: Sequence[str], limit: int = 3) -> str:
-    more = f", and {len(names) - limit} more" if len(names) > limit else ""
-    return ", ".join(quote(name, 300) for name in names[:limit]) + more
+def _some(names: Sequence[str]) -> str:
+    return abridged((quote(name, 300) for name in names), 3)

@@ -15,6 +15,7 @@ from lockflight.api.common import Tier
 from lockflight.api.kinds import AUDIT_RECORD
 from lockflight.insight.approvals.ratifications import Ratifications
 from lockflight.insight.audit import queries as view
+from lockflight.insight.audit.change_records import ALWAYS
 from lockflight.insight.audit.events import event, grounds
 from lockflight.insight.audit.exceptions import figures
 from lockflight.insight.audit.packs import records_of_change, rule_version, rules_on
@@ -46,7 +47,6 @@ PAGE_SIZE: Final = 20
 _UTC: Final = ZoneInfo("UTC")
 """Records, periods, and downloads are in UTC, so these pages are, too."""
 _QUARTERS: Final = 5
-_ALWAYS: Final = datetime.min.replace(tzinfo=UTC), datetime.max.replace(tzinfo=UTC)
 
 
 @dataclass(frozen=True, slots=True)
@@ -195,7 +195,7 @@ def _story(visit: Visit, related: Sequence[AuditRecord], stack: str, name: str) 
         advice = f" For earlier records, run: lockflight -n {stack} audit show {name} --archive ARCHIVE"
         problem = f"The audit trail in the cluster says nothing about change {name} in {stack}."
         raise web.HTTPNotFound(text=problem + (advice if archived_before(related, stack) else ""))
-    done = [each for each in recorded_changes(related, *_ALWAYS) if each.change_key == (stack, name)]
+    done = [each for each in recorded_changes(related, *ALWAYS) if each.change_key == (stack, name)]
     own = [r.spec for r in records if r.spec.subject.kind == "ChangeRequest"]
     uids = dict.fromkeys(spec.subject.uid for spec in own)
     starts = [each for each in done if each.record.spec.action is AuditAction.APPLIED]

@@ -8,6 +8,7 @@ from typing import Final
 from aiohttp import web
 
 from lockflight.api.changerequest import ChangeRequest
+from lockflight.api.common import grouped
 from lockflight.api.environment import Environment
 from lockflight.insight.promotions.board import Cell, Stack
 from lockflight.insight.promotions.pipeline import Pipeline, PipelineTarget
@@ -117,9 +118,7 @@ def _sections(
     rows.sort(key=lambda row: (row.urgency, row.stack, row.application))
     urgent = sum(row.urgency < 2 for row in rows)
     shown_rows = rows if limit is None else rows[: max(limit, urgent)]
-    by_stack: dict[str, list[Row]] = {}
-    for row in shown_rows:
-        by_stack.setdefault(row.stack, []).append(row)
+    by_stack = grouped(shown_rows, lambda each: each.stack)
     if not words and not only_open:
         by_stack |= {name: [] for name, pipeline in pipelines.items() if not pipeline.stack.applications}
     sections = [Section(name, pipelines[name].stack.environments, own) for name, own in by_stack.items()]

@@ -10,7 +10,7 @@ from typing import Final
 from aiohttp import web
 
 from lockflight.api.changerequest import ChangeRequest
-from lockflight.api.common import ChangeType, Meta, Tier, counted
+from lockflight.api.common import ChangeType, Meta, Tier, abridged, counted
 from lockflight.api.environment import Environment
 from lockflight.api.freezewindow import FreezePhase, FreezeWindow, FreezeWindowSpec
 from lockflight.api.promotion import Promotion
@@ -22,7 +22,7 @@ from lockflight.operations.calendar.stop_names import check_freeze
 from lockflight.operations.common.errors import AlreadyExistsError, InputError
 from lockflight.operations.common.objects import create, get
 from lockflight.operations.common.reading import readable_objects
-from lockflight.policy.calendar.freezes import ActiveFreeze
+from lockflight.policy.calendar.freezes import FreezeTime
 from lockflight.policy.calendar.held_releases import held_releases
 from lockflight.policy.calendar.windows import FOREVER, Target, freeze_selects
 from lockflight.policy.common.object_names import numbered
@@ -188,11 +188,11 @@ def _effects(
     scope = "all stacks" if freeze.metadata.namespace == visit.site.root else freeze.metadata.namespace
     names = ", ".join(label for tier, label in _TIERS if tier in values.all("tiers", Tier.PRODUCTION.value))
     nothing = f"nothing of {', '.join(only)}" if only else "nothing"
-    detail = _named(frozen) or "There is no such environment."
+    detail = abridged(frozen, _MAX_NAMED) or "There is no such environment."
     yield Line(f"{period}, {nothing} starts in {names} of {scope}.", detail=detail)
     if held := held_by(freeze, objects, stacks, visit.site.root):
         count = counted(len(held), "release")
-        yield Line(f"It holds {count}{', unless deployed before' if start else ''}.", detail=_named(held))
+        yield Line(f"It holds {count}{', unless deployed before' if start else ''}.", detail=abridged(held, _MAX_NAMED))
     else:
         yield Line("It holds nothing that is waiting or planned now.")
     exempt = [label.lower() for kind, label in _EXEMPT if kind in values.all("exempt", ChangeType.EMERGENCY.value)]
@@ -211,11 +211,6 @@ def held_by(freeze: FreezeWindow, objects: ReadableObjects, stacks: Sequence[str
 
 def _time(visit: Visit, instant: datetime | None, otherwise: str) -> str:
     return at(instant, visit.zone) if instant else otherwise
-
-
-def _named(names: Sequence[str]) -> str:
-    more = f", and {len(names) - _MAX_NAMED} more" if len(names) > _MAX_NAMED else ""
-    return ", ".join(names[:_MAX_NAMED]) + more
 
 
 def _command(app: PageSession, values: Values, spec: FreezeWindowSpec) -> str:
@@ -280,7 +275,7 @@ async def _lift_form(visit: Visit, values: Values) -> Form:
     return await actions.action_form(visit, values, namespace, title, back, prepare)
 
 
-def _still_covers(visit: Visit, other: ActiveFreeze) -> Line:
+def _still_covers(visit: Visit, other: FreezeTime) -> Line:
     meta, end = other.freeze.metadata, None if other.span.end == FOREVER else other.span.end
     return Line(
         f"Freeze {meta.namespace}/{meta.name} still covers the same, until {_time(visit, end, 'it is lifted')}.",

@@ -21,7 +21,7 @@ from lockflight.api.common import Tier, find
 from lockflight.api.environment import Environment
 from lockflight.api.freezewindow import FreezePhase, FreezeWindow
 from lockflight.api.health import HealthState
-from lockflight.api.promotion import Outcome, Phase, Promotion
+from lockflight.api.promotion import OPEN_OUTCOMES, Phase, Promotion
 from lockflight.api.release import Release
 from lockflight.policy.changes.emergency_debts import overdue_debts
 from lockflight.policy.history.delivery_figures import recent_figures
@@ -40,7 +40,6 @@ _DELIVERY: Final = (
     "lead_time_seconds",
     "recovery_time_seconds",
 )
-_OPEN: Final = (Outcome.PASSED, Outcome.NOT_APPLICABLE)
 
 
 Rows = list[tuple[float, Mapping[str, str]]]
@@ -87,7 +86,7 @@ class Figures:
             for promotion in self.deps.store.list(Promotion)
             if promotion.status.phase in (Phase.WAITING, Phase.ON_HOLD)
             for gate in promotion.status.gates
-            if gate.outcome not in _OPEN
+            if gate.outcome not in OPEN_OUTCOMES
         )
         return [
             (count, {"stack": stack, "environment": environment, "gate": gate})

@@ -12,7 +12,7 @@ from typing import Any, Final
 from lockflight.api import reasons
 from lockflight.api.change_records import Activity
 from lockflight.api.changerequest import MAX_ALL_CHANGES, ChangePlan, ChangeRequest
-from lockflight.api.common import StoredDigest
+from lockflight.api.common import StoredDigest, shortened
 from lockflight.api.environment import Environment
 from lockflight.api.promotion import Action, Promotion
 from lockflight.api.release import WITHHELD, Release
@@ -55,10 +55,10 @@ from lockflight.policy.plans.values.secrecy import MASKED, hide_secrets, secrets
 from lockflight.policy.plans.values.stand_ins import scalars
 from lockflight.policy.plans.whole_difference import (
     WholeChange,
+    for_short_list,
     limit_changes,
     pack,
     room_for_plan,
-    shortened,
     whole_changes,
 )
 from lockflight.policy.promotions.gate_input import EffectiveEnvironment, PartialInput, TargetPromotions, with_objects
@@ -100,7 +100,6 @@ from lockflight.workflow.rules.lookup import find_standard_change, untracked_use
 from lockflight.workflow.runtime.caches import Planned
 from lockflight.workflow.runtime.deps import Deps
 from lockflight.workflow.runtime.keys import Index, target_value
-from lockflight.workflow.runtime.status import truncate
 from lockflight.workflow.supply_chain.artifacts import look_up_ahead
 from lockflight.workflow.targets.claims import own_revisions
 from lockflight.workflow.targets.clusters.readiness import problem_with_cluster
@@ -151,7 +150,7 @@ class Assessment:
     @property
     def summary(self) -> str:
         """What changes, for people."""
-        return truncate("; ".join(self.summary_parts), _SUMMARY)
+        return shortened("; ".join(self.summary_parts), _SUMMARY)
 
     @property
     def rollback(self) -> RollbackWay | None:
@@ -695,7 +694,7 @@ def _with_changes(plan: ChangePlan, changes: Sequence[WholeChange], limit: int, 
 
     If that cuts any, all are packed into ``room`` characters.
     """
-    listed = limit_changes(map(shortened, changes), limit)
+    listed = limit_changes(map(for_short_list, changes), limit)
     is_cut = listed.more or any(change.is_long for change in changes)
     packed = pack(changes, room) if is_cut else None
     return plan.with_fields(changes=listed.changes, more_changes=listed.more, all_changes=packed)

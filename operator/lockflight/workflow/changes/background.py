@@ -9,6 +9,7 @@ from itertools import product
 
 from lockflight.api.auditrecord import AuditAction, AuditRecordSpec
 from lockflight.api.changerequest import ChangeRequest, ChangeRequestStatus
+from lockflight.api.common import shortened
 from lockflight.api.environment import Environment
 from lockflight.api.freezewindow import FreezeWindow
 from lockflight.api.history import EventType, HistoryEvent
@@ -49,7 +50,6 @@ from lockflight.workflow.audit.release_record import adverse_events, names_of
 from lockflight.workflow.gates.stored_input import effective_environment
 from lockflight.workflow.runtime.deps import Deps
 from lockflight.workflow.runtime.keys import Index
-from lockflight.workflow.runtime.status import truncate
 
 
 async def with_past(deps: Deps, change: ChangeRequest, status: ChangeRequestStatus) -> ChangeRequestStatus:
@@ -77,7 +77,7 @@ async def with_past(deps: Deps, change: ChangeRequest, status: ChangeRequestStat
             recorded = [*await _recorded_events(deps, planned, releases), *recorded]
         current += await _predecessor_setbacks(deps, planned, releases)
     except PortError as error:
-        problem = truncate(f"the audit trail cannot be read: {error}", 512)
+        problem = shortened(f"the audit trail cannot be read: {error}", 512)
     replaced = replaced_by_change(change, next(iter(releases), None))
     related = list(_related_changes(deps, change, replaced))
     terms = candidate_terms(change, replaced[-1], related) if replaced else None

@@ -52,7 +52,7 @@ from lockflight.policy.releases.evidence import attestations_to_verify
 from lockflight.policy.releases.lasting_record import rejected_change, rejection_subject, rejects_other_build
 from lockflight.policy.rules.tightening import drift_mode
 from lockflight.policy.supply_chain.scans.judgment import scan_questions, scan_rule
-from lockflight.policy.targets.access.selftest import AdmissionStatus
+from lockflight.policy.targets.access.selftest import AdmissionStatus, joined
 from lockflight.policy.targets.drift.manifest_comparison import Drift
 from lockflight.policy.targets.handovers import is_unwatched
 from lockflight.ports.errors import PortError, RefusedError, UnreachableError
@@ -675,7 +675,7 @@ async def _admission_self_test(
     others = await readiness.check_other_clusters(deps, gate_input.observed.namespace, effective.spec, fresh=fresh)
     if others is None:
         return None
-    return readiness.joined(result, *others) if others else result
+    return joined(result, *others) if others else result
 
 
 async def _deployer_may(deps: Deps, namespace: str) -> bool | None:

@@ -10,7 +10,7 @@ from datetime import datetime
 from email.utils import parseaddr
 
 from lockflight.api import reasons
-from lockflight.api.common import condition, merge
+from lockflight.api.common import condition, merge, shortened
 from lockflight.api.notifier import Notifier
 from lockflight.api.text import NotTextError, text_of
 from lockflight.policy.calendar.times import InvalidTime
@@ -31,7 +31,7 @@ from lockflight.policy.notifications.outbox import last_digest_time
 from lockflight.ports.errors import RefusedError
 from lockflight.ports.operator import Notify
 from lockflight.workflow.runtime.deps import Deps
-from lockflight.workflow.runtime.status import truncate, write_status
+from lockflight.workflow.runtime.status import write_status
 
 _URL = "url"
 _SLACK_API = "https://slack.com/api/chat.postMessage"
@@ -203,7 +203,7 @@ async def _state(deps: Deps, notifier: Notifier, now: datetime) -> tuple[bool, s
         waiting = ", ".join(f"{each.address} ({each.failure.message})" for each in deferred)
         since = format_utc(min(each.failure.since for each in deferred))
         message = f"mail for {waiting} is deferred since {since}: it is tried again, and the others have it"
-        return False, reasons.DELIVERY_FAILING, truncate(message)
+        return False, reasons.DELIVERY_FAILING, shortened(message)
     return True, reasons.CHANNEL_READY, f"messages go to {channel.address.host}"
 
 

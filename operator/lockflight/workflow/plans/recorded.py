@@ -12,12 +12,13 @@ from lockflight.api import reasons
 from lockflight.api.promotion import PlannedComponentStatus
 from lockflight.api.release import ChartComponent, Release
 from lockflight.policy.common.digests import canonical_digest
+from lockflight.policy.common.pointers import to_pointer
 from lockflight.policy.plans.approved_objects import pack_approval
 from lockflight.policy.plans.building import component_plan
 from lockflight.policy.plans.cluster_scoped import ClusterScope
 from lockflight.policy.plans.footprint import data_uses
 from lockflight.policy.plans.model import Footprint, PlannedComponent, PlanProblem, Revision
-from lockflight.policy.plans.values.secret_values import DeployedValues, pointer_of
+from lockflight.policy.plans.values.secret_values import DeployedValues
 from lockflight.ports.helm import Recorded
 from lockflight.workflow.plans.rendering import PlannedPart
 from lockflight.workflow.runtime.deps import Deps
@@ -99,7 +100,7 @@ async def plan_to_restore(
         component = replace(
             component, values_digest=then.values_digest, manifest_digest=then.manifest_digest, images=then.images
         )
-    roots = tuple(f"{pointer_of(path)}/" for path in values.secret)
+    roots = tuple(f"{to_pointer(path)}/" for path in values.secret)
     secret = frozenset(pointer for pointer in stored.footprint.values if f"{pointer}/".startswith(roots))
     public = {pointer: digest for pointer, digest in stored.footprint.values.items() if pointer not in secret}
     twice = (objects, objects)

@@ -18,6 +18,7 @@ from lockflight.api.environment import Environment
 from lockflight.api.release import WITHHELD, ChartComponent, Release
 from lockflight.api.rollbacks import RollbackWay, SecretsOutcome
 from lockflight.policy.common.digests import canonical_digest
+from lockflight.policy.common.pointers import to_pointer
 from lockflight.policy.plans.adoption import withholds_secrets
 from lockflight.policy.plans.approved_objects import Objects
 from lockflight.policy.plans.cluster_scoped import defined_apis
@@ -36,7 +37,6 @@ from lockflight.policy.plans.values.secret_values import (
     nested,
     outdated_hook_secrets,
     path_digest,
-    pointer_of,
     rollback_way,
 )
 from lockflight.policy.plans.values.stand_ins import SecretsRepeatedError, StandIns, find_unapproved_difference
@@ -218,14 +218,14 @@ class _Planner:
             return _Component(part, way, stored, earlier, now.secret, (), is_unknown=False)
         changed = changed_secrets(earlier, now.secret, objects, is_adopted=is_adopted)
         if running is None:
-            changed = sorted(map(pointer_of, earlier.secret))
+            changed = sorted(map(to_pointer, earlier.secret))
             return _Component(part, way, stored, earlier, {}, changed, is_unknown=True)
         generated = keys_of_revision(self._deps, self._target, running.revision) or {}
         changed += changed_generated(objects, running.recorded.objects, generated, self._target)
         is_unknown = not (running.is_intact and stored.is_intact)
         if running.secret_paths is None and not now.paths and self._may_have_secrets(running):
             then = by_path(earlier.values)
-            changed += sorted(pointer_of(path) for path, value in now.doubtful.items() if then.get(path) != value)
+            changed += sorted(to_pointer(path) for path, value in now.doubtful.items() if then.get(path) != value)
             is_unknown = True
         return _Component(part, way, stored, earlier, now.secret, changed, is_unknown)
 
@@ -359,7 +359,7 @@ class _Planner:
         """
         changed = [name for each in components for name in each.changed] if cause is not None else []
         gone = sorted(
-            pointer_of(path)
+            to_pointer(path)
             for each in components
             for path in each.earlier.secret
             if each.way.running is not None and path not in each.secrets

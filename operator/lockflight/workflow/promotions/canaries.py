@@ -16,7 +16,7 @@ from typing import Final
 from lockflight.api import reasons
 from lockflight.api.address import cluster_of
 from lockflight.api.canaries import CanaryState, CanaryStatus
-from lockflight.api.common import Manifest, format_duration
+from lockflight.api.common import Manifest, format_duration, shortened
 from lockflight.api.promotion import Action, Attestation, Promotion
 from lockflight.policy.common.steps import add_command
 from lockflight.policy.gates import evaluate_all
@@ -39,7 +39,6 @@ from lockflight.workflow.promotions.external import Pause
 from lockflight.workflow.promotions.phases import permission_revoked
 from lockflight.workflow.rules.approvals import ask_about
 from lockflight.workflow.runtime.keys import Index, target_value
-from lockflight.workflow.runtime.status import truncate
 from lockflight.workflow.targets.deployers.run import CanaryRounds, Failure, PlannedRun, Run
 
 POLL_INTERVAL: Final = timedelta(seconds=3)
@@ -153,7 +152,7 @@ async def _advance(run: PlannedRun, canary: CanaryStatus, live: Objects, held_ba
             return Failure(f"during the canary: {revoked}", summary="A gate closed during the canary")
         if closed := held_back.get(canary.name) or await _calendar_is_closed(run):
             held_back[canary.name] = closed
-            _note(run, canary.with_fields(message=truncate(f"resumed by {decision.by}, but {closed}", 1024)))
+            _note(run, canary.with_fields(message=shortened(f"resumed by {decision.by}, but {closed}", 1024)))
         else:
             progress = _judge(run, canary, live, Goal.RESUME)
     await _patch(run, canary, progress.patch)
@@ -222,10 +221,10 @@ def _waits_for(run: Run, canary: CanaryStatus) -> str:
     if canary.state is CanaryState.WAITING and canary.due_by is not None:
         abort = f"lockflight -n {meta.namespace} abort {meta.name}"
         ending = f"; it is aborted at {canary.due_by:%Y-%m-%d %H:%MZ}, or now with {abort}"
-        return truncate(described, 512 - len(ending)) + ending
+        return shortened(described, 512 - len(ending)) + ending
     if canary.state is not CanaryState.PAUSED or canary.message or canary.due_by is None:
-        return truncate(described, 512)
-    return truncate(
+        return shortened(described, 512)
+    return shortened(
         f"{canary.name} is paused{position}, and is aborted at {canary.due_by:%Y-%m-%d %H:%MZ} unless somebody with "
         f"role {canary.role} resumes it",
         512,

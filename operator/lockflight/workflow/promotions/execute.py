@@ -35,6 +35,7 @@ from lockflight.policy.plans.approved_objects import DifferenceFromPlan
 from lockflight.policy.plans.data_objects import allowed_deletions
 from lockflight.policy.plans.model import PlannedComponent, Revision, short_digest
 from lockflight.policy.plans.one_way import describe_kept_fields
+from lockflight.policy.promotions.expected_duration import DEFAULT_TIMEOUT
 from lockflight.policy.promotions.external_steps import external_verifications_passed, failed_verification
 from lockflight.policy.promotions.gate_input import EffectiveEnvironment, PartialInput, with_observed
 from lockflight.policy.promotions.pause_between_clusters import may_skip_pause
@@ -94,8 +95,6 @@ from lockflight.workflow.targets.deployers.start_problems import Awaited, awaite
 from lockflight.workflow.targets.deployers.take_over import take_over_objects
 from lockflight.workflow.targets.drift.compare import compare_applied
 from lockflight.workflow.targets.drift.replaced import find_replacement
-
-DEFAULT_TIMEOUT = "10m"
 
 _FIRST_INSTALLATION = 1
 

@@ -4,8 +4,6 @@ No process is blocked meanwhile. The pass ends, and the promotion is reconciled 
 result or the time is up.
 """
 
-from collections.abc import Callable
-from contextlib import AbstractAsyncContextManager
 from dataclasses import dataclass, replace
 from datetime import datetime, timedelta
 from typing import Final
@@ -13,7 +11,7 @@ from typing import Final
 from lockflight.api import reasons
 from lockflight.api.address import cluster_of
 from lockflight.api.ballots import UncountedDecision, UncountedReason
-from lockflight.api.common import condition, merge
+from lockflight.api.common import condition, merge, shortened
 from lockflight.api.promotion import Action, Attestation, Phase, Promotion, PromotionStatus, StepStatus
 from lockflight.api.releasecalendar import ReleaseCalendar
 from lockflight.policy.approvals.decisions import attestations, how_to_sign_off
@@ -52,7 +50,7 @@ from lockflight.workflow.rules.approvals import ask_about
 from lockflight.workflow.rules.lookup import calendar_of
 from lockflight.workflow.runtime.deps import Deps
 from lockflight.workflow.runtime.keys import Index
-from lockflight.workflow.runtime.status import truncate, write_status
+from lockflight.workflow.runtime.status import write_status
 from lockflight.workflow.steps.refresh import with_next_steps
 from lockflight.workflow.targets.deployers.run import Failure, PlannedRun, Run, stopped_before
 from lockflight.workflow.targets.drift.replaced import find_replacement
@@ -68,9 +66,6 @@ class Pause:
     """Others have to act. ``until`` is when to check again at the latest."""
 
     until: datetime
-
-
-ExclusiveTarget = Callable[[], AbstractAsyncContextManager[bool]]
 
 
 async def run_step(run: PlannedRun, step: PlannedStep) -> Failure | Pause | None:
@@ -115,7 +110,7 @@ def _step_status(run: PlannedRun, step: PlannedStep) -> StepStatus:
 async def _record_step_result(run: PlannedRun, row: StepStatus, *, passed: bool, message: str) -> Failure | None:
     if not passed:
         return Failure(f"step {row.name} failed: {message}")
-    done_status = _with_step(run.status, row.with_fields(state="Done", message=truncate(message)))
+    done_status = _with_step(run.status, row.with_fields(state="Done", message=shortened(message)))
     now, generation = run.deps.clock.now(), run.promotion.metadata.generation
     text = f"step {row.name} is done, {message}"
     await run.save(_with_authorized_condition(done_status, text, now, open_=False, generation=generation))
@@ -133,7 +128,7 @@ def _with_authorized_condition(
 ) -> PromotionStatus:
     """The status with the condition Authorized, for which pipelines wait."""
     reason = reasons.AUTHORIZED if open_ else reasons.NOT_AUTHORIZED
-    authorized = condition(reasons.AUTHORIZED, open_, reason, truncate(message), generation=generation, now=now)
+    authorized = condition(reasons.AUTHORIZED, open_, reason, shortened(message), generation=generation, now=now)
     return status.with_fields(conditions=merge(status.conditions, [authorized]))
 
 
@@ -144,7 +139,7 @@ def _attested_by(entry: Attestation) -> str:
 async def _ask_for_step(run: PlannedRun, row: StepStatus, step: PlannedStep, now: datetime) -> None:
     """Write that the step may be carried out now. The condition and the event also have the command for its result."""
     due, opened = _due_text(row.due_by, _calendar(run)), row not in run.status.steps
-    waits_for = truncate(f"step {step.name} can be carried out now, until {due}: {step.description}", _MAX_LENGTH)
+    waits_for = shortened(f"step {step.name} can be carried out now, until {due}: {step.description}", _MAX_LENGTH)
     status = _with_step(run.status, row).with_fields(waits_for=waits_for)
     message, generation = _with_command(run.promotion, status), run.promotion.metadata.generation
     await run.save(_with_authorized_condition(status, message, now, open_=True, generation=generation))
@@ -182,7 +177,7 @@ def _verification_message(waiting: Rows, ignored: tuple[str, ...], calendar: Rel
         for row in waiting
     )
     not_counted = f"not counted: {', '.join(ignored)}" if ignored else ""
-    return truncate("; ".join(filter(None, (open_, not_counted))))
+    return shortened("; ".join(filter(None, (open_, not_counted))))
 
 
 def _with_command(promotion: Promotion, status: PromotionStatus) -> str:
@@ -200,8 +195,8 @@ def _calendar(run: Run) -> ReleaseCalendar | None:
 
 def _awaiting(promotion: Promotion, status: PromotionStatus, message: str, now: datetime) -> PromotionStatus:
     generation = promotion.metadata.generation
-    status = status.with_fields(observed_generation=generation, waits_for=truncate(message, _MAX_LENGTH))
-    said = truncate(_with_command(promotion, status))
+    status = status.with_fields(observed_generation=generation, waits_for=shortened(message, _MAX_LENGTH))
+    said = shortened(_with_command(promotion, status))
     conditions = progress_conditions(status, None, reasons.AWAITING_VERIFICATION, said, generation=generation, now=now)
     return status.with_fields(conditions=conditions)
 
@@ -210,9 +205,7 @@ def _earliest_due(waiting: Rows) -> datetime | None:
     return min((row.due_by for row in waiting if row.due_by is not None), default=None)
 
 
-async def reconcile_verification(
-    deps: Deps, promotion: Promotion, exclusive_target: ExclusiveTarget
-) -> datetime | None:
+async def reconcile_verification(deps: Deps, promotion: Promotion, target: tuple[str, str]) -> datetime | None:
     """Reconcile a promotion in phase AwaitingVerification. Decisions are made from fresh reads. Raises PortError."""
     await trail.seal_promotion(deps, promotion)
     gate_input = await gatherer.input_without_helm(deps, Request.of(promotion))
@@ -221,7 +214,7 @@ async def reconcile_verification(
         gate_input.request.status, rows
     ):
         return await _keep_awaiting_verification(deps, gate_input, rows, ignored)
-    async with exclusive_target() as exclusive:
+    with deps.executions.reserve(*target, promotion.metadata.uid) as exclusive:
         if not exclusive:
             return deps.clock.now() + deps.options.plan_retry
         return await _decide_verification(deps, promotion)
@@ -353,7 +346,7 @@ def _without_sign_offs(promotion: Promotion, status: PromotionStatus, cause: str
         for index, entry in enumerate(status.sign_offs)
         if entry.decision == "Approved"
     )
-    message = f"no sign-off counts, because {truncate(cause, _MAX_LENGTH)}; to have it tested again, run {again}"
+    message = f"no sign-off counts, because {shortened(cause, _MAX_LENGTH)}; to have it tested again, run {again}"
     return Finish(Phase.SUPERSEDED, reasons.REPLACED_BY_HAND, message), status.with_fields(
         uncounted_sign_offs=uncounted
     )
@@ -395,7 +388,7 @@ async def _show_awaiting_sign_off(deps: Deps, promotion: Promotion, status: Prom
     conditions = progress_conditions(
         promotion.status, None, reasons.AWAITING_SIGN_OFF, message, generation=generation, now=now
     )
-    update = {"observed_generation": generation, "conditions": conditions, "waits_for": truncate(message, _MAX_LENGTH)}
+    update = {"observed_generation": generation, "conditions": conditions, "waits_for": shortened(message, _MAX_LENGTH)}
     await write_status(deps, promotion, with_next_steps(deps, promotion, status.with_fields(**update)), guarded=True)
 
 
@@ -429,5 +422,5 @@ def close_open_step(status: PromotionStatus, message: str, now: datetime, *, gen
     row = authorized_step(status.steps)
     if row is None:
         return status
-    failed_step = row.with_fields(state="Failed", message=row.message or truncate(message))
+    failed_step = row.with_fields(state="Failed", message=row.message or shortened(message))
     return _with_authorized_condition(_with_step(status, failed_step), message, now, open_=False, generation=generation)

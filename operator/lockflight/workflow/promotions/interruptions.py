@@ -8,7 +8,7 @@ from datetime import datetime
 from typing import Final
 
 from lockflight.api import reasons
-from lockflight.api.common import format_duration, parse_duration
+from lockflight.api.common import format_duration, parse_duration, shortened
 from lockflight.api.environment import Environment
 from lockflight.api.promotion import Phase, Promotion
 from lockflight.policy.promotions.expected_duration import DEFAULT_TIMEOUT
@@ -17,7 +17,7 @@ from lockflight.ports.operator import Severity
 from lockflight.workflow.gates.stored_input import effective_environment
 from lockflight.workflow.promotions.phases import end_promotion
 from lockflight.workflow.runtime.deps import Deps
-from lockflight.workflow.runtime.status import truncate, write_status
+from lockflight.workflow.runtime.status import write_status
 from lockflight.workflow.targets.deployers.run import CANNOT_CONTINUE
 
 _MAX_CAUSE_LENGTH: Final = 320
@@ -34,7 +34,7 @@ async def report_interruption(deps: Deps, promotion: Promotion, cause: str, *, o
     # What cannot be written now is written after the next attempt.
     with suppress(PortError):
         if execution is not None and phase is not None and phase.executing:
-            await _report(deps, promotion, truncate(cause, _MAX_CAUSE_LENGTH), now, outage=outage)
+            await _report(deps, promotion, shortened(cause, _MAX_CAUSE_LENGTH), now, outage=outage)
     return now + deps.options.plan_retry
 
 
@@ -58,7 +58,7 @@ async def _report(deps: Deps, promotion: Promotion, cause: str, now: datetime, *
         status = promotion.status.with_fields(execution=execution.with_fields(remediation="Hold", failure=failure))
         await end_promotion(deps, promotion, phase, phase.value, message, status=status)
         return
-    message = truncate(f"{CANNOT_CONTINUE}: {cause}; {advice}", 512)
+    message = shortened(f"{CANNOT_CONTINUE}: {cause}; {advice}", 512)
     status = promotion.status.with_fields(
         waits_for=message, execution=execution.with_fields(interrupted_at=since, stuck=True)
     )

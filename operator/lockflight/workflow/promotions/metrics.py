@@ -10,7 +10,7 @@ from typing import Final
 from lockflight.api import reasons
 from lockflight.api.address import cluster_of
 from lockflight.api.analysis import Analysis, AnalysisState
-from lockflight.api.common import find, format_duration, parse_duration
+from lockflight.api.common import find, format_duration, parse_duration, shortened
 from lockflight.api.freezewindow import FreezeWindow, OnRunning, versions_in_force
 from lockflight.api.promotion import Action, Phase, Promotion, PromotionStatus, VerificationStatus
 from lockflight.policy.calendar.freeze_overrides import aborting_freeze
@@ -43,7 +43,7 @@ from lockflight.workflow.promotions.analysis.measure import measure_all, next_me
 from lockflight.workflow.promotions.external import Pause
 from lockflight.workflow.promotions.phases import end_promotion, progress_conditions
 from lockflight.workflow.runtime.deps import Deps
-from lockflight.workflow.runtime.status import truncate, write_status
+from lockflight.workflow.runtime.status import write_status
 from lockflight.workflow.targets.deployers.run import Failure, PlannedRun, Run
 
 RECHECK_INTERVAL: Final = timedelta(minutes=1)
@@ -167,8 +167,8 @@ def _with_progress(promotion: Promotion, status: PromotionStatus, now: datetime)
         timeout = min(parse_duration(each.outage_timeout) for each in blind)
         reason, start = reasons.METRICS_UNAVAILABLE, f"metrics, for at most {format_duration(timeout)} without a value"
     message = f"{start}: {'; '.join(map(describe_analysis, blind or running))}"
-    conditions = progress_conditions(status, None, reason, truncate(message, 1024), generation=generation, now=now)
-    return status.with_fields(observed_generation=generation, conditions=conditions, waits_for=truncate(message, 512))
+    conditions = progress_conditions(status, None, reason, shortened(message, 1024), generation=generation, now=now)
+    return status.with_fields(observed_generation=generation, conditions=conditions, waits_for=shortened(message, 512))
 
 
 def _report_outage(deps: Deps, before: Promotion, after: Promotion) -> None:
@@ -204,7 +204,7 @@ async def _leave_deployed(
     message = f"{cause}; the release was left deployed, but is not verified"
     if phase is Phase.FAILED and status.execution is not None:
         servers = ", ".join(sorted({each.analysis.server for each in status.verification if each.analysis}))
-        failure = truncate(f"It could not be verified, because metrics server {servers} gave no usable value", 512)
+        failure = shortened(f"It could not be verified, because metrics server {servers} gave no usable value", 512)
         status = status.with_fields(execution=status.execution.with_fields(remediation="Hold", failure=failure))
         again = f"to verify it, run {promote_command(stack, spec.release_ref.name, spec.environment_ref.name)}"
         reason = reasons.METRICS_UNAVAILABLE

@@ -6,14 +6,14 @@ not block its target, and a rollback is a new promotion, which passes the gates 
 """
 
 from collections.abc import Iterator, Sequence
-from datetime import UTC, datetime, timedelta
+from datetime import datetime, timedelta
 from typing import Any, Final
 
 from lockflight.api import reasons
 from lockflight.api.address import cluster_of
 from lockflight.api.analysis import Analysis, AnalysisState, WatchStatus
 from lockflight.api.changerequest import ChangeRequest
-from lockflight.api.common import API_VERSION, duration_field, parse_duration
+from lockflight.api.common import API_VERSION, FAR_AHEAD, duration_field, parse_duration, shortened
 from lockflight.api.environment import Environment
 from lockflight.api.promotion import Action, Promotion, PromotionStatus
 from lockflight.api.release import DeploymentRecord, Release
@@ -44,7 +44,7 @@ from lockflight.policy.promotions.pause_between_clusters import pause_of
 from lockflight.policy.promotions.progress import execution_start, start_order
 from lockflight.policy.promotions.status_text import describe_analysis
 from lockflight.policy.promotions.waves import with_watch_result
-from lockflight.ports.errors import GoneError, PortError, RefusedError
+from lockflight.ports.errors import PortError, RefusedError
 from lockflight.ports.operator import Severity
 from lockflight.workflow.audit.release_record import recorded_in_target
 from lockflight.workflow.changes.debts import owe_metrics
@@ -53,7 +53,7 @@ from lockflight.workflow.gates.stored_input import effective_environment
 from lockflight.workflow.promotions.analysis.measure import measure_all, next_measurement
 from lockflight.workflow.promotions.external import deployed_after
 from lockflight.workflow.runtime.deps import Deps
-from lockflight.workflow.runtime.status import truncate, write_status
+from lockflight.workflow.runtime.status import fresh_promotion, write_status
 from lockflight.workflow.targets.deployers.run import Run
 from lockflight.workflow.targets.drift.replaced import find_replacement
 
@@ -61,7 +61,6 @@ MAX_SOAK_PAUSE: Final = timedelta(minutes=10)
 """A soak is in no hurry, so it takes the measurements of up to this time at once."""
 ROLLBACK_PATIENCE: Final = timedelta(minutes=2)
 """How long an automatic rollback may wait before people are told."""
-_NEVER: Final = datetime.max.replace(tzinfo=UTC)
 
 
 def begin_watch(run: Run, s: PartialInput, release: Release, effective: EffectiveEnvironment) -> WatchStatus | None:
@@ -165,7 +164,7 @@ def _with_watch(promotion: Promotion, watch: WatchStatus) -> PromotionStatus:
 
 async def _measure_watch(deps: Deps, promotion: Promotion, before: WatchStatus) -> Promotion:
     stack, since = promotion.metadata.namespace, watched_since(before)
-    later = [each for each in _later_promotions(deps, promotion) if (_undone_at(each) or _NEVER) > since]
+    later = [each for each in _later_promotions(deps, promotion) if (_undone_at(each) or FAR_AHEAD) > since]
     until = min(before.until, _start_of_first(later) or before.until)
     analyses = await measure_all(deps, stack, before.analyses, until, measured_namespace(promotion))
     watch = judge_watch(before, analyses, None, deps.clock.now())
@@ -236,7 +235,7 @@ async def _create_rollback(deps: Deps, promotion: Promotion, watch: WatchStatus)
     """Create the promotion that rolls back. Its name is fixed, so that a crash cannot lead to a second one."""
     meta = promotion.metadata
     name = f"{meta.name[:200].rstrip('.-')}-rollback-{meta.uid[-8:].lstrip('-')}"
-    with_rollback = watch.with_fields(rollback=name, message=truncate(f"{watch.message}: promotion {name}"))
+    with_rollback = watch.with_fields(rollback=name, message=shortened(f"{watch.message}: promotion {name}"))
     if deps.store.get(Promotion, meta.namespace, name) is not None:
         return with_rollback
     if later := _lasting_promotions(deps, promotion):
@@ -268,7 +267,7 @@ async def _create_rollback(deps: Deps, promotion: Promotion, watch: WatchStatus)
 
 async def _hold_instead(deps: Deps, promotion: Promotion, watch: WatchStatus, cause: str) -> WatchStatus:
     """Record that the release is held instead, because the earlier record and notification promised a rollback."""
-    held = watch.with_fields(remediation="Hold", message=truncate(f"{watch.message}, but {cause}"))
+    held = watch.with_fields(remediation="Hold", message=shortened(f"{watch.message}, but {cause}"))
     await deps.fence()
     await deps.audit.seal(promotion.metadata.namespace, watch_entry(promotion, held.with_fields(unrecorded=None)))
     return held
@@ -306,7 +305,7 @@ async def _soak(deps: Deps, promotion: Promotion) -> Promotion:
         analyses = await _required_analyses(deps, promotion)
         if analyses != recorded and recorded and not any(map(is_running, recorded)):
             # The store has no measurements of finished analyses.
-            promotion = await _read_again(deps, promotion)
+            promotion = await fresh_promotion(deps, promotion)
             analyses = await _required_analyses(deps, promotion)
     running = [each for each in analyses if is_running(each)]
     if running:
@@ -368,12 +367,3 @@ def _next_soak_pass(deps: Deps, analysis: Analysis) -> datetime:
         return due
     pause = min(MAX_SOAK_PAUSE, analysis.count * parse_duration(analysis.interval) / 60)
     return min(due + pause, expected_end(analysis))
-
-
-async def _read_again(deps: Deps, promotion: Promotion) -> Promotion:
-    meta = promotion.metadata
-    current = await deps.hub.get("Promotion", meta.namespace, meta.name)
-    if not isinstance(current, Promotion) or current.metadata.uid != meta.uid:
-        msg = f"promotion {meta.namespace}/{meta.name} was deleted"
-        raise GoneError(msg)
-    return current

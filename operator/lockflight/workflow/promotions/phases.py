@@ -8,7 +8,7 @@ from typing import Any, Final
 
 from lockflight.api import reasons
 from lockflight.api.ballots import MAX_ROLES
-from lockflight.api.common import Condition, condition, merge
+from lockflight.api.common import Condition, condition, merge, shortened
 from lockflight.api.configuration import ReturningValues
 from lockflight.api.next_steps import MAX_STEPS, Meaning
 from lockflight.api.promotion import (
@@ -44,7 +44,7 @@ from lockflight.ports.operator import Severity
 from lockflight.workflow.audit import trail
 from lockflight.workflow.gates import gatherer
 from lockflight.workflow.runtime.deps import Deps
-from lockflight.workflow.runtime.status import truncate, write_status
+from lockflight.workflow.runtime.status import write_status
 
 _GATES_DECIDED_BY_PEOPLE: Final = gates_where(lambda gate: gate.stops_deployment)
 _REVOCATION_REASONS: Final = frozenset(reason for gate in GATES.values() for reason in gate.revocations)
@@ -112,7 +112,7 @@ def enter_phase(status: PromotionStatus, phase: Phase, now: datetime, message: s
     """The status in ``phase``, with a new entry in its history; unchanged if it is in that phase already."""
     if status.phase is phase:
         return status
-    entry = HistoryEntry(phase=phase, at=now, message=truncate(message, 512))
+    entry = HistoryEntry(phase=phase, at=now, message=shortened(message, 512))
     entered = status.with_fields(phase=phase, history=(*status.history, entry))
     # A started promotion stays in use until its environment and release show this phase; ``protect`` then frees it.
     return entered.with_fields(in_use=status.execution is not None or is_active(entered))
@@ -184,7 +184,7 @@ def status_with_gates(
             outcome=v.verdict.outcome,
             reason=v.verdict.reason,
             meaning=Meaning.to_store(v.verdict.reason),
-            message=truncate(v.verdict.message, 4096),
+            message=shortened(v.verdict.message, 4096),
             retry_at=v.verdict.retry_at,
             polled=v.verdict.polled or None,
             evidence=v.verdict.evidence[:64] or None,

@@ -22,8 +22,8 @@ Each pass looks at the whole state again. Before a promotion starts or ends, eve
 What is about to happen is written to status before Helm starts, so that another process can continue after a crash.
 """
 
-from collections.abc import AsyncIterator, Awaitable, Callable
-from contextlib import AbstractAsyncContextManager, asynccontextmanager, nullcontext
+from collections.abc import Awaitable, Callable
+from contextlib import AbstractAsyncContextManager, nullcontext
 from dataclasses import replace
 from datetime import datetime
 from functools import partial
@@ -34,7 +34,7 @@ import structlog
 from lockflight.api import reasons
 from lockflight.api.address import cluster_of
 from lockflight.api.authorization import Authorization
-from lockflight.api.common import find
+from lockflight.api.common import find, shortened
 from lockflight.api.environment import Environment
 from lockflight.api.environment_rules import Debt
 from lockflight.api.migrations import ApprovedRollback
@@ -89,7 +89,7 @@ from lockflight.workflow.runtime.deps import Deps
 from lockflight.workflow.runtime.keys import key_of
 from lockflight.workflow.runtime.slots import LONG_SECONDS
 from lockflight.workflow.runtime.state import RunningPromotion
-from lockflight.workflow.runtime.status import truncate, write_status
+from lockflight.workflow.runtime.status import write_status
 from lockflight.workflow.steps.refresh import with_next_steps
 from lockflight.workflow.targets.deployers.run import waits_for_deployer
 from lockflight.workflow.targets.health import check_health_before_start
@@ -123,9 +123,7 @@ async def reconcile(deps: Deps, promotion: Promotion) -> datetime | None:
     if phase is not None and phase.executing:
         return await _resume(deps, promotion)
     if phase is Phase.AWAITING_VERIFICATION:
-        return await external.reconcile_verification(
-            deps, promotion, lambda: _exclusive_target(deps, promotion, _executed_target(promotion))
-        )
+        return await external.reconcile_verification(deps, promotion, _executed_target(promotion))
     if phase is Phase.AWAITING_SIGN_OFF:
         return await reconcile_sign_off(deps, promotion) or await monitor(deps, promotion)
     if not is_watched(promotion):
@@ -156,7 +154,7 @@ async def _reconcile_waiting(deps: Deps, promotion: Promotion) -> datetime | Non
         deps, promotion, is_urgent=any(each.is_emergency for each in gate_input.objects.changes)
     )
     target = _target(gate_input)
-    async with _exclusive_target(deps, promotion, target) as exclusive:
+    with deps.executions.reserve(*target, promotion.metadata.uid) as exclusive:
         if not exclusive:
             _hurry_those_in_the_way(deps, gate_input)
             # The end of the other promotion triggers this one. The retry is for an operator that stops before that.
@@ -301,7 +299,7 @@ async def _keep_waiting(
             status, None, decision.reason, decision.with_command, generation=generation, now=now
         ),
         forecast=decision.forecast,
-        waits_for=truncate(decision.message, 512),
+        waits_for=shortened(decision.message, 512),
     )
     # Guarded, so that a former leader cannot overwrite what its successor already executes.
     written = await write_status(deps, promotion, with_next_steps(deps, promotion, status), guarded=True)
@@ -515,7 +513,7 @@ async def _resume(deps: Deps, promotion: Promotion) -> datetime | None:
     if running is not None and continuation is None:
         return None
     target = _executed_target(promotion)
-    async with _exclusive_target(deps, promotion, target) as exclusive:
+    with deps.executions.reserve(*target, promotion.metadata.uid) as exclusive:
         if not exclusive:
             return deps.clock.now() + deps.options.plan_retry
         if continuation is not None:
@@ -640,10 +638,3 @@ def interrupt(deps: Deps, promotion: Promotion, aborted_by: str = "") -> None:
     running.aborted.set()
     if running.helm_release is not None:
         deps.cancel_action(*running.helm_release)
-
-
-@asynccontextmanager
-async def _exclusive_target(deps: Deps, promotion: Promotion, target: tuple[str, str]) -> AsyncIterator[bool]:
-    """Reserve the target for this promotion. Yields False if another one in this process has reserved it."""
-    with deps.executions.reserve(*target, promotion.metadata.uid) as reserved:
-        yield reserved

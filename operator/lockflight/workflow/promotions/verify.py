@@ -6,7 +6,7 @@ from datetime import datetime, timedelta
 from itertools import zip_longest
 
 from lockflight.api import reasons
-from lockflight.api.common import parse_duration
+from lockflight.api.common import parse_duration, shortened
 from lockflight.api.environment import HelmTest, Verification
 from lockflight.api.failure_log import StoredLog
 from lockflight.api.promotion import Action, VerificationStatus
@@ -18,7 +18,6 @@ from lockflight.ports.errors import NotLeaderError, PortError, UnreachableError
 from lockflight.ports.helm import HelmOutcome, HelmResult
 from lockflight.ports.operator import Severity
 from lockflight.workflow.promotions.failure_log import keep_log
-from lockflight.workflow.runtime.status import truncate
 from lockflight.workflow.targets.deployers.interrupted import record_repeated_hooks
 from lockflight.workflow.targets.deployers.run import Failure, PlannedRun, succeeded, with_causes
 from lockflight.workflow.targets.deployers.start_problems import Awaited
@@ -96,7 +95,7 @@ async def _run_until_passed(run: PlannedRun, check: Verification) -> _Result:
             counted = f"attempt {row.attempt} of {max_attempts}" if max_attempts > 1 else ""
             last = ": ".join(filter(None, (counted, message or ("passed" if counted else ""))))
             return replace(result, message=earlier + last, log=log, stored_log=stored)
-        failed = truncate(f"{earlier}attempt {row.attempt} of {max_attempts} failed: {message}")
+        failed = shortened(f"{earlier}attempt {row.attempt} of {max_attempts} failed: {message}")
         next_attempt = row.with_fields(attempt=row.attempt + 1, message=failed, log=log, stored_log=stored)
         rows = tuple(next_attempt if v.name == check.name else v for v in run.status.verification)
         await run.save(run.status.with_fields(verification=rows))
@@ -176,7 +175,7 @@ def _record_result(run: PlannedRun, check: Verification, state: str, result: _Re
     change = {
         "state": state,
         "finished_at": run.deps.clock.now(),
-        "message": truncate(result.message),
+        "message": shortened(result.message),
         "log": result.log,
         "stored_log": result.stored_log,
         "no_tests": result.no_tests or None,

@@ -4,6 +4,7 @@ from datetime import datetime
 
 from lockflight.api import reasons
 from lockflight.api.analysis import WatchStatus
+from lockflight.api.common import shortened
 from lockflight.api.environment import Environment
 from lockflight.api.promotion import Phase
 from lockflight.policy.common.verdicts import format_utc
@@ -11,7 +12,6 @@ from lockflight.policy.promotions.waves import finish_wave, next_wave, turn_to_n
 from lockflight.ports.operator import Severity
 from lockflight.workflow.audit import trail
 from lockflight.workflow.promotions.phases import enter_phase, progress_conditions
-from lockflight.workflow.runtime.status import truncate
 from lockflight.workflow.targets.deployers.run import Run
 
 
@@ -34,7 +34,7 @@ async def finish_cluster(
     if following is None or following.starts_at is None:
         return None
     when = f"at {format_utc(following.starts_at)}" if following.starts_at > now else "now"
-    message = truncate(f"{done} is done; cluster {following.cluster} follows {when}", 512)
+    message = shortened(f"{done} is done; cluster {following.cluster} follows {when}", 512)
     status = enter_phase(status, Phase.WAITING, now, message)
     generation = run.promotion.metadata.generation
     conditions = progress_conditions(

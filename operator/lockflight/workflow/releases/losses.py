@@ -8,7 +8,7 @@ from collections.abc import Iterator, Mapping
 from typing import Final
 
 from lockflight.api import reasons
-from lockflight.api.common import condition, find, merge
+from lockflight.api.common import condition, find, merge, shortened
 from lockflight.api.environment import Environment
 from lockflight.api.fixes import MAX_UNDONE_TEXT
 from lockflight.api.migrations import FailedMigration
@@ -29,7 +29,6 @@ from lockflight.workflow.plans.removals import find_removals
 from lockflight.workflow.plans.value_layers import as_accepted, open_changes_of
 from lockflight.workflow.runtime.caches import Planned
 from lockflight.workflow.runtime.deps import Deps
-from lockflight.workflow.runtime.status import truncate
 
 _MAX_MESSAGE: Final = 2048
 
@@ -50,7 +49,7 @@ async def value_obstacles(
         for lost in () if isinstance(found, PlanProblem) else as_accepted(deps, release, name, found):
             is_urgent = any(each.is_emergency for each in open_changes_of(deps, release))
             if lost.stops(is_emergency=is_urgent) and not lost.accepted_by:
-                message = truncate(describe_values([lost], None), MAX_UNDONE_TEXT)
+                message = shortened(describe_values([lost], None), MAX_UNDONE_TEXT)
                 obstacles.append(Obstacle(environments=(name,), gate=reasons.BINDING, message=message, waits=True))
     return tuple(obstacles)
 
@@ -125,5 +124,5 @@ async def data_obstacles(deps: Deps, release: Release, environment: Environment,
     if isinstance(removals, PlanProblem) or not (refusal := describe_refusal(removals)):
         return []
     return [
-        Obstacle(environments=(name,), gate=reasons.BINDING, message=truncate(refusal, _MAX_DATA_MESSAGE), waits=True)
+        Obstacle(environments=(name,), gate=reasons.BINDING, message=shortened(refusal, _MAX_DATA_MESSAGE), waits=True)
     ]

@@ -12,6 +12,7 @@ from typing import Final
 import structlog
 
 from lockflight.api.changerequest import ChangeRequest
+from lockflight.api.common import grouped
 from lockflight.api.environment import Environment
 from lockflight.api.freezewindow import FreezeWindow
 from lockflight.api.models import AnyObject
@@ -61,9 +62,7 @@ async def _label_stack(deps: Deps, stack: str) -> None:
         freezes=store.list_cached(FreezeWindow, stack, root),
         now=deps.clock.now(),
     )
-    orphans = defaultdict[str, list[Promotion]](list)
-    for promotion in store.promotions_of(stack, ""):
-        orphans[promotion.application].append(promotion)
+    orphans = grouped(store.promotions_of(stack, ""), lambda each: each.application)
     for application in sorted({*store.applications(stack), *filter(None, orphans)}):
         promotions = (*store.promotions_of(stack, application), *orphans[application])
         await _label_application(deps, past, application, store.siblings(stack, application), promotions)

@@ -13,6 +13,7 @@ from lockflight.api.changerequest import ChangeRequest
 from lockflight.api.common import API_VERSION, StatedReason, Tier, condition, find, merge, shortened
 from lockflight.api.environment import Environment
 from lockflight.api.next_steps import Meaning
+from lockflight.api.obstacles import MAX_OBSTACLES
 from lockflight.api.promotion import Action, Phase, Promotion
 from lockflight.api.release import (
     MAX_REFUSALS,
@@ -94,7 +95,6 @@ from lockflight.workflow.targets.deployers.tool_checks import find_unsupported
 
 _MAX_MESSAGE: Final = 2048
 _MAX_REFUSAL_MESSAGE: Final = 1024
-_MAX_OBSTACLES: Final = 32
 
 
 async def set_promotable_condition(
@@ -167,7 +167,7 @@ async def set_promotable_condition(
     unsupported = await find_unsupported(deps, release, environments, effective_environments)
     release = _latest(deps, release) if any(e.spec.deployer for e in effective_environments.values()) else release
     found = find_obstacles(release, environments, effective_environments, plans, rights, now)
-    obstacles = (*unsupported, *lacks, *of_values, *found, *dict.fromkeys(of_plans))[:_MAX_OBSTACLES]
+    obstacles = (*unsupported, *lacks, *of_values, *found, *dict.fromkeys(of_plans))[:MAX_OBSTACLES]
     text = describe_obstacles(obstacles) or skipped
     reason = reasons.LOWER_VERSION if skipped and not obstacles else promotable_reason(obstacles, plans)
     unknown = unknown_environments(release, environments)

@@ -23,11 +23,10 @@ from lockflight.policy.audit.rule_edits import (
     chart_values_changed,
     chart_values_entry,
 )
-from lockflight.policy.common.digests import canonical_digest
+from lockflight.policy.common.digests import canonical_digest, content_digest
 from lockflight.policy.plans.model import short_digest
 from lockflight.policy.promotions.analysis.servers import describe_servers
 from lockflight.policy.rules.approved_versions import baseline_digest, with_metrics_servers
-from lockflight.policy.supply_chain.trusted_signers import content_digest
 from lockflight.workflow.runtime.deps import Deps
 
 

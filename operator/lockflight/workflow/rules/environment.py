@@ -1,6 +1,5 @@
 """Reconcile an Environment: validate it, show its rules and what runs, and manage access to its target namespaces."""
 
-from collections import defaultdict
 from collections.abc import Collection, Iterator, Mapping, Sequence
 from datetime import datetime, timedelta
 from typing import Any, Final
@@ -16,8 +15,10 @@ from lockflight.api.common import (
     Tier,
     condition,
     find,
+    grouped,
     listed,
     merge,
+    shortened,
 )
 from lockflight.api.environment import Environment, RemovedTarget, TargetStatus, UnknownTarget
 from lockflight.api.environment_rules import AccessLevel, Program, SubjectAccess
@@ -77,7 +78,7 @@ from lockflight.workflow.rules.chart_values import (
 from lockflight.workflow.rules.lookup import calendar_of
 from lockflight.workflow.runtime.deps import Deps
 from lockflight.workflow.runtime.keys import Index
-from lockflight.workflow.runtime.status import truncate, write_status
+from lockflight.workflow.runtime.status import write_status
 from lockflight.workflow.runtime.store import are_identical
 from lockflight.workflow.runtime.unreadable import trail_condition
 from lockflight.workflow.targets.access import selftest
@@ -253,9 +254,7 @@ def _failed_migrations(
     records: ReleaseRecords,
 ) -> Iterator[FailedMigration]:
     name, stack = environment.metadata.name, environment.metadata.namespace
-    by_application = defaultdict[str, list[Promotion]](list)
-    for promotion in promotions:
-        by_application[promotion.application].append(promotion)
+    by_application = grouped(promotions, lambda each: each.application)
     shown = (each.application for each in environment.status.failed_migrations or ())
     for application in sorted({*by_application, *shown, *records.applications(name)}):
         own, recorded = by_application[application], records.promotions(application, name)
@@ -553,10 +552,10 @@ def _program_rows(holdings: Sequence[Holding], programs: frozenset[RbacSubject])
     """Service accounts with cluster-wide access, highest level first."""
     rows = {
         Program(
-            namespace=truncate(row.subject.namespace, 253),
+            namespace=shortened(row.subject.namespace, 253),
             name=row.subject.name,
             level=row.level,
-            via=truncate(row.binding, 520),
+            via=shortened(row.binding, 520),
         )
         for row in holdings
         if row.subject in programs and row.cluster_wide
@@ -571,9 +570,9 @@ def _access_rows(
         SubjectAccess(
             namespace=namespace,
             # Kubernetes does not limit the length of either.
-            subject=truncate(str(row.subject), 253),
+            subject=shortened(str(row.subject), 253),
             level=row.level,
-            via=truncate(row.binding, 520),
+            via=shortened(row.binding, 520),
             foreign=row.binding not in managed and not row.from_chart,
         )
         for row in holdings

@@ -13,7 +13,7 @@ import structlog
 
 from lockflight.api import reasons
 from lockflight.api.changerequest import ChangeRequest
-from lockflight.api.common import condition, find, merge
+from lockflight.api.common import condition, find, merge, shortened
 from lockflight.api.environment import Environment
 from lockflight.api.models import Living
 from lockflight.api.promotion import Promotion
@@ -24,7 +24,7 @@ from lockflight.ports.errors import PortError
 from lockflight.ports.operator import Severity
 from lockflight.workflow.runtime.context import applications_of
 from lockflight.workflow.runtime.deps import Deps
-from lockflight.workflow.runtime.status import truncate, write_status
+from lockflight.workflow.runtime.status import write_status
 
 _ROLES_KEPT: Final = timedelta(minutes=30)
 _ROLES_KEPT_WHILE_WARNING: Final = timedelta(seconds=30)
@@ -87,7 +87,7 @@ async def _describe(deps: Deps, obj: Living, max_age: timedelta) -> str:
     # Most objects are right, and would otherwise be woken by each edit of any environment. A resync notices deletions.
     with deps.store.without_tracking():
         is_right = not describe_unknown(references, known) and bool(_environments(deps, namespace))
-    return "" if is_right else truncate(describe_unknown(references, known))
+    return "" if is_right else shortened(describe_unknown(references, known))
 
 
 def _environments(deps: Deps, namespace: str) -> list[Environment]:

@@ -5,7 +5,7 @@ from typing import Any, cast
 
 import structlog
 
-from lockflight.api.common import Schema, shortened
+from lockflight.api.common import Schema
 from lockflight.api.models import Living, Rule
 from lockflight.api.promotion import Promotion, PromotionStatus
 from lockflight.policy.approvals.replanning import Planned, with_replanning
@@ -13,7 +13,7 @@ from lockflight.policy.common.long_lists import within_limits
 from lockflight.policy.promotions.attesting import how_to_attest
 from lockflight.policy.steps.order import for_status
 from lockflight.policy.steps.started import steps_while_running
-from lockflight.ports.errors import PortError
+from lockflight.ports.errors import GoneError, PortError
 from lockflight.workflow.runtime.deps import Deps
 from lockflight.workflow.runtime.keys import Key
 
@@ -110,6 +110,11 @@ async def read_again(deps: Deps, key: Key) -> None:
         deps.store.put(current)
 
 
-def truncate(message: str, limit: int = 2048) -> str:
-    """The message, cut to the longest length that its field allows."""
-    return shortened(message, limit)
+async def fresh_promotion(deps: Deps, promotion: Promotion) -> Promotion:
+    """The promotion as the API server has it now. Raises GoneError if it was deleted, or created again."""
+    meta = promotion.metadata
+    current = await deps.hub.get("Promotion", meta.namespace, meta.name)
+    if not isinstance(current, Promotion) or current.metadata.uid != meta.uid:
+        msg = f"promotion {meta.namespace}/{meta.name} was deleted"
+        raise GoneError(msg)
+    return current

@@ -16,9 +16,9 @@ from lockflight.api.auditrecord import AuditAction, AuditRecordSpec
 from lockflight.api.common import Digest, Schema
 from lockflight.policy.audit.events import Applied
 from lockflight.policy.audit.facts import UnreadableRecordError
+from lockflight.policy.common.digests import content_digest
 from lockflight.policy.supply_chain.artifacts.facts import document_path, missing_documents_folder
 from lockflight.policy.supply_chain.artifacts.listing import reference_of
-from lockflight.policy.supply_chain.trusted_signers import content_digest
 from lockflight.ports.audit import Archive, ChainStore, DocumentArchive, read_document
 from lockflight.ports.errors import GoneError, PortError
 from lockflight.workflow.runtime.deps import Deps

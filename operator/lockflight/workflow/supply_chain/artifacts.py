@@ -20,6 +20,7 @@ from lockflight.api.artifacts import (
     CheckedArtifact,
     Statement,
 )
+from lockflight.api.common import shortened
 from lockflight.api.environment import Environment
 from lockflight.api.environment_rules import Trust
 from lockflight.api.release import Obstacle, Release
@@ -46,7 +47,7 @@ from lockflight.workflow.gates.stored_input import effective_environment, settin
 from lockflight.workflow.runtime.deps import Deps
 from lockflight.workflow.runtime.lookups import Lookup
 from lockflight.workflow.runtime.slots import LONG_SECONDS
-from lockflight.workflow.runtime.status import truncate, write_status
+from lockflight.workflow.runtime.status import write_status
 
 log = structlog.get_logger()
 
@@ -315,4 +316,4 @@ class _Reading:
 
 
 def _note(texts: Iterable[str]) -> str | None:
-    return truncate("; ".join(sorted(set(texts))), MAX_NOTE) or None
+    return shortened("; ".join(sorted(set(texts))), MAX_NOTE) or None

@@ -17,7 +17,7 @@ from lockflight.policy.plans.comparison import changed_objects, compare_objects,
 from lockflight.policy.plans.footprint import build_footprint
 from lockflight.policy.plans.model import Footprint
 from lockflight.policy.plans.values.secrecy import MASKED
-from lockflight.policy.plans.whole_difference import RANDOM, limit_changes, shortened, whole_changes
+from lockflight.policy.plans.whole_difference import RANDOM, for_short_list, limit_changes, whole_changes
 
 
 def deployment(image: str = "app:1", **env: str) -> dict[str, Any]:
@@ -47,7 +47,7 @@ def parts(old: Any, new: Any, again: Any) -> tuple[list[Footprint], list[Footpri
 
 
 def field_changes(old: Any, new: Any, again: Any, hide: Callable[[str], str]) -> list[FieldChange]:
-    return list(map(shortened, whole_changes(compare_objects(*parts(old, new, again)), hide)))
+    return list(map(for_short_list, whole_changes(compare_objects(*parts(old, new, again)), hide)))
 
 
 def compare(

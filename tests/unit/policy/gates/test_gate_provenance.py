@@ -12,6 +12,7 @@ from lockflight.api.artifacts import Artifact, ArtifactFacts, ArtifactSignature
 from lockflight.api.promotion import Outcome
 from lockflight.api.release import Release, ResolvedImage
 from lockflight.api.signatures import SIGNATURE, SLSA_V02, SLSA_V1
+from lockflight.policy.common.digests import content_digest
 from lockflight.policy.common.verdicts import Verdict
 from lockflight.policy.gates import evaluate_one
 from lockflight.policy.promotions.gate_input import PartialInput, with_observed
@@ -19,7 +20,7 @@ from lockflight.policy.rules.effective import merge_baseline
 from lockflight.policy.supply_chain.artifacts import facts
 from lockflight.policy.supply_chain.artifacts.listing import image_artifact, original_names, planned_artifacts
 from lockflight.policy.supply_chain.artifacts.rules import requirements
-from lockflight.policy.supply_chain.trusted_signers import content_digest, fingerprint
+from lockflight.policy.supply_chain.trusted_signers import fingerprint
 from tests.unit.policy.builders import (
     IMAGE,
     NOW,

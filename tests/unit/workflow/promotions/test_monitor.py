@@ -16,6 +16,7 @@ from lockflight.policy.common.request import Request
 from lockflight.policy.gates.start_decision import Finish, Wait
 from lockflight.ports.errors import ConflictError, GoneError, NotLeaderError, RefusedError, UnreachableError
 from lockflight.workflow.promotions import monitor
+from lockflight.workflow.runtime.status import fresh_promotion
 from tests.unit.policy.builders import asking
 from tests.unit.workflow.deps import make_deps
 from tests.unit.workflow.promotions.site import (
@@ -393,7 +394,7 @@ async def test_a_soak_is_not_written_to_another_promotion_of_that_name(site, is_
     if is_replaced:
         site.cluster.put(raw | {"metadata": raw["metadata"] | {"uid": "another"}})
     with pytest.raises(GoneError):
-        await monitor._read_again(site.deps, promotion)
+        await fresh_promotion(site.deps, promotion)
 
 
 async def test_measurements_do_not_overwrite_a_newer_status(site, soaking):

@@ -18,9 +18,9 @@ from lockflight.api.scans import ScanReport
 from lockflight.api.services import Rename
 from lockflight.policy.audit.retention.archived import ArchivedObjects, archived_file, pruned_record
 from lockflight.policy.audit.retention.plan import Leaving
+from lockflight.policy.common.digests import content_digest
 from lockflight.policy.promotions.automatic import AutomaticPromotion
 from lockflight.policy.releases.lasting_record import digest_subject
-from lockflight.policy.supply_chain.trusted_signers import content_digest
 from lockflight.policy.targets.access.guard import TargetNamespace
 from lockflight.ports.errors import ConflictError, UnreachableError
 from lockflight.workflow.releases import reconcile as module

@@ -13,8 +13,8 @@ from lockflight.api.promotion import Phase
 from lockflight.api.release_record import PrunedVersion
 from lockflight.policy.audit.retention.archived import ArchivedObjects, archived_file, pruned_record
 from lockflight.policy.audit.retention.plan import Leaving
+from lockflight.policy.common.digests import content_digest
 from lockflight.policy.releases.lasting_record import deployment_records_of_pruned
-from lockflight.policy.supply_chain.trusted_signers import content_digest
 from lockflight.ports.errors import UnreachableError
 from lockflight.workflow.audit import release_record
 from lockflight.workflow.audit.adverse_events import later_rollbacks

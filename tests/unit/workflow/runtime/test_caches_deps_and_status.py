@@ -8,6 +8,7 @@ from typing import Any
 import pytest
 
 from lockflight.api.changerequest import Observed
+from lockflight.api.common import shortened
 from lockflight.api.in_force import InForce
 from lockflight.api.promotion import ComponentStatus
 from lockflight.policy.plans.model import HelmStatus
@@ -20,7 +21,7 @@ from lockflight.workflow.plans.returning_values import current_values, read_valu
 from lockflight.workflow.runtime import deps as deps_module
 from lockflight.workflow.runtime.caches import PlanCache
 from lockflight.workflow.runtime.deps import ToolAction
-from lockflight.workflow.runtime.status import merge_patch, truncate, write_fewer_approvals, write_status
+from lockflight.workflow.runtime.status import merge_patch, write_fewer_approvals, write_status
 from tests.fakes import FakeCluster
 from tests.unit.policy.builders import NOW, approval, digest, environment, promotion, revision
 from tests.unit.workflow.deps import make_deps
@@ -185,4 +186,4 @@ async def test_old_approvals_are_dropped_only_if_nobody_has_added_one_meanwhile(
 
 
 def test_a_message_is_cut_only_if_it_does_not_fit() -> None:
-    assert [truncate(text, 4) for text in ("abcd", "abcde")] == ["abcd", "abc…"]
+    assert [shortened(text, 4) for text in ("abcd", "abcde")] == ["abcd", "abc…"]

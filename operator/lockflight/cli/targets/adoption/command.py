@@ -21,6 +21,7 @@ from lockflight.api.common import Manifest, Tier
 from lockflight.api.deployer import HUB, MANAGED_BY_LABEL, Deployer, DeployerType, Tool, tool_in
 from lockflight.api.environment import EnvironmentSpec
 from lockflight.api.environment_rules import AccessLevel
+from lockflight.api.schema import text_at
 from lockflight.builders.adoption import steps
 from lockflight.builders.adoption.build import Builder
 from lockflight.builders.adoption.draft import (
@@ -56,7 +57,6 @@ from lockflight.policy.plans.values.file import write_values_file
 from lockflight.policy.promotions.status_text import join_names
 from lockflight.policy.targets.access.ladder import HIGHEST_LEVEL
 from lockflight.policy.targets.deployers.application_sets import lines_for_pins
-from lockflight.policy.targets.deployers.objects import text_at
 from lockflight.policy.targets.deployers.outside import has_checksum
 from lockflight.writers.notes import note
 from lockflight.writers.yaml_output import dump_documents

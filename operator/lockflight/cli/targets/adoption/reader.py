@@ -10,7 +10,7 @@ import click
 
 from lockflight.api.common import Manifest
 from lockflight.api.deployer import DeployerType
-from lockflight.api.schema import at
+from lockflight.api.schema import at, text_at
 from lockflight.builders.adoption.argocd import check_pause_lasts, read_application
 from lockflight.builders.adoption.flux import read_helm_release, read_kustomization
 from lockflight.builders.adoption.origin import ADOPTABLE, RESOURCES, Origin, title
@@ -18,7 +18,6 @@ from lockflight.builders.adoption.projects import OldProject
 from lockflight.cli.client import Api
 from lockflight.operations.common.errors import CliError, ForbiddenError, NotFoundError
 from lockflight.policy.plans.cluster_scoped import group_of
-from lockflight.policy.targets.deployers.objects import text_at
 from lockflight.policy.targets.drift.facts import ref_of
 from lockflight.writers.notes import note
 

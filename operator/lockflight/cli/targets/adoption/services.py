@@ -1,7 +1,6 @@
 """Finds, for ``adopt``, the services that run in namespaces, and whether Helm, Argo CD, or Flux deploys each."""
 
 import re
-from collections import defaultdict
 from collections.abc import Collection, Iterator, Mapping, Sequence
 from dataclasses import dataclass, field
 from enum import StrEnum
@@ -11,8 +10,8 @@ from urllib.parse import quote
 
 import click
 
-from lockflight.api.common import Manifest
-from lockflight.api.schema import at
+from lockflight.api.common import Manifest, grouped
+from lockflight.api.schema import annotation, at, text_at
 from lockflight.builders.adoption.argocd import tracking_application
 from lockflight.builders.adoption.helm_record import HelmRecord, read_record
 from lockflight.builders.stack_values import StackEnvironment
@@ -20,7 +19,6 @@ from lockflight.cli.targets.adoption.reader import Reader
 from lockflight.cli.targets.adoption.stack import APPLICATION
 from lockflight.policy.plans.hooks import is_hook
 from lockflight.policy.plans.model import PROMOTION_LABEL
-from lockflight.policy.targets.deployers.objects import annotation, text_at
 from lockflight.policy.targets.drift.field_managers import APPLIED_BY_ANNOTATION
 from lockflight.policy.targets.drift.ownership import owner_of
 
@@ -118,9 +116,7 @@ def services_in(
     Helm's storage is read first, and then the workloads, which show what a tool deploys or no Helm release has.
     ``managed`` has the applications of known Helm releases. The adoption of ``unfinished`` ones can be repeated.
     """
-    histories: dict[str, list[Manifest]] = defaultdict(list)
-    for metadata in reader.api.helm_secrets(place.namespace):
-        histories[text_at(metadata, "labels", "name")].append(metadata)
+    histories = grouped(reader.api.helm_secrets(place.namespace), lambda each: text_at(each, "labels", "name"))
     services: dict[tuple[str, str], Service] = {}
     tools: list[tuple[str, str, str] | None] = []
     for name, history in sorted(histories.items()):

@@ -3,14 +3,13 @@
 Whatever is wrong with one service affects no other.
 """
 
-from collections import defaultdict
 from collections.abc import Iterator, Mapping, Sequence
 from dataclasses import dataclass, field
 from typing import Final
 
 import click
 
-from lockflight.api.common import ENVIRONMENT_LABEL, STACK_LABEL
+from lockflight.api.common import ENVIRONMENT_LABEL, STACK_LABEL, grouped
 from lockflight.api.schema import at
 from lockflight.cli import output
 from lockflight.cli.app import App
@@ -43,9 +42,7 @@ class Survey:
 
     def examine(self, services: Sequence[Service], examiner: Examiner) -> None:
         """Have the examiner fill in each service, and record why any of them is refused."""
-        by_application = defaultdict(list)
-        for service in services:
-            by_application[service.application].append(service)
+        by_application = grouped(services, lambda each: each.application)
         for siblings in by_application.values():
             has_one_component = all(len(each.helm_releases) <= 1 for each in siblings)
             for service in (each for each in siblings if each.verdict is Verdict.READY):

@@ -9,7 +9,6 @@ from collections.abc import Callable, Iterator, Sequence
 from dataclasses import dataclass
 from datetime import datetime
 from itertools import groupby, takewhile
-from typing import Final
 
 from lockflight.api.common import ChangeType, RiskLevel, RoleCount, Tier, listed, parse_duration
 from lockflight.api.environment import ChangeControl, Environment
@@ -20,6 +19,7 @@ from lockflight.insight.rules.process.rules import Process, Rule, Stage, is_reje
 from lockflight.policy.approvals.decisions import separates_functions
 from lockflight.policy.approvals.persons import persons_of
 from lockflight.policy.approvals.required import assign_roles
+from lockflight.policy.approvals.rights import APPROVE, SIGN_OFF
 from lockflight.policy.calendar.freezes import (
     LOOK_AHEAD,
     covering_freezes,
@@ -45,9 +45,6 @@ from lockflight.policy.releases.evidence import comes_from_git_server
 from lockflight.policy.rules.baselines import baseline_for_tier
 from lockflight.policy.rules.effective import baseline_problems, normal_change_approvals
 from lockflight.policy.rules.expiry import rule_ends
-
-APPROVE: Final = "approve"
-SIGN_OFF: Final = "sign-off"
 
 
 @dataclass(frozen=True, slots=True)

@@ -13,7 +13,7 @@ from zoneinfo import ZoneInfo
 
 from lockflight.api import reasons
 from lockflight.api.changesystem import ChangeSystem
-from lockflight.api.common import RoleCount, Tier
+from lockflight.api.common import RoleCount, Tier, grouped
 from lockflight.api.freezewindow import FreezeWindow, versions_in_force
 from lockflight.api.in_force import generation_in_force, has_edit
 from lockflight.api.models import Rule
@@ -114,9 +114,7 @@ class _Strategy:
     ) -> None:
         self._process, self._files, self._unread, self._installation = process, files, unread, installation
         self._holders = None if installation.rbac is None else Holders(installation.rbac, process.root)
-        by_stack: dict[str, list[Stage]] = {}
-        for stage in process.stages:
-            by_stack.setdefault(stage.stack, []).append(stage)
+        by_stack = grouped(process.stages, lambda each: each.stack)
         self._stacks = {stack: in_order(stages) for stack, stages in by_stack.items()}
         self._stages = [stage for stages in self._stacks.values() for stage in stages]
         self._said: dict[tuple[str, Tier], _ByStack] = {}

@@ -7,7 +7,7 @@ from collections.abc import Iterable, Iterator, Mapping, Sequence
 from typing import Final
 
 from lockflight.api import reasons
-from lockflight.api.common import GROUP, MAX_TARGETS, Manifest, find
+from lockflight.api.common import GROUP, MAX_TARGETS, Manifest, find, grouped
 from lockflight.api.environment_rules import AccessLevel
 from lockflight.insight.common.document import Block, Heading, Listed, clean, facts, table, text
 from lockflight.insight.rules.process.rules import Stage
@@ -73,9 +73,7 @@ class Holders:
     def __init__(self, rbac: Iterable[Manifest], root: str) -> None:
         """``root`` is the operator's namespace."""
         self._root = root
-        objects: dict[str, list[Manifest]] = {}
-        for each in rbac:
-            objects.setdefault(each["metadata"].get("namespace") or _CLUSTER, []).append(each)
+        objects = grouped(rbac, lambda each: each["metadata"].get("namespace") or _CLUSTER)
         cluster = RbacObjects(objects.get(_CLUSTER, ()))
         self._duties: dict[str, dict[RbacSubject, set[_Duty]]] = {}
         for namespace, own in objects.items():

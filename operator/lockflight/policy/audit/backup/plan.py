@@ -16,7 +16,16 @@ from typing import Any, Final
 from lockflight.api.address import cluster_of
 from lockflight.api.auditrecord import AuditAction, AuditRecordSpec
 from lockflight.api.changerequest import ChangePhase, ChangeRequest
-from lockflight.api.common import API_VERSION, CREATOR_ANNOTATION, EDITORS_ANNOTATION, Decision, Manifest, Meta, Tier
+from lockflight.api.common import (
+    API_VERSION,
+    CREATOR_ANNOTATION,
+    EDITORS_ANNOTATION,
+    Decision,
+    Manifest,
+    Meta,
+    Tier,
+    abridged,
+)
 from lockflight.api.environment import Environment, UnknownTarget
 from lockflight.api.governance import LONGEST
 from lockflight.api.models import Living
@@ -207,8 +216,7 @@ class _Planner:
             for component in event.components if event.namespace and not event.cluster else ():
                 self._lose(event.record.stack, event.namespace, component.helm_release)
         if self._problems:
-            more = len(self._problems) - _MAX_PROBLEMS
-            raise BackupError("\n".join([*self._problems[:_MAX_PROBLEMS], *([f"and {more} more"] if more > 0 else [])]))
+            raise BackupError(abridged(self._problems, _MAX_PROBLEMS, "\n"))
         return self._plan
 
     def _keep_debts(self) -> None:

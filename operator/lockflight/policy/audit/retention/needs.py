@@ -4,7 +4,6 @@ Retention, which moves old releases to the archive, keeps them. For the gravest 
 ``status.neededBecause`` (the "mark"), so that the API server refuses a deletion. ``reasons.py`` finds the lesser needs.
 """
 
-from collections import defaultdict
 from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
 from dataclasses import dataclass, replace
 from datetime import UTC, datetime
@@ -13,7 +12,7 @@ from functools import cached_property
 from typing import Final
 
 from lockflight.api.changerequest import ChangePhase, ChangeRequest
-from lockflight.api.common import Tier
+from lockflight.api.common import Tier, grouped
 from lockflight.api.environment import Environment
 from lockflight.api.promotion import Promotion
 from lockflight.api.release import Release
@@ -83,10 +82,10 @@ class StackObjects:
     @cached_property
     def by_application(self) -> Mapping[str, list[Release]]:
         """The releases of each application, lowest version first."""
-        releases = defaultdict(list)
-        for release in sorted(self.releases.values(), key=lambda each: version_order(each.spec.version)):
-            releases[release.spec.application].append(release)
-        return releases
+        return grouped(
+            sorted(self.releases.values(), key=lambda each: version_order(each.spec.version)),
+            lambda each: each.spec.application,
+        )
 
     @cached_property
     def tiers(self) -> Mapping[str, Tier]:

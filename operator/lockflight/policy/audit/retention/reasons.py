@@ -12,7 +12,7 @@ from functools import cached_property
 from hashlib import sha256
 
 from lockflight.api.changerequest import ChangePhase, ChangeRequest
-from lockflight.api.common import Tier
+from lockflight.api.common import Tier, grouped
 from lockflight.api.promotion import Promotion
 from lockflight.api.release import Release
 from lockflight.api.standardchange import MOST_USES, StandardChange
@@ -69,10 +69,7 @@ class Stack(StackObjects):
     @cached_property
     def promotions_of(self) -> Mapping[str, list[Promotion]]:
         """By name of the release, which need not exist."""
-        promotions = defaultdict(list)
-        for promotion in self.promotions:
-            promotions[promotion.spec.release_ref.name].append(promotion)
-        return dict(promotions)
+        return grouped(self.promotions, lambda each: each.spec.release_ref.name)
 
     @cached_property
     def promotions_by_target(self) -> Collection[list[Promotion]]:

@@ -9,12 +9,13 @@ from collections import defaultdict
 from collections.abc import Iterable, Iterator, Mapping, Sequence
 from contextlib import suppress
 from dataclasses import replace
-from datetime import UTC, datetime
+from datetime import datetime
 from itertools import islice
 from typing import Final
 
 from lockflight.api.auditrecord import AuditAction, AuditRecordSpec
 from lockflight.api.changerequest import ChangePhase, ChangeRequest, Use
+from lockflight.api.common import LONG_AGO
 from lockflight.api.history import ChangeHistory, FormerCoverage, StageResult
 from lockflight.api.promotion import Promotion
 from lockflight.policy.audit.events import LOCKFLIGHT, Applied, ChangeEnded, Described, Event, RulesChanged, Said
@@ -43,7 +44,6 @@ _SIGN_OFFS: Final = {
     AuditAction.WITHDRAWN: "Withdrawn",
     AuditAction.DEFERRED: "Deferred",
 }
-_LONG_AGO: Final = datetime.min.replace(tzinfo=UTC)
 
 _SignOffs = Mapping[str, Sequence[Act]]
 """By the UID of their promotion, oldest first. Each is called by its choice."""
@@ -86,7 +86,7 @@ def course_of(account: Account, promotions: Sequence[Promotion], records: Iterab
         # No person has decided on these ends, so no other act tells of them.
         if end.phase == ChangePhase.EXPIRED or (end.phase == ChangePhase.CANCELED and change.spec.cancel is None):
             acts.append(Act(f"Ended as {end.phase}", LOCKFLIGHT, seen_in(end.record), comment=end.message or ""))
-    last, order = _LONG_AGO, []
+    last, order = LONG_AGO, []
     for act in acts:
         last = act.seen.at if act.seen else last
         order.append(last)
@@ -177,7 +177,7 @@ def holds_of(change: ChangeRequest, records: Iterable[AuditRecordSpec]) -> list[
     """The records of holds on the change's release, and of their ends, until the change has ended."""
     stages = (change.status.history.stages if change.status.history else None) or ()
     # An earlier release may have had the same name.
-    built_at = next((each.at for each in stages if each.environment is None), None) or _LONG_AGO
+    built_at = next((each.at for each in stages if each.environment is None), None) or LONG_AGO
     release, until = ("Release", change.metadata.namespace, change.spec.release), ended_at(change)
     holds = (each for each in records if each.action in HOLDS and built_at <= each.instant <= (until or each.instant))
     return [each for each in holds if (each.subject.kind, each.subject.namespace, each.subject.name) == release]

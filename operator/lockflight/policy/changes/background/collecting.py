@@ -9,13 +9,13 @@ whole train is shown, but needs no discussion. Otherwise, the CAB would have to 
 
 from collections import defaultdict
 from collections.abc import Iterable, Iterator, Sequence
-from datetime import UTC, datetime
+from datetime import datetime
 from typing import Final
 
 from lockflight.api.auditrecord import AuditAction, AuditRecordSpec
 from lockflight.api.change_records import ReviewOutcome
-from lockflight.api.changerequest import Approval, ChangeRequest
-from lockflight.api.common import StatedReason
+from lockflight.api.changerequest import ChangeRequest
+from lockflight.api.common import FAR_AHEAD, StatedReason
 from lockflight.api.history import MAX_EVENTS, ChangeHistory, EventType, HistoryEvent, StageResult
 from lockflight.api.promotion import Action, Phase, Promotion
 from lockflight.api.release import Release
@@ -29,7 +29,6 @@ from lockflight.policy.promotions.progress import failed_watch
 from lockflight.policy.releases.routes.status import places_behind
 
 _MAX_NAME: Final = 253
-_UNDATED: Final = datetime.max.replace(tzinfo=UTC)
 _HOLDS: Final = (EventType.HELD, EventType.TRAIN_HELD)
 _MAY_END: Final = (EventType.HELD, EventType.CONDITION)
 _DECISIONS: Final = {"Rejected": EventType.REJECTED, "Deferred": EventType.DEFERRED}
@@ -199,7 +198,7 @@ def decision_events(change: ChangeRequest) -> list[HistoryEvent]:
         if event_type is not None:
             event = event_in_change(change, event_type).with_fields(
                 at=seen_at.get(index),
-                by=_decider(entry),
+                by=entry.decider or None,
                 deputy=entry.deputy,
                 role=entry.role,
                 comment=condition or entry.comment,
@@ -224,10 +223,6 @@ def event_in_change(change: ChangeRequest, event_type: EventType) -> HistoryEven
     """An event of that type in the change, without details."""
     stack = None if change.spec.releases else change.metadata.namespace
     return HistoryEvent(type=event_type, stack=stack, release=change.spec.release or None, change=change.metadata.name)
-
-
-def _decider(entry: Approval) -> str | None:
-    return entry.on_behalf_of or entry.by
 
 
 def bad_reviews(change: ChangeRequest) -> Iterator[HistoryEvent]:
@@ -407,7 +402,7 @@ def _without_vague(events: Sequence[HistoryEvent]) -> list[HistoryEvent]:
 
 def in_order(events: Iterable[HistoryEvent]) -> list[HistoryEvent]:
     """Sort events oldest first, and those without a time last."""
-    return sorted(events, key=lambda event: (event.at or _UNDATED, _identity(event)))
+    return sorted(events, key=lambda event: (event.at or FAR_AHEAD, _identity(event)))
 
 
 def _limited(events: Sequence[HistoryEvent]) -> ChangeHistory:

@@ -5,12 +5,13 @@ and because promotions are deleted. Whoever can read the objects computes them a
 """
 
 from collections.abc import Iterable, Iterator, Sequence
-from datetime import UTC, datetime
+from datetime import datetime
 from typing import Final, Literal
 
 from lockflight.api import reasons
 from lockflight.api.analysis import AnalysisState
 from lockflight.api.changerequest import ChangeRequest
+from lockflight.api.common import LONG_AGO
 from lockflight.api.history import MAX_CHECKS, MAX_STAGES, CheckResult, StageResult
 from lockflight.api.promotion import Action, Attestation, Phase, Promotion, VerificationStatus
 from lockflight.api.release import DeploymentRecord, Release
@@ -29,7 +30,6 @@ SIGN_OFF_MISSING: Final = "SignOffMissing"
 _MAX_NAME: Final = 253
 _MAX_COMMENT: Final = 1024
 _MAX_STORED_COMMENT: Final = 256
-_LONG_AGO: Final = datetime.min.replace(tzinfo=UTC)
 
 
 def stages_of(
@@ -82,7 +82,7 @@ def _of_release(
         elif uid in stages and stages[uid].promotion is None:
             # A rollback to the release has a deployment record, too, but tests nothing.
             del stages[uid]
-    return sorted(stages.values(), key=lambda each: (each.environment is not None, each.at or _LONG_AGO))
+    return sorted(stages.values(), key=lambda each: (each.environment is not None, each.at or LONG_AGO))
 
 
 def for_status(stages: Sequence[StageResult]) -> tuple[StageResult, ...]:

@@ -41,6 +41,7 @@ from lockflight.policy.promotions.gate_input import (
     TargetPromotions,
     with_observed,
 )
+from lockflight.policy.promotions.progress import DEPLOYED_AND_WAITING
 from lockflight.policy.releases.base_release import has_reached_production
 from lockflight.policy.releases.versions import in_version_range
 from lockflight.policy.targets.absence import service_in
@@ -58,8 +59,6 @@ OF_CHANGE: Final = tuple(
     )
 )
 """Gates whose denials another change avoids. ChangeControl is first, because the others may follow from it."""
-
-_AT_REST: Final = (Phase.AWAITING_VERIFICATION, Phase.AWAITING_SIGN_OFF)
 
 
 def release_refusal(s: PartialInput, now: datetime) -> NamedVerdict | None:
@@ -203,7 +202,7 @@ def _is_target_known(s: PartialInput) -> bool:
         return False
     started = (p for p in TargetPromotions.of(s.objects.other_promotions).open if p.status.execution is not None)
     drifts = (each for each in s.environment.status.drift if each.application == s.release.spec.application)
-    return all(p.status.phase in _AT_REST for p in started) and not any(each.digest for each in drifts)
+    return all(p.status.phase in DEPLOYED_AND_WAITING for p in started) and not any(each.digest for each in drifts)
 
 
 def _pattern_misfit(s: PartialInput, change: ChangeRequest, now: datetime) -> Verdict | None:
@@ -236,7 +235,9 @@ def _pattern_misfit(s: PartialInput, change: ChangeRequest, now: datetime) -> Ve
 
 
 def _is_next_in_line(s: PartialInput, release: str) -> bool:
-    others = (p for p in TargetPromotions.of(s.objects.other_promotions).open if p.status.phase not in _AT_REST)
+    others = (
+        p for p in TargetPromotions.of(s.objects.other_promotions).open if p.status.phase not in DEPLOYED_AND_WAITING
+    )
     return _is_target_known(s) and all(p.spec.release_ref.name == release for p in others)
 
 

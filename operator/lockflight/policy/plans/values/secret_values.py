@@ -14,6 +14,7 @@ from lockflight.api.configuration import MAX_NAMED_VALUES, MAX_POINTER
 from lockflight.api.release import WITHHELD
 from lockflight.api.rollbacks import PATH_DIGEST_LENGTH, RollbackWay, SecretsOutcome
 from lockflight.policy.common.digests import canonical_digest
+from lockflight.policy.common.pointers import to_pointer
 from lockflight.policy.plans.approved_objects import Objects
 from lockflight.policy.plans.hooks import is_hook, name_of, runs_in_rollback
 from lockflight.policy.plans.removals import is_lasting_hook
@@ -34,11 +35,6 @@ def secret_paths(real: Values, masked: Values) -> tuple[str, ...]:
     """The digests of the paths that come from Secrets, given the same values with those masked."""
     public = by_path(masked)
     return tuple(sorted(path_digest(path) for path, value in by_path(real).items() if public.get(path) != value))
-
-
-def pointer_of(path: ValuePath) -> str:
-    """The path as a JSON pointer."""
-    return "".join(f"/{key.replace('~', '~0').replace('/', '~1')}" for key in path)
 
 
 def nested(leaves: Leaves) -> dict[str, Any]:
@@ -90,7 +86,7 @@ def changed_secrets(earlier: DeployedValues, running: Leaves, objects: Objects, 
             return is_adopted
         return then[path] == value or (WITHHELD in str(then[path]) and str(value) in stored)
 
-    return sorted(pointer_of(path) for path, value in running.items() if not is_same(path, value))
+    return sorted(to_pointer(path) for path, value in running.items() if not is_same(path, value))
 
 
 def changed_generated(earlier: Objects, running: Objects, generated: Keys, target: str) -> list[str]:

@@ -10,19 +10,19 @@ from datetime import datetime
 from lockflight.api import reasons
 from lockflight.api.common import Tier, shown
 from lockflight.api.history import EventType
-from lockflight.api.promotion import Action, Phase, Promotion
+from lockflight.api.promotion import Action, Promotion
 from lockflight.api.release import Boarded, Release
 from lockflight.api.routes import MAX_ROUTE_TEXT, MAX_WARNINGS, RouteKind, RouteStatus
 from lockflight.policy.common.verdicts import NamedVerdict
 from lockflight.policy.history.helm import target_history
 from lockflight.policy.promotions.gate_input import GateInput, PartialInput, TargetPromotions
 from lockflight.policy.promotions.precedence import is_approved
+from lockflight.policy.promotions.progress import DEPLOYED_AND_WAITING
 from lockflight.policy.releases.base_release import has_reached_production, is_behind_production
 from lockflight.policy.releases.routes.replacement import current_train, replaced_by
 from lockflight.policy.releases.routes.route import Route, route_of
 from lockflight.policy.releases.versions import version_order
 
-_UNDER_TEST = (Phase.AWAITING_VERIFICATION, Phase.AWAITING_SIGN_OFF)
 _WARNINGS = (reasons.MIGRATION_IGNORED, reasons.REQUIREMENT_IGNORED)
 
 
@@ -67,7 +67,7 @@ def tests_under_way(s: PartialInput) -> Iterator[Promotion]:
     """Yield the other promotions whose release is being tested in the target, unless people have given it up."""
     for peer in TargetPromotions.of(s.objects.other_promotions).open:
         if (
-            peer.status.phase in _UNDER_TEST
+            peer.status.phase in DEPLOYED_AND_WAITING
             and not peer.spec.abort
             and peer.spec.release_ref.name not in s.objects.given_up
         ):

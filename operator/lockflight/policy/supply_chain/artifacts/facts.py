@@ -14,7 +14,8 @@ from lockflight.api.common import Schema
 from lockflight.api.environment_rules import Trust
 from lockflight.api.release import Release
 from lockflight.api.signatures import PROVENANCE_TYPES, SIGNATURE, VerifiedSignature, is_sbom
-from lockflight.policy.supply_chain.trusted_signers import anchors_of, content_digest
+from lockflight.policy.common.digests import content_digest
+from lockflight.policy.supply_chain.trusted_signers import anchors_of
 
 MAX_FACTS_BYTES: Final = 256 * 1024
 """Enough for more than a hundred images with a signature, provenance, and an SBOM each."""

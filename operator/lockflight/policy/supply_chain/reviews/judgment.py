@@ -44,16 +44,10 @@ def reviews_of(s: PartialInput) -> tuple[ReviewedRange, ...]:
 
 
 def judge_reviews(
-    release: Release,
-    releases: Releases,
-    effective: EffectiveEnvironment,
-    running: Sequence[str],
-    waivers: Sequence[EvidenceWord] = (),
-    *,
-    persons: Persons,
+    release: Release, releases: Releases, effective: EffectiveEnvironment, running: Sequence[str], *, persons: Persons
 ) -> tuple[ReviewedRange, ...]:
-    """One range for each of the commits ``running``, or one from the starting commit. All ``waivers`` count."""
-    return tuple(judged for judged, _ in _Judge(release, releases, effective, waivers, persons).ranges(running))
+    """One range for each of the commits ``running``, or one from the starting commit. No waiver counts."""
+    return tuple(judged for judged, _ in _Judge(release, releases, effective, (), persons).ranges(running))
 
 
 def replaced_commits(s: PartialInput) -> tuple[str, ...]:

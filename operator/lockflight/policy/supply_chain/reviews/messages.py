@@ -6,7 +6,7 @@ Unreviewed commits come first.
 from collections.abc import Sequence
 from typing import Final
 
-from lockflight.api.common import counted
+from lockflight.api.common import abridged, counted
 from lockflight.api.next_steps import NextStep
 from lockflight.api.release import Release
 from lockflight.api.reviews import GapCause, ReviewedRange, ReviewException
@@ -48,8 +48,7 @@ def describe_gap(judged: ReviewedRange) -> str:
 
 def describe_exceptions(exceptions: Sequence[ReviewException]) -> str:
     """Name the first few commits and pull requests that were not reviewed, each with its problem."""
-    more = [f"and {len(exceptions) - _MAX_LISTED} more"] if exceptions[_MAX_LISTED:] else []
-    return ", ".join((*map(_describe_exception, exceptions[:_MAX_LISTED]), *more))
+    return abridged(map(_describe_exception, exceptions), _MAX_LISTED)
 
 
 def describe_dropping(numbers: Sequence[int]) -> str:

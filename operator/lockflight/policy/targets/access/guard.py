@@ -100,6 +100,11 @@ class TargetNamespace:
     restricted: frozenset[str] = frozenset()
     """Of a stack's own namespace: the environments to which only certain people may promote."""
 
+    @property
+    def enforces_guard(self) -> bool:
+        """Whether the guard rejects requests; during rollout, it can be set to only report them."""
+        return not self.terminating and self.labels.get(GUARD_LABEL) != "Audit"
+
 
 # Changes to the guard of a target namespace.
 

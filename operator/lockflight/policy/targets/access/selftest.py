@@ -77,6 +77,17 @@ class AdmissionStatus:
     """What to do about the problems in target clusters."""
 
 
+def joined(*results: AdmissionStatus) -> AdmissionStatus:
+    """All results together."""
+    return AdmissionStatus(
+        problems=tuple(text for each in results for text in each.problems),
+        unknown=tuple(text for each in results for text in each.unknown),
+        other_mutators=tuple(dict.fromkeys(text for each in results for text in each.other_mutators)),
+        outdated=any(each.outdated for each in results),
+        fixes=tuple(dict.fromkeys(fix for each in results for fix in each.fixes)),
+    )
+
+
 def spec_digest(spec: Mapping[str, Any]) -> str:
     """The digest of a policy's or binding's spec, without the API server's defaults."""
     return canonical_digest(_plain(spec))

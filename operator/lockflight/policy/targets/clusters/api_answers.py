@@ -9,7 +9,7 @@ from dataclasses import dataclass
 from enum import Enum, auto
 from typing import Any, Final
 
-from lockflight.api.schema import read_json
+from lockflight.api.schema import map_at, read_json
 
 _MAX_ATTEMPTS: Final = 4
 _MAX_PAUSE_SECONDS: Final = 5.0
@@ -98,17 +98,17 @@ def read_failure(status: int, headers: Mapping[str, str], body: bytes) -> Failur
         meaning = meaning if holds_for_any_sender else Meaning.INTERCEPTED
         return Failure(meaning=meaning, message=f"a web page (HTTP {status})", is_page=True, retry_after=retry_after)
     try:
-        answer = _mapping(read_json(body))
+        answer = map_at(read_json(body))
     except ValueError:
         answer = {}
-    details = _mapping(answer.get("details"))
+    details = map_at(answer.get("details"))
     return Failure(
         meaning=_stated_meaning(status, answer) or meaning,
         message=str(answer.get("message") or ""),
         names_object=bool(details.get("name")),
         invalid_fields=_invalid_fields(details.get("causes")),
         retry_after=retry_after,
-        continue_token=str(_mapping(answer.get("metadata")).get("continue") or ""),
+        continue_token=str(map_at(answer.get("metadata")).get("continue") or ""),
     )
 
 
@@ -136,10 +136,6 @@ def _stated_meaning(status: int, answer: Mapping[str, Any]) -> Meaning | None:
 
 
 def _invalid_fields(causes: object) -> tuple[tuple[str, str], ...]:
-    named = [each for each in map(_mapping, causes) if each.get("field")] if isinstance(causes, list) else []
+    named = [each for each in map(map_at, causes) if each.get("field")] if isinstance(causes, list) else []
     # A rule about a whole custom resource has the field <nil>.
     return tuple((str(each["field"]).replace("<nil>", ""), str(each.get("message") or "")) for each in named)
-
-
-def _mapping(value: object) -> Mapping[str, Any]:
-    return value if isinstance(value, dict) else {}

@@ -13,9 +13,9 @@ from typing import Final
 from lockflight.api import reasons
 from lockflight.api.common import Manifest
 from lockflight.api.deployer import CONSENT_ANNOTATION, PIN_ANNOTATION
-from lockflight.api.schema import at
+from lockflight.api.schema import annotation, at, text_at
 from lockflight.policy.plans.model import PlanProblem
-from lockflight.policy.targets.deployers.objects import Site, ToolKind, annotation, describe, text_at
+from lockflight.policy.targets.deployers.objects import Site, ToolKind, describe
 
 APPLICATION_SET: Final = ToolKind("argoproj.io/v1alpha1", "ApplicationSet", "applicationsets")
 SOURCE: Final = "/spec/source"

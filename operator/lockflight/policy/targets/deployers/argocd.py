@@ -15,7 +15,7 @@ from lockflight.api import reasons
 from lockflight.api.address import namespace_in
 from lockflight.api.common import Manifest
 from lockflight.api.deployer import IN_CLUSTER, NO_ARTIFACT, NOT_PINNED, PIN_ANNOTATION, short_destination
-from lockflight.api.schema import at
+from lockflight.api.schema import annotation, at, text_at
 from lockflight.policy.plans.model import PlanProblem
 from lockflight.policy.targets.deployers.objects import (
     ApplyRequest,
@@ -27,7 +27,6 @@ from lockflight.policy.targets.deployers.objects import (
     Step,
     ToolKind,
     ToolObjects,
-    annotation,
     consenting,
     describe,
     is_pinned,
@@ -35,7 +34,6 @@ from lockflight.policy.targets.deployers.objects import (
     one_line,
     replacing,
     suspended,
-    text_at,
     unwanted_fields,
 )
 

@@ -4,7 +4,6 @@ It also says which objects a tool cannot deploy. The same objects always give th
 the artifact again. Its digest is not in the plan digest, because it differs between an installation and an upgrade.
 """
 
-import hashlib
 import json
 import struct
 import tarfile
@@ -17,6 +16,8 @@ from lockflight.api.address import namespace_in
 from lockflight.api.common import Manifest
 from lockflight.api.deployer import DeployerType, Tool
 from lockflight.api.environment import EnvironmentSpec
+from lockflight.api.schema import annotation
+from lockflight.policy.common.digests import content_digest
 from lockflight.policy.plans.approved_objects import identity_of
 from lockflight.policy.plans.cluster_scoped import ClusterKinds, cluster_scoped
 from lockflight.policy.plans.definitions import is_definition
@@ -30,7 +31,7 @@ from lockflight.policy.plans.model import (
 )
 from lockflight.policy.plans.values.file import write_values_file
 from lockflight.policy.targets.deployers.central import stamped
-from lockflight.policy.targets.deployers.objects import Site, annotation
+from lockflight.policy.targets.deployers.objects import Site
 from lockflight.policy.targets.deployers.outside import applied_by_lockflight, applied_by_tool, outside_of_artifact
 from lockflight.policy.targets.drift.field_managers import APPLIED_BY_ANNOTATION
 from lockflight.policy.targets.drift.manifest_comparison import as_helm_applies
@@ -63,12 +64,7 @@ class Artifact:
     @property
     def digest(self) -> str:
         """The digest that Lockflight tells the tool to apply."""
-        return blob_digest(self.manifest)
-
-
-def blob_digest(content: bytes) -> str:
-    """The digest under which a registry stores the content."""
-    return f"sha256:{hashlib.sha256(content).hexdigest()}"
+        return content_digest(self.manifest)
 
 
 def tool_labels(tool: Tool, digest: str) -> dict[str, str]:
@@ -86,10 +82,10 @@ def build_artifact(site: Site, objects: Sequence[Manifest], kinds: ClusterKinds)
         for obj in (_for_tool(site, o, namespaced=id(o) not in without_namespace) for o in objects)
     }
     ordered = [prepared[key] for key in sorted(prepared)]
-    stamp = short_digest(blob_digest(_json({"objects": ordered}))) if site.tool.is_central else ""
+    stamp = short_digest(content_digest(_json({"objects": ordered}))) if site.tool.is_central else ""
     archive = _tar(FILE, write_documents(stamped(obj, stamp) for obj in ordered))
     layer = _gzip(archive)
-    config = _json({"architecture": "", "os": "", "rootfs": {"type": "layers", "diff_ids": [blob_digest(archive)]}})
+    config = _json({"architecture": "", "os": "", "rootfs": {"type": "layers", "diff_ids": [content_digest(archive)]}})
     manifest = {
         "schemaVersion": 2,
         "mediaType": MANIFEST_TYPE,
@@ -182,7 +178,7 @@ def _gzip(data: bytes) -> bytes:
 
 
 def _descriptor(media_type: str, content: bytes) -> dict[str, Any]:
-    return {"mediaType": media_type, "digest": blob_digest(content), "size": len(content)}
+    return {"mediaType": media_type, "digest": content_digest(content), "size": len(content)}
 
 
 def _json(value: Manifest) -> bytes:

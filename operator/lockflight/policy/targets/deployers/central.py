@@ -13,10 +13,11 @@ from typing import Final
 from lockflight.api import reasons
 from lockflight.api.common import GROUP, Manifest
 from lockflight.api.deployer import TOOL_NAMESPACE_ANNOTATION
+from lockflight.api.schema import annotation
 from lockflight.policy.history.running_revisions import running_revisions
 from lockflight.policy.plans.model import PlanProblem, Ref, Revision, short_digest
 from lockflight.policy.targets.access.guard import TargetNamespace, tool_settings
-from lockflight.policy.targets.deployers.objects import Site, annotation
+from lockflight.policy.targets.deployers.objects import Site
 
 STAMP_ANNOTATION: Final = f"{GROUP}/contents"
 """On the objects that a central Argo CD applies: a digest of all objects of their artifact."""

@@ -13,7 +13,7 @@ from lockflight.api import reasons
 from lockflight.api.common import Manifest, shortened, shown
 from lockflight.api.deployer import CONSENT_ANNOTATION, NOT_PINNED, PIN_ANNOTATION, TARGET_CLUSTER_LABEL, Tool, consent
 from lockflight.api.next_steps import PLATFORM_TEAM
-from lockflight.api.schema import at
+from lockflight.api.schema import annotation, at, text_at
 from lockflight.policy.plans.model import Advice, PlanProblem, pin_user
 
 _MAX_MESSAGE: Final = 900
@@ -168,16 +168,6 @@ class FoundObjects:
     def while_pinned(self, *digests: str) -> frozenset[str]:
         """The digests that are not empty; none unless Lockflight has pinned the objects."""
         return frozenset(filter(None, digests)) if is_pinned(self.obj) else frozenset()
-
-
-def text_at(obj: Any, *path: str) -> str:
-    """A field of an object; empty if it is absent."""
-    return str(at(obj, *path) or "")
-
-
-def annotation(obj: Manifest, key: str) -> str:
-    """Return an annotation of the object; empty if it is absent."""
-    return text_at(obj, "metadata", "annotations", key)
 
 
 def marked(token: str, *more: str) -> dict[str, Any]:

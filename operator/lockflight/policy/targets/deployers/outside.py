@@ -13,11 +13,10 @@ from typing import Any, Final
 
 from lockflight.api.common import Manifest
 from lockflight.api.deployer import DeployerType
-from lockflight.api.schema import at
+from lockflight.api.schema import annotation, at, text_at
 from lockflight.policy.plans.definitions import is_definition
 from lockflight.policy.plans.hooks import ARGO_HOOK, is_hook, name_of
 from lockflight.policy.plans.values.stand_ins import CHECKSUM
-from lockflight.policy.targets.deployers.objects import annotation, text_at
 from lockflight.policy.targets.drift.facts import is_temporary, is_test_hook
 from lockflight.policy.targets.drift.field_managers import HELM, deployer_of
 

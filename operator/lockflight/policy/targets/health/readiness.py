@@ -9,6 +9,7 @@ from fnmatch import fnmatchcase
 from typing import Any, Final
 
 from lockflight.api.common import Manifest
+from lockflight.api.schema import map_at
 from lockflight.policy.plans.model import Ref
 
 _JUDGED_ELSEWHERE: Final = (("argoproj.io", "Rollout"), ("flagger.app", "Canary"))
@@ -34,7 +35,7 @@ def not_ready(live: Manifest | None) -> NotReady | None:
     """Why a live object is not ready; None if it is."""
     if live is None:
         return NotReady("it does not exist")
-    metadata, spec, status = live["metadata"], _mapping(live.get("spec")), _mapping(live.get("status"))
+    metadata, spec, status = live["metadata"], map_at(live.get("spec")), map_at(live.get("status"))
     kind = str(live.get("apiVersion", "")).rpartition("/")[0], live.get("kind")
     if kind in _ALWAYS_READY or any(spec.get(field) is True for field in ("paused", "suspend", "suspended")):
         return None
@@ -50,7 +51,7 @@ def not_ready(live: Manifest | None) -> NotReady | None:
 
 def stuck_pods(stateful_set: Manifest, pods: Iterable[Manifest]) -> list[Manifest]:
     """Pods of a failed revision that are not ready. The controller waits for them instead of replacing them."""
-    metadata, status = stateful_set["metadata"], _mapping(stateful_set.get("status"))
+    metadata, status = stateful_set["metadata"], map_at(stateful_set.get("status"))
     if _strategy(stateful_set["spec"]) == "OnDelete" or status.get("observedGeneration") != metadata.get("generation"):
         return []
     wanted = (status.get("updateRevision"), status.get("currentRevision"))
@@ -60,7 +61,7 @@ def stuck_pods(stateful_set: Manifest, pods: Iterable[Manifest]) -> list[Manifes
         if any(owner.get("uid") == metadata.get("uid") for owner in pod["metadata"].get("ownerReferences") or ())
         and not pod["metadata"].get("deletionTimestamp")
         and (pod["metadata"].get("labels") or {}).get("controller-revision-hash") not in wanted
-        and _condition(_mapping(pod.get("status")), "Ready").get("status") != "True"
+        and _condition(map_at(pod.get("status")), "Ready").get("status") != "True"
     ]
 
 
@@ -74,7 +75,7 @@ def _deployment(spec: Manifest, status: Manifest) -> NotReady | None:
 def _stateful_set(spec: Manifest, status: Manifest) -> NotReady | None:
     if _strategy(spec) == "OnDelete":
         return None
-    partition = _mapping(_mapping(spec.get("updateStrategy")).get("rollingUpdate")).get("partition") or 0
+    partition = map_at(map_at(spec.get("updateStrategy")).get("rollingUpdate")).get("partition") or 0
     return _replicas(spec, status, ("readyReplicas",)) or _counts(
         status, spec.get("replicas", 1) - partition, ("updatedReplicas",)
     )
@@ -142,14 +143,10 @@ def _counts(status: Manifest, wanted: int, fields: Sequence[str]) -> NotReady | 
 
 
 def _strategy(spec: Manifest) -> object:
-    return _mapping(spec.get("updateStrategy")).get("type")
+    return map_at(spec.get("updateStrategy")).get("type")
 
 
 def _condition(status: Manifest, name: str) -> Manifest:
     conditions = status.get("conditions")
-    found = map(_mapping, conditions if isinstance(conditions, list) else ())
+    found = map(map_at, conditions if isinstance(conditions, list) else ())
     return next((each for each in found if each.get("type") == name), {})
-
-
-def _mapping(value: object) -> Manifest:
-    return value if isinstance(value, Mapping) else {}

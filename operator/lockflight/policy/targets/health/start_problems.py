@@ -7,11 +7,12 @@ clock of ours is compared with the cluster's. ``awaited`` are the objects that t
 
 from collections.abc import Collection, Iterable, Iterator, Mapping, Sequence
 from dataclasses import dataclass, replace
-from datetime import UTC, datetime
+from datetime import datetime
 from fnmatch import fnmatchcase
 from typing import Final
 
-from lockflight.api.common import Manifest, shown
+from lockflight.api.common import LONG_AGO, Manifest, grouped, shown
+from lockflight.policy.plans.hooks import is_hook
 from lockflight.policy.plans.model import Ref
 from lockflight.policy.targets.drift.field_managers import deployer_of
 from lockflight.policy.targets.health.pod_problems import (
@@ -33,7 +34,6 @@ _WITH_OUTPUT: Final = (*_ABOUT_CONTAINERS, "ProbeWarning", "FailedPreStopHook")
 """These events have what a container printed, which can be any secret that it knows."""
 _USUAL_FOR_CLAIMS: Final = ("WaitForFirstConsumer", "WaitForPodScheduled", "ProvisioningSucceeded")
 _MAX_DESCRIBED: Final = 3
-_LONG_AGO: Final = datetime.min.replace(tzinfo=UTC)
 
 
 @dataclass(frozen=True, slots=True)
@@ -60,9 +60,7 @@ def start_problems(
     refs: Collection[Ref], live: Mapping[Ref, Manifest], seen: Sighting, began_at: datetime | None
 ) -> tuple[PodProblem, ...]:
     """The problems of ``refs``, the most telling first. Hooks from before ``began_at`` are those of earlier actions."""
-    pods: dict[Ref | None, list[Manifest]] = {}
-    for pod in seen.pods:
-        pods.setdefault(_workload_of(pod, refs), []).append(pod)
+    pods = grouped(seen.pods, lambda each: _workload_of(each, refs))
     problems: list[PodProblem] = []
     for ref in sorted(refs, key=lambda ref: _changed_at(live.get(ref)), reverse=True):
         obj, own = live.get(ref), pods.get(ref, [])
@@ -78,9 +76,7 @@ def describe_causes(problems: Sequence[PodProblem], *, brief: bool) -> str:
     """The first few different problems, each with the number of pods that have it. ``brief``: without any values."""
     if brief:
         problems = [replace(each, text=each.brief or each.text) for each in problems]
-    alike: dict[tuple[str, str], list[PodProblem]] = {}
-    for each in problems:
-        alike.setdefault((each.kind, each.text.replace(each.pod, "")), []).append(each)
+    alike = grouped(problems, lambda each: (each.kind, each.text.replace(each.pod, "")))
     return "; ".join(shown(map(describe_problems, alike.values()), _MAX_DESCRIBED + 1))
 
 
@@ -88,11 +84,6 @@ def last_word(before: Sequence[PodProblem], now: Sequence[PodProblem]) -> tuple[
     """The problems at the end of an action. The pods of a Job or a hook that has failed may be deleted by then."""
     is_explained = any(each.of == "Pod" for each in now)
     return (*now, *(() if is_explained else (each for each in before if each not in now)))
-
-
-def is_hook_object(obj: Manifest) -> bool:
-    """Whether Helm created the object as a hook."""
-    return "helm.sh/hook" in (obj["metadata"].get("annotations") or {})
 
 
 def _workload_problem(
@@ -174,7 +165,7 @@ def _current(pods: Sequence[Manifest], workload: Manifest | None) -> list[Manife
 def _workload_of(pod: Manifest, refs: Collection[Ref]) -> Ref | None:
     kind, name = _owner(pod)
     owners = [ref for ref in refs if (ref.kind, ref.name) == (kind, name) or _is_replica_set(kind, name, ref)]
-    is_orphan = kind == "Pod" and not is_hook_object(pod)
+    is_orphan = kind == "Pod" and not is_hook(pod)
     may_be_indirect = (ref for ref in refs if _is_custom(ref) or (is_orphan and ref.kind in _MAKE_PODS))
     by_name = (ref for ref in may_be_indirect if _is_named_after(pod, ref))
     return max(owners or by_name, key=lambda ref: len(ref.name), default=None)
@@ -200,7 +191,7 @@ def _is_named_after(pod: Manifest, ref: Ref) -> bool:
 
 
 def _is_earlier_hook(obj: Manifest, began_at: datetime | None) -> bool:
-    return began_at is not None and is_hook_object(obj) and _created_at(obj) < began_at
+    return began_at is not None and is_hook(obj) and _created_at(obj) < began_at
 
 
 def _claims(pod: Manifest) -> Iterator[str]:
@@ -240,15 +231,15 @@ def _seen_at(event: Manifest) -> datetime:
 
 
 def _created_at(obj: Manifest) -> datetime:
-    return _time((obj.get("metadata") or {}).get("creationTimestamp")) or _LONG_AGO
+    return _time((obj.get("metadata") or {}).get("creationTimestamp")) or LONG_AGO
 
 
 def _changed_at(obj: Manifest | None) -> datetime:
     """When its deployer last changed it."""
     if obj is None:
-        return _LONG_AGO
+        return LONG_AGO
     own = (entry for entry in obj["metadata"].get("managedFields") or () if entry.get("manager") == deployer_of(obj))
-    return max((_time(entry.get("time")) or _LONG_AGO for entry in own), default=_created_at(obj))
+    return max((_time(entry.get("time")) or LONG_AGO for entry in own), default=_created_at(obj))
 
 
 def _time(text: object) -> datetime | None:

@@ -27,8 +27,8 @@ from lockflight.policy.audit.retention.needs import built_on
 from lockflight.policy.audit.retention.plan import Leaving, Periods, plan_retention
 from lockflight.policy.audit.retention.reasons import Stack
 from lockflight.policy.changes.debts import is_open_or_owes
+from lockflight.policy.common.digests import content_digest
 from lockflight.policy.releases.at_rest import is_moving
-from lockflight.policy.supply_chain.trusted_signers import content_digest
 from lockflight.ports.audit import DocumentArchive
 from lockflight.ports.errors import ConflictError, PortError, RefusedError
 from lockflight.workflow.audit import trail

@@ -9,7 +9,7 @@ from collections.abc import Iterator, Sequence
 from lockflight.api.auditrecord import AuditAction
 from lockflight.api.change_records import FindingStatus
 from lockflight.api.changerequest import ChangeRequest
-from lockflight.api.common import Manifest
+from lockflight.api.common import Manifest, shortened
 from lockflight.api.environment import Environment
 from lockflight.api.routine import MAX_WRITES, Opening, Write
 from lockflight.policy.changes.openings import is_opening_of, latest_end, with_opening, writes_between
@@ -18,7 +18,7 @@ from lockflight.policy.targets.access.grants import until_text
 from lockflight.policy.targets.access.guard import TargetNamespace
 from lockflight.ports.errors import RefusedError
 from lockflight.workflow.runtime.deps import Deps
-from lockflight.workflow.runtime.status import truncate, write_status
+from lockflight.workflow.runtime.status import write_status
 from lockflight.workflow.targets.access.openings import environment_of, openings_in, seal_opening
 from lockflight.workflow.targets.access.unauthorized import record_findings
 from lockflight.workflow.targets.drift.compare import compare_namespace
@@ -73,7 +73,7 @@ async def _close(
     if len(writes) > MAX_WRITES:
         lacks.append(f"{len(writes) - MAX_WRITES} more writes")
     closed = opening.with_fields(
-        closed_at=now, writes=writes[:MAX_WRITES], incomplete=truncate("; ".join(lacks), 1024) or None
+        closed_at=now, writes=writes[:MAX_WRITES], incomplete=shortened("; ".join(lacks), 1024) or None
     )
     await seal_opening(deps, AuditAction.GUARD_CLOSED, environment, change, closed)
     if record is not None:
@@ -123,4 +123,4 @@ def _with_writes(finding: FindingStatus, opening: Opening) -> FindingStatus:
     objects = ", ".join(dict.fromkeys(write.object for write in opening.writes))
     outcome = f"closed; written meanwhile: {objects}" if objects else "closed; no write was found"
     outcome += f"; not known: {opening.incomplete}" if opening.incomplete else ""
-    return finding.with_fields(settled=truncate(outcome, 512), settled_at=opening.closed_at)
+    return finding.with_fields(settled=shortened(outcome, 512), settled_at=opening.closed_at)

@@ -21,7 +21,7 @@ import structlog
 from lockflight.api import reasons
 from lockflight.api.address import cluster_of
 from lockflight.api.changerequest import ChangeRequest
-from lockflight.api.common import ENVIRONMENT_LABEL, GROUP, GUARD_LABEL, PROBE, Tier, find
+from lockflight.api.common import ENVIRONMENT_LABEL, GROUP, PROBE, Tier, find
 from lockflight.api.environment import Environment
 from lockflight.policy.promotions.gate_input import PartialInput
 from lockflight.policy.targets.access.guard import TargetNamespace
@@ -30,6 +30,7 @@ from lockflight.policy.targets.access.selftest import (
     AdmissionStatus,
     PolicyComparison,
     compare_policies,
+    joined,
     missing_policies,
     policy_digests,
     tampering_entry,
@@ -37,9 +38,6 @@ from lockflight.policy.targets.access.selftest import (
 from lockflight.ports.errors import PortError
 from lockflight.ports.kubernetes import Forgery, Registered
 from lockflight.workflow.runtime.deps import Deps, RefusedForgery, SelfTestResults
-
-# A forgery is a dry-run request by a virtual user that a policy must reject.
-
 
 GUARD: Final = "lockflight-guard"
 
@@ -57,7 +55,7 @@ def guard_forgeries(deps: Deps, stack: str) -> tuple[Forgery, ...]:
         for environment in deps.store.list(Environment, stack)
         for name in _guarded_namespaces(deps, environment, target_namespaces)
     }
-    return tuple(_forgery(name) for name in sorted(names))
+    return tuple(guard_forgery(name) for name in sorted(names))
 
 
 def target_forgeries(deps: Deps, gate_input: PartialInput) -> tuple[Forgery, ...]:
@@ -68,10 +66,10 @@ def target_forgeries(deps: Deps, gate_input: PartialInput) -> tuple[Forgery, ...
         or namespace is None
         or cluster_of(namespace.name)
         or not _is_guarded(deps, effective.spec.tier)
-        or not _guard_is_enforced(namespace)
+        or not namespace.enforces_guard
     ):
         return ()
-    return (_forgery(namespace.name),)
+    return (guard_forgery(namespace.name),)
 
 
 def _guarded_namespaces(
@@ -88,7 +86,7 @@ def _guarded_namespaces(
     running = [deps.store.namespaces.get(row.namespace) for row in environment.status.targets]
     for namespace in (*bound_namespaces, *running):
         # Other clusters are tested by targets/clusters/readiness.py.
-        if namespace is not None and not cluster_of(namespace.name) and _guard_is_enforced(namespace):
+        if namespace is not None and not cluster_of(namespace.name) and namespace.enforces_guard:
             yield namespace.name
 
 
@@ -96,12 +94,8 @@ def _is_guarded(deps: Deps, tier: Tier) -> bool:
     return tier.rank >= Tier.UAT.rank and tier in deps.options.guarded
 
 
-def _guard_is_enforced(namespace: TargetNamespace) -> bool:
-    """Whether the guard rejects requests; during rollout, it can be set to only report them."""
-    return not namespace.terminating and namespace.labels.get(GUARD_LABEL) != "Audit"
-
-
-def _forgery(namespace: str) -> Forgery:
+def guard_forgery(namespace: str) -> Forgery:
+    """A write that the guard has to refuse."""
     body = {"metadata": {"name": "lockflight-probe", "namespace": namespace}}
     return Forgery(policy=GUARD, kind="ConfigMap", namespace=namespace, body=body, user=PROBE)
 
@@ -131,7 +125,7 @@ def last_result(deps: Deps, stack: str) -> AdmissionStatus | None:
     probed = results.results.get(stack)
     if (results.comparison is None and not results.unknown) or not probed:
         return None
-    return _combine(results, _joined(tuple(probed.values())))
+    return _combine(results, joined(*probed.values()))
 
 
 async def last_or_first_result(deps: Deps, stack: str) -> AdmissionStatus:
@@ -143,7 +137,7 @@ async def last_or_first_result(deps: Deps, stack: str) -> AdmissionStatus:
             _, *probed = await asyncio.gather(
                 _compare(deps), *(_probe_again(deps, stack, forgery) for forgery in planned)
             )
-            result = _combine(deps.self_test, _joined([each for each in probed if each is not None]))
+            result = _combine(deps.self_test, joined(*(each for each in probed if each is not None)))
     return result
 
 
@@ -155,7 +149,7 @@ async def check_promotion(deps: Deps, gate_input: PartialInput) -> AdmissionStat
         asyncio.gather(*(_probe_or_reuse(deps, forgery, comparing) for forgery in forgeries(gate_input))),
         _run_probes(deps, target_forgeries(deps, gate_input)),
     )
-    return _combine(deps.self_test, _joined((*approvals, guards)))
+    return _combine(deps.self_test, joined(*approvals, guards))
 
 
 async def check_change(deps: Deps, change: ChangeRequest) -> AdmissionStatus:
@@ -328,14 +322,7 @@ def _result(deps: Deps, stack: str, forgery: Forgery) -> AdmissionStatus | None:
 
 
 async def _run_probes(deps: Deps, forgeries: Iterable[Forgery]) -> AdmissionStatus:
-    return _joined(await asyncio.gather(*(_run_probe(deps, forgery) for forgery in forgeries)))
-
-
-def _joined(probes: Sequence[AdmissionStatus]) -> AdmissionStatus:
-    return AdmissionStatus(
-        problems=tuple(problem for probe in probes for problem in probe.problems),
-        unknown=tuple(unknown for probe in probes for unknown in probe.unknown),
-    )
+    return joined(*await asyncio.gather(*(_run_probe(deps, forgery) for forgery in forgeries)))
 
 
 async def _probe_or_reuse(deps: Deps, forgery: Forgery, comparing: Awaitable[None]) -> AdmissionStatus:

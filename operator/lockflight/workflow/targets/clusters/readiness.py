@@ -11,7 +11,7 @@ from typing import Any, Final
 from lockflight.api import reasons
 from lockflight.api.address import address_of, cluster_of, namespace_in
 from lockflight.api.cluster import Cluster
-from lockflight.api.common import ENVIRONMENT_LABEL, GUARD_LABEL, PROBE, STACK_LABEL, shown
+from lockflight.api.common import ENVIRONMENT_LABEL, STACK_LABEL, shown
 from lockflight.api.deployer import Deployer, tool_in
 from lockflight.api.environment import Environment, EnvironmentSpec, UnreachableCluster
 from lockflight.api.next_steps import PLATFORM_TEAM
@@ -21,6 +21,7 @@ from lockflight.policy.targets.access.selftest import (
     AdmissionStatus,
     PolicyComparison,
     compare_policies,
+    joined,
     policy_digests,
 )
 from lockflight.policy.targets.clusters.outage import outage_of
@@ -28,11 +29,10 @@ from lockflight.policy.targets.clusters.readiness import OLDEST_TARGET_VERSION, 
 from lockflight.policy.targets.deployers.central import accepts_account
 from lockflight.policy.targets.deployers.objects import Site, ToolObjects
 from lockflight.ports.errors import PortError
-from lockflight.ports.kubernetes import Forgery
 from lockflight.workflow.runtime.deps import Deps
 from lockflight.workflow.runtime.state import ClusterTest
+from lockflight.workflow.targets.access.selftest import GUARD, guard_forgery
 
-GUARD: Final = "lockflight-guard"
 _INTERVAL: Final = timedelta(minutes=1)
 _AFTER_FAILURE: Final = timedelta(seconds=10)
 _MAX_PROBES: Final = 16
@@ -116,7 +116,7 @@ async def check_regularly(deps: Deps, cluster: str) -> None:
 
 async def check_target(deps: Deps, namespace: TargetNamespace, *, guarded: bool) -> AdmissionStatus:
     """Test the policies that protect one target namespace now. Never raises PortError."""
-    probes = [_probe(deps, namespace.name)] if guarded and _is_enforced(namespace) else []
+    probes = [_probe(deps, namespace.name)] if guarded and namespace.enforces_guard else []
     return joined(*await asyncio.gather(_compare(deps, cluster_of(namespace.name)), *probes))
 
 
@@ -146,16 +146,12 @@ def _failed(deps: Deps, cluster: str) -> bool:
 def _guarded_namespaces(deps: Deps, cluster: str) -> Iterator[str]:
     """The addresses of namespaces in which only the deployer may write."""
     for name, namespace in deps.store.namespaces.items():
-        if cluster_of(name) != cluster or not _is_enforced(namespace):
+        if cluster_of(name) != cluster or not namespace.enforces_guard:
             continue
         labels = namespace.labels
         environment = deps.store.get(Environment, labels.get(STACK_LABEL, ""), labels.get(ENVIRONMENT_LABEL, ""))
         if environment is not None and environment.spec.tier in deps.options.guarded:
             yield name
-
-
-def _is_enforced(namespace: TargetNamespace) -> bool:
-    return not namespace.terminating and namespace.labels.get(GUARD_LABEL) != "Audit"
 
 
 async def _compare(deps: Deps, cluster: str) -> AdmissionStatus:
@@ -196,9 +192,7 @@ def _fix(deps: Deps, cluster: str) -> Advice:
 
 async def _probe(deps: Deps, address: str) -> AdmissionStatus:
     """Send a write to a guarded namespace that the guard has to refuse, as a dry run."""
-    namespace, forged_object = namespace_in(address), f"a forged ConfigMap in {address}"
-    body = {"metadata": {"name": "lockflight-probe", "namespace": namespace}}
-    forgery = Forgery(policy=GUARD, kind="ConfigMap", namespace=namespace, body=body, user=PROBE)
+    forgery, forged_object = guard_forgery(namespace_in(address)), f"a forged ConfigMap in {address}"
     try:
         policies = await deps.clusters.admission(cluster_of(address)).refused_by(forgery)
     except PortError as error:
@@ -208,14 +202,3 @@ async def _probe(deps: Deps, address: str) -> AdmissionStatus:
     outcome = f"refused by {', '.join(policies)} only" if policies else "let through"
     problem = f"{forged_object} was {outcome}, not refused by policy {GUARD}"
     return AdmissionStatus(problems=(problem,), fixes=(_fix(deps, cluster_of(address)),))
-
-
-def joined(*results: AdmissionStatus) -> AdmissionStatus:
-    """All results together."""
-    return AdmissionStatus(
-        problems=tuple(text for each in results for text in each.problems),
-        unknown=tuple(text for each in results for text in each.unknown),
-        other_mutators=tuple(dict.fromkeys(text for each in results for text in each.other_mutators)),
-        outdated=any(each.outdated for each in results),
-        fixes=tuple(dict.fromkeys(fix for each in results for fix in each.fixes)),
-    )

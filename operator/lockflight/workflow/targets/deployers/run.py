@@ -15,6 +15,7 @@ from lockflight.api import reasons
 from lockflight.api.address import cluster_of
 from lockflight.api.changerequest import ChangeRequest
 from lockflight.api.cluster import Cluster
+from lockflight.api.common import shortened
 from lockflight.api.deployer import ToolStatus, tool_in
 from lockflight.api.environment_rules import HelmRules
 from lockflight.api.promotion import ComponentStatus, Phase, Promotion, PromotionStatus
@@ -33,7 +34,7 @@ from lockflight.policy.targets.clusters.outage import outage_of
 from lockflight.policy.targets.health.pod_problems import PodProblem
 from lockflight.policy.targets.health.start_problems import STARTING, describe_causes, last_word
 from lockflight.ports.deployer import Rollback
-from lockflight.ports.errors import ConflictError, GoneError, NotLeaderError, PortError, UnreachableError
+from lockflight.ports.errors import ConflictError, NotLeaderError, PortError, UnreachableError
 from lockflight.ports.helm import ApplyOptions, HelmOutcome, HelmResult
 from lockflight.ports.operator import Severity
 from lockflight.workflow.audit import trail
@@ -43,7 +44,7 @@ from lockflight.workflow.rules.chart_values import seal_metrics_servers, seal_tr
 from lockflight.workflow.runtime.caches import Planned
 from lockflight.workflow.runtime.deps import Deps
 from lockflight.workflow.runtime.state import RunningPromotion
-from lockflight.workflow.runtime.status import truncate, write_status
+from lockflight.workflow.runtime.status import fresh_promotion, write_status
 from lockflight.workflow.targets.claims import own_revisions
 from lockflight.workflow.targets.deployers.failure_log import ContainerLog, read_failure_log
 from lockflight.workflow.targets.deployers.pin import Component
@@ -245,7 +246,7 @@ class Run:
                 revision=revision or row.revision,
                 made=revisions,
                 contents=contents if revision else row.contents,
-                message=truncate(message),
+                message=shortened(message),
             )
 
         rows = tuple(noted(row) if row.name == name else row for row in self.status.components)
@@ -289,10 +290,7 @@ class Run:
 
     async def _read_again(self) -> Promotion:
         meta = self.promotion.metadata
-        current = await self.deps.hub.get("Promotion", meta.namespace, meta.name)
-        if not isinstance(current, Promotion) or current.metadata.uid != meta.uid:
-            msg = f"promotion {meta.namespace}/{meta.name} was deleted"
-            raise GoneError(msg)
+        current = await fresh_promotion(self.deps, self.promotion)
         own, current_execution = self.promotion.status.execution, current.status.execution
         if (
             own is None
@@ -364,7 +362,7 @@ def waits_for_deployer(
     if tool is None:
         return WAITS_FOR_HELM
     objects = ", ".join(f"{each.tool.namespace}/{each.tool.name}" for each in components if each.tool)
-    return truncate(f"{tool.type.product} ({objects})", 512) if objects else tool.type.product
+    return shortened(f"{tool.type.product} ({objects})", 512) if objects else tool.type.product
 
 
 async def seal_intent(run: Run, gathered: Gathered, removes: Sequence[str]) -> None:
@@ -415,7 +413,7 @@ async def with_causes(run: Run, awaited: Awaited, action: Awaitable[HelmResult],
             problems = last_word(watch.last_seen, await read_start_problems(run.deps, watch.awaited))
     if not problems:
         return result
-    message = f"{truncate(result.message, _MAX_BEFORE_CAUSES)}; {_causes(run, problems)}"
+    message = f"{shortened(result.message, _MAX_BEFORE_CAUSES)}; {_causes(run, problems)}"
     summary = "; ".join(filter(None, (result.summary, describe_causes(problems, brief=True))))
     return replace(result, message=message, summary=summary)
 
@@ -478,7 +476,7 @@ async def _watch_pods(run: Run, watch: _PodWatch, ended: asyncio.Event) -> None:
             if problems:
                 subject = watch.subject or tool_subject or run.deployer
                 text = f"{subject}: {_causes(run, problems)}"
-            text = truncate(text, 512)
+            text = shortened(text, 512)
             await run.save(run.status.with_fields(waits_for=text or None))
         except PortError:
             # Helm's own message is reported in any case.

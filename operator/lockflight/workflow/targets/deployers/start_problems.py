@@ -10,20 +10,14 @@ from itertools import takewhile
 from typing import Any
 
 from lockflight.policy.history.revisions import newest_revision
-from lockflight.policy.plans.hooks import hook_events, name_of, names_when_rendered_again
+from lockflight.policy.plans.hooks import hook_events, is_hook, name_of, names_when_rendered_again
 from lockflight.policy.plans.model import Ref
 from lockflight.policy.plans.values.secrecy import hide_secrets, secrets_among
 from lockflight.policy.promotions.gate_input import EffectiveEnvironment
 from lockflight.policy.targets.drift.facts import ref_of
 from lockflight.policy.targets.health.pod_problems import PodProblem
 from lockflight.policy.targets.health.readiness import is_awaited
-from lockflight.policy.targets.health.start_problems import (
-    Sighting,
-    describe_causes,
-    is_hook_object,
-    start_problems,
-    suspects,
-)
+from lockflight.policy.targets.health.start_problems import Sighting, describe_causes, start_problems, suspects
 from lockflight.ports.errors import PortError, RefusedError
 from lockflight.ports.helm import HelmResult
 from lockflight.workflow.runtime.deps import Deps
@@ -81,7 +75,7 @@ async def read_start_problems(deps: Deps, awaited: Awaited) -> tuple[PodProblem,
     found = suspects(refs, seen)
     live = (await deps.target.live(namespace, found, pods=False)).objects
     began_at = None
-    if any(map(is_hook_object, live.values())):
+    if any(map(is_hook, live.values())):
         revision = newest_revision(await deps.helm.revisions(namespace, None), awaited.helm_release)
         began_at = revision.created_at if revision else None
     return start_problems(found, live, seen, began_at)

@@ -10,7 +10,7 @@ from typing import Final
 
 from lockflight.api import reasons
 from lockflight.api.address import cluster_of
-from lockflight.api.common import Manifest
+from lockflight.api.common import Manifest, shortened
 from lockflight.api.deployer import DeployerType, tool_in
 from lockflight.api.environment import Environment
 from lockflight.api.promotion import Action
@@ -31,7 +31,6 @@ from lockflight.ports.tools import HasApplicationSets
 from lockflight.workflow.plans.planning import plan_for
 from lockflight.workflow.runtime.caches import Planned
 from lockflight.workflow.runtime.deps import Deps
-from lockflight.workflow.runtime.status import truncate
 from lockflight.workflow.targets.clusters import readiness
 
 _MAX_OBSTACLE: Final = 512
@@ -77,7 +76,7 @@ async def find_unsupported(
         if effective.spec.deployer is not None and not effective.spec.retired:
             causes = [await _unsupported_in(deps, release, each, effective) for each in environments[name].by_cluster()]
             if cause := next(filter(None, causes), ""):
-                found.setdefault(truncate(cause, _MAX_OBSTACLE), []).append(name)
+                found.setdefault(shortened(cause, _MAX_OBSTACLE), []).append(name)
     return tuple(
         Obstacle(environments=tuple(names), gate=reasons.BINDING, message=text, waits=True)
         for text, names in found.items()

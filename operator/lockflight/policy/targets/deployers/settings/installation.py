@@ -13,11 +13,11 @@ from typing import Any, Final
 
 from lockflight.api.common import Manifest
 from lockflight.api.deployer import tool_account
-from lockflight.api.schema import at
+from lockflight.api.schema import at, text_at
 from lockflight.policy.common.yaml import YamlError, read_document
 from lockflight.policy.plans.replacing import selector_matches
 from lockflight.policy.targets.deployers.argocd import APPLICATION
-from lockflight.policy.targets.deployers.objects import Site, text_at
+from lockflight.policy.targets.deployers.objects import Site
 
 CONFIG: Final = "argocd-cm"
 RBAC_CONFIG: Final = "argocd-rbac-cm"

@@ -17,11 +17,11 @@ from lockflight.api.address import namespace_in
 from lockflight.api.common import Manifest
 from lockflight.api.deployer import IN_CLUSTER, tool_account
 from lockflight.api.next_steps import PLATFORM_TEAM
-from lockflight.api.schema import at
+from lockflight.api.schema import at, text_at
 from lockflight.policy.plans.model import Advice, PlanProblem
 from lockflight.policy.promotions.status_text import join_names
 from lockflight.policy.targets.deployers import argocd, flux
-from lockflight.policy.targets.deployers.objects import Site, ToolObjects, describe, text_at
+from lockflight.policy.targets.deployers.objects import Site, ToolObjects, describe
 from lockflight.policy.targets.deployers.settings.installation import CONFIG, RBAC_CONFIG, ArgoSettings, listed_in
 from lockflight.policy.targets.deployers.settings.patterns import ANY_TEXT, glob
 from lockflight.policy.targets.deployers.settings.rbac import OWN_POLICY, missing_denials

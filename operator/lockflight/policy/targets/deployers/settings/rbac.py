@@ -16,8 +16,7 @@ from typing import Final
 
 from lockflight.api.common import Manifest
 from lockflight.api.deployer import tool_account
-from lockflight.api.schema import at
-from lockflight.policy.targets.deployers.objects import text_at
+from lockflight.api.schema import at, text_at
 from lockflight.policy.targets.deployers.settings.patterns import ANY_TEXT, Pattern, glob, regex
 
 OWN_POLICY: Final = "policy.lockflight.csv"

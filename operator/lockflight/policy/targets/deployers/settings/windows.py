@@ -14,9 +14,8 @@ from itertools import islice
 from typing import Final
 
 from lockflight.api.common import GROUP, Manifest
-from lockflight.api.schema import at
+from lockflight.api.schema import at, text_at
 from lockflight.policy.calendar.times import InvalidTime, load_time_zone
-from lockflight.policy.targets.deployers.objects import text_at
 from lockflight.policy.targets.deployers.settings.cron import CronSchedule, parse_go_duration, parse_schedule
 from lockflight.policy.targets.deployers.settings.patterns import glob
 
