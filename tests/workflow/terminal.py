@@ -14,11 +14,11 @@ from click.testing import Result
 
 from lockflight.api.common import CREATOR_ANNOTATION
 from lockflight.api.kinds import BY_NAME
-from lockflight.cli.client import Identity, Manifest
+from lockflight.cli.client import Identity
+from lockflight.operations.common.manifests import Manifest
 from tests.comparing import compare_targets
-from tests.fakes.labels import is_selected
 from tests.printed import PLACEHOLDER, problem_of
-from tests.unit.cli.fakes import Clock, FakeApi, copied, run
+from tests.unit.cli.fakes import Clock, FakeApi, run
 from tests.workflow.world import FakeWorld
 
 TYPED = {
@@ -58,13 +58,6 @@ class _Api(FakeApi):
 
     def refresh(self) -> None:
         self.objects = _objects_of(self.world)
-
-    def list(self, kind, namespace, selector=None):
-        listed = (each for key, each in self.objects.items() if key[0] == kind.name and namespace in (None, key[1]))
-        return [copied(each) for each in listed if is_selected(each, selector)]
-
-    def stream(self, kind, namespace, selector=None):
-        return iter(self.list(kind, namespace, selector))
 
     def put(self, manifest) -> None:
         meta = manifest["metadata"]

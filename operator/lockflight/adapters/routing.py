@@ -22,7 +22,6 @@ from lockflight.ports.helm import (
     HelmJob,
     HelmOutcome,
     HelmResult,
-    KnowsKinds,
     Recorded,
     Rendered,
 )
@@ -219,7 +218,7 @@ class AnyHelm:
     ) -> frozenset[tuple[str, str]]:
         """The kinds that the cluster with this namespace lacks."""
         helm, name = self._helm_of(namespace)
-        return await helm.gone_kinds(name, kinds, fresh=fresh) if isinstance(helm, KnowsKinds) else frozenset()
+        return await helm.gone_kinds(name, kinds, fresh=fresh)
 
     async def read_capabilities(self, namespace: str) -> None:
         """Read again what charts see of the cluster with this namespace."""

@@ -22,12 +22,12 @@ from lockflight.operations.common.errors import (
     UnreachableError,
     with_who_can,
 )
+from lockflight.operations.common.manifests import Manifest
+from lockflight.operations.common.session import ObjectApi
 from lockflight.policy.targets.clusters.api_answers import Failure, Meaning, read_failure
 from lockflight.policy.targets.clusters.paging import Paging
 lazy from lockflight.cli.connection import connect
 
-Manifest = dict[str, Any]
-"""Unlike ``api.common.Manifest``, it may be edited."""
 MERGE, JSON_PATCH = "application/merge-patch+json", "application/json-patch+json"
 
 PAGE = 500
@@ -52,38 +52,17 @@ class _ExpiredError(CliError):
         self.continue_token = continue_token
 
 
-class Api(Protocol):
-    """Requests that commands send to the API server. Every method raises CliError or a subclass."""
+class Api(ObjectApi, Protocol):
+    """Adds the requests that only commands send to the API server."""
 
     namespace: str
     """The namespace of the kubeconfig's context."""
 
-    def get(self, kind: Kind, namespace: str, name: str) -> Manifest:
-        """One object. Raises NotFoundError."""
-
-    def list(self, kind: Kind, namespace: str | None, selector: str | None = None) -> Sequence[Manifest]:
-        """Objects in a namespace, or in all namespaces for None, optionally with a label selector."""
-
-    def create(self, kind: Kind, namespace: str, body: Manifest) -> Manifest:
-        """Create an object. Raises AlreadyExistsError."""
-
-    def merge(self, kind: Kind, namespace: str, name: str, patch: Mapping[str, Any]) -> Manifest:
-        """Apply a merge patch (RFC 7386)."""
-
-    def append(self, kind: Kind, namespace: str, name: str, field: str, entry: Mapping[str, Any]) -> Manifest:
-        """Append an entry to a list in status with a JSON patch."""
-
     def whoami(self) -> Identity:
         """The authenticated or impersonated user."""
 
-    def items(self, path: str) -> Sequence[Manifest]:
-        """All objects at an API path, for kinds that are not Lockflight's."""
-
     def may(self, user: str, groups: Sequence[str], verb: str, resource: str, namespace: str, name: str) -> bool:
         """Whether somebody has a permission in Lockflight's API group. Empty strings: no name, or all namespaces."""
-
-    def can_i(self, verb: str, resource: str, namespace: str, name: str) -> bool:
-        """Whether the caller has a permission, which needs no permission to ask."""
 
     def own_rules(self, namespace: str) -> Manifest:
         """The caller's SelfSubjectRulesReview."""
@@ -106,17 +85,8 @@ class Api(Protocol):
     def annotate_namespace(self, name: str, annotations: Mapping[str, str | None]) -> Manifest:
         """Set annotations of a Namespace; None removes one. Raises NotFoundError."""
 
-    def lease(self, namespace: str, name: str) -> Manifest:
-        """A Lease. Raises NotFoundError."""
-
     def metrics(self) -> str:
         """The API server's own metrics, as text."""
-
-    def bound_namespaces(self, stack: str) -> Sequence[str]:
-        """The target namespaces that are bound to a stack."""
-
-    def helm_secrets(self, namespace: str) -> Sequence[Mapping[str, Any]]:
-        """The metadata of the Secrets in which Helm stores its releases, without their contents."""
 
     def token(self, namespace: str, name: str, seconds: int) -> str:
         """A new token of a service account. Raises NotFoundError."""

@@ -2,8 +2,8 @@
 
 from lockflight.cli import output
 from lockflight.cli.app import App
-from lockflight.cli.client import Manifest
 from lockflight.operations.common import objects
+from lockflight.operations.common.manifests import Manifest
 from lockflight.operations.common.objects import missing_operator
 from lockflight.writers.notes import note
 lazy from lockflight.api.models import AnyObject

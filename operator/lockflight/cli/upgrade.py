@@ -20,7 +20,7 @@ from lockflight.api.release import Release
 from lockflight.builders.release_spec import read_values
 from lockflight.cli import output
 from lockflight.cli.app import App, command_options, pass_app
-from lockflight.cli.client import Api, Manifest
+from lockflight.cli.client import Api
 from lockflight.cli.commands import Group
 from lockflight.cli.doctor.tool_settings import SettingsReader, argo_cd_sites
 from lockflight.cli.objects import parse
@@ -28,6 +28,7 @@ from lockflight.cli.options import root_option
 from lockflight.insight.upgrade.findings import InstalledVersion, UpgradeFinding, UpgradeLevel, findings
 from lockflight.operations.calendar.stop_names import readable_namespaces
 from lockflight.operations.common.errors import FAILED, CliError, ForbiddenError, NotFoundError
+from lockflight.operations.common.manifests import Manifest
 from lockflight.operations.common.objects import first_problem
 from lockflight.policy.approvals.persons import Persons, persons_of, persons_with
 from lockflight.policy.targets.deployers.objects import Site

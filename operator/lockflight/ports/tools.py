@@ -102,19 +102,9 @@ class Tools(Protocol):
         """Remove the labels of a tool, which Helm's rollback copies from the revision that it returns to."""
         ...
 
-
-@runtime_checkable
-class HasApplicationSets(Protocol):
-    """An implementation of ``Tools`` that can read the ApplicationSet which generates an Application."""
-
     async def application_set(self, site: Site, name: str) -> Manifest | None:
-        """None if it is gone. Raises PortError."""
+        """The ApplicationSet that generates an Application; None if it is gone."""
         ...
-
-
-@runtime_checkable
-class HelmSteps(Protocol):
-    """What an implementation of ``Tools`` also needs for charts with hooks, Secrets, or ``lookup``. Raises the same."""
 
     async def preview(self, job: HelmJob) -> Preview | HelmResult:
         """What Helm would apply now, with what ``lookup`` finds; a failure unless that is what was approved."""
@@ -134,7 +124,7 @@ class HelmSteps(Protocol):
 
 @runtime_checkable
 class StopsHooks(Protocol):
-    """An implementation of ``HelmSteps`` that can end hooks without another action."""
+    """An implementation of ``Tools`` that can end hooks without another action."""
 
     async def stop_hooks(self, namespace: str, helm_release: str) -> HelmResult:
         """Delete the hooks and tests that still run. Succeeds when their pods are gone."""
@@ -148,6 +138,6 @@ class NoTools:
         msg = "this operator cannot deploy with Argo CD or Flux"
         raise RefusedError(msg)
 
-    observe = patch = push = read_chart = apply_definitions = _refuse
+    observe = application_set = patch = push = read_chart = apply_definitions = _refuse
     preview = run_hooks = apply_own = _refuse
     begin_revision = end_revision = mark_applied_by_helm = _refuse

@@ -54,6 +54,8 @@ def _listing(path: str) -> Request:
 _REQUESTS: dict[str, Callable[..., Request]] = {
     "get": lambda kind, namespace, name: Request("get", _GROUP, kind.plural, namespace, name),
     "list": lambda kind, namespace, selector=None: Request("list", _GROUP, kind.plural, namespace or ""),
+    "stream": lambda kind, namespace, selector=None: Request("list", _GROUP, kind.plural, namespace or ""),
+    "try_create": lambda kind, namespace, _: Request("create", _GROUP, kind.plural, namespace),
     "create": lambda kind, namespace, _: Request("create", _GROUP, kind.plural, namespace),
     "merge": lambda kind, namespace, name, _: Request("patch", _GROUP, kind.plural, namespace, name),
     "items": _listing,

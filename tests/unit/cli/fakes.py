@@ -2,7 +2,7 @@
 
 import json
 import pickle
-from collections.abc import Callable, Mapping, Sequence
+from collections.abc import Callable, Iterator, Mapping, Sequence
 from datetime import UTC, datetime, timedelta
 from typing import Any
 
@@ -11,9 +11,11 @@ from click.testing import CliRunner, Result
 from lockflight.api.common import ENVIRONMENT_LABEL, STACK_LABEL
 from lockflight.api.kinds import Kind
 from lockflight.cli.app import App
-from lockflight.cli.client import Identity, Manifest
+from lockflight.cli.client import Identity
 from lockflight.cli.main import cli
 from lockflight.operations.common.errors import AlreadyExistsError, CliError, NotFoundError
+from lockflight.operations.common.manifests import Manifest
+from tests.fakes.labels import is_selected
 
 NOW = datetime(2026, 11, 24, 12, 0, tzinfo=UTC)
 STACK = "payments"
@@ -61,13 +63,16 @@ class FakeApi:
             raise NotFoundError(msg) from None
 
     def list(self, kind: Kind, namespace: str | None, selector: str | None = None) -> Sequence[Manifest]:
-        """All objects, or those with the labels ``key=value,…``."""
-        wanted = dict(term.split("=") for term in selector.split(",")) if selector else {}
-        return [
-            copied(o)
-            for (k, n, _), o in self.objects.items()
-            if k == kind.name and namespace in (None, n) and wanted.items() <= o["metadata"].get("labels", {}).items()
-        ]
+        """All objects, or those that the label selector selects."""
+        listed = (o for (k, n, _), o in self.objects.items() if k == kind.name and namespace in (None, n))
+        return [copied(each) for each in listed if is_selected(each, selector)]
+
+    def stream(self, kind: Kind, namespace: str | None, selector: str | None = None) -> Iterator[Manifest]:
+        """The same, in the order of their names."""
+        return iter(sorted(self.list(kind, namespace, selector), key=lambda each: each["metadata"]["name"]))
+
+    def try_create(self, kind: Kind, namespace: str, body: Manifest) -> None:
+        """No admission policy refuses anything."""
 
     def create(self, kind: Kind, namespace: str, body: Manifest) -> Manifest:
         """Create an object."""

@@ -9,8 +9,8 @@ from typing import Any
 import pytest
 
 from lockflight.api.auditrecord import AuditAction, AuditSubject, record_name
-from lockflight.cli.client import Manifest
 from lockflight.operations.common.errors import CliError, ForbiddenError
+from lockflight.operations.common.manifests import Manifest
 from lockflight.policy.audit.chain import AuditEntry, genesis, head_of, next_record
 from tests.unit.cli.fakes import DIGEST, STACK, Clock, FakeApi, change, data, promotion, run
 

@@ -11,8 +11,8 @@ from pypdf import PdfReader
 
 from lockflight.api.auditrecord import AuditAction, AuditSubject, record_name
 from lockflight.api.kinds import Kind
-from lockflight.cli.client import Manifest
 from lockflight.operations.common.errors import CliError
+from lockflight.operations.common.manifests import Manifest
 from lockflight.policy.audit.chain import AuditEntry, genesis, head_of, next_record
 from tests.unit.cli.fakes import DIGEST, OTHER, STACK, FakeApi, change, data, environment, obj, promotion, release, run
 from tests.unit.cli.reading import html_cells, html_tags, markdown_cells, pdf_text, squeezed

@@ -4,8 +4,8 @@ from datetime import timedelta
 
 import pytest
 
-from lockflight.cli.client import Manifest
 from lockflight.operations.common.errors import CliError, NotFoundError
+from lockflight.operations.common.manifests import Manifest
 from tests.unit.cli.fakes import NOW, Clock, FakeApi, environment, lease, promotion, run
 
 WAITING = promotion("2.4.0", "uat")

@@ -4,8 +4,8 @@ import pytest
 
 from lockflight.api.kinds import Kind
 from lockflight.api.promotion import Action
-from lockflight.cli.client import Manifest
 from lockflight.operations.common.errors import UnreachableError
+from lockflight.operations.common.manifests import Manifest
 from lockflight.operations.promotions.promoting import free_name
 from tests.unit.cli.fakes import NOW, STACK, Clock, FakeApi, data, environment, promotion, release, run
 

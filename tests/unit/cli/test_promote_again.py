@@ -6,8 +6,8 @@ import pytest
 
 from lockflight.api.configuration import CHECK_CONFIGURATION_ANNOTATION
 from lockflight.api.kinds import Kind
-from lockflight.cli.client import Manifest
 from lockflight.operations.common.errors import ForbiddenError
+from lockflight.operations.common.manifests import Manifest
 from tests.unit.cli.fakes import DIGEST, STACK, Clock, FakeApi, change, environment, promotion, release, run
 
 UAT = ("promote", "payments-2.4.0", "--env", "uat")

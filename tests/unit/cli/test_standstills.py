@@ -6,8 +6,8 @@ from unittest.mock import Mock
 import pytest
 from click.testing import Result
 
-from lockflight.cli.client import Manifest
 from lockflight.operations.common.errors import NotFoundError
+from lockflight.operations.common.manifests import Manifest
 from tests.unit.cli.fakes import DIGEST, Clock, FakeApi, change, data, environment, promotion, proof, release, run
 
 CREATE = ("release", "create", "--application", "payments", "--version", "2.4.0", "--branch", "main", "--tag", "v2.4.0")

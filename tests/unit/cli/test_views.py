@@ -1,6 +1,7 @@
 """`board`, `why` and `diff`, as people and programs see them."""
 
 from collections import Counter
+from copy import copy
 from typing import Any
 from unittest.mock import Mock
 
@@ -526,5 +527,6 @@ def test_why_lists_each_kind_once_and_keeps_nothing_for_the_next_command() -> No
     api = FakeApi(environment("production", "Production"), release("2.4.0"), WAITING)
     api.list = Mock(wraps=api.list)
     for times in (1, 2):
-        run(api, "why", "payments-2.4.0-production")
+        # Each command has its own client.
+        run(copy(api), "why", "payments-2.4.0-production")
         assert set(Counter(call.args for call in api.list.call_args_list).values()) == {times}

@@ -6,9 +6,9 @@ from unittest.mock import AsyncMock, Mock
 import pytest
 
 from lockflight.api.kinds import Kind
-from lockflight.cli.client import Manifest
 from lockflight.operations.common.discovery import DEFAULT_ROOT, ROOT_PATH, root_in
 from lockflight.operations.common.errors import ForbiddenError, NotFoundError
+from lockflight.operations.common.manifests import Manifest
 from lockflight.web.discovery import root_and_own_stacks
 from tests.unit.cli.fakes import Clock, FakeApi, data, environment, promotion, release, run
 

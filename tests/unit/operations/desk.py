@@ -10,8 +10,9 @@ import pytest
 
 from lockflight.api.common import CREATOR_ANNOTATION
 from lockflight.api.kinds import BY_NAME
-from lockflight.cli.client import Identity, Manifest
+from lockflight.cli.client import Identity
 from lockflight.operations.common.errors import ForbiddenError
+from lockflight.operations.common.manifests import Manifest
 from tests.unit.cli import fakes
 from tests.unit.cli.fakes import DIGEST, NOW, STACK, Clock, FakeApi, obj
 

@@ -5,7 +5,7 @@ from typing import Any
 
 from lockflight.api.auditrecord import AuditAction, AuditRecord, AuditSubject, record_name
 from lockflight.api.release_record import PrunedEntry
-from lockflight.cli.client import Manifest
+from lockflight.operations.common.manifests import Manifest
 from lockflight.policy.audit.archive import record_line, record_path
 from lockflight.policy.audit.chain import AuditEntry, Head, genesis, head_of, next_record
 from lockflight.policy.audit.retention.archived import ArchivedObjects, archived_file, archived_path, pruned_record

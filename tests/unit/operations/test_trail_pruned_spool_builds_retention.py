@@ -1,6 +1,5 @@
 """What commands read of the audit trail, the archive, and past builds."""
 
-from collections.abc import Iterator
 from datetime import timedelta
 from typing import Any
 
@@ -23,7 +22,6 @@ from lockflight.policy.audit.retention.plan import Leaving
 from lockflight.policy.common.digests import content_digest
 from lockflight.policy.releases.past_labels import PAST_LABEL, PAST_OF_LABEL
 from tests.fakes.archive import FakeArchive
-from tests.fakes.labels import is_selected
 from tests.trails import check_chain
 from tests.unit.cli.fakes import Clock, FakeApi
 from tests.unit.insight.chains import about, at, chain, edited, flaws, numbers
@@ -53,8 +51,7 @@ class Api(FakeApi):
     def list(self, kind: Any, namespace: str | None, selector: str | None = None) -> Any:
         self._check(kind.name)
         self.lists.append((kind.name, selector))
-        assert not selector or isinstance(self, Streaming)
-        found = (each for each in super().list(kind, namespace) if is_selected(each, selector))
+        found = super().list(kind, namespace, selector)
         return sorted(found, key=lambda each: each["metadata"]["name"])
 
     def bound_namespaces(self, stack: str) -> Any:
@@ -66,16 +63,11 @@ class Api(FakeApi):
         return self.secrets[namespace]
 
 
-class Streaming(Api):
-    def stream(self, kind: Any, namespace: str | None, selector: str | None = None) -> Iterator[Any]:
-        yield from self.list(kind, namespace, selector)
-
-
 class Session:
     root, namespace = ROOT, STACK
 
-    def __init__(self, *objects: Any, api: type[Api] = Streaming, chosen: str | None = None) -> None:
-        self.api, self.chosen_namespace, self.unreadable, clock = api(*objects), chosen, {}, Clock()
+    def __init__(self, *objects: Any, chosen: str | None = None) -> None:
+        self.api, self.chosen_namespace, self.unreadable, clock = Api(*objects), chosen, {}, Clock()
         self.now, self.sleep = clock.now, clock.sleep
 
     def note(self, _: str) -> None:
@@ -102,12 +94,11 @@ ALL = {STACK: [1, 2, 3], "ledger": [1], ROOT: [1]}
 WITHOUT_LEDGER = {STACK: [1, 2, 3], ROOT: [1]}
 
 
-@pytest.mark.parametrize("api", [Api, Streaming])
 @pytest.mark.parametrize(("only", "expected"), [((), ALL), ((ROOT,), ALL), ((STACK,), WITHOUT_LEDGER)])
-def test_a_stack_is_read_with_the_chain_of_the_operator(api: type[Api], only: Any, expected: Any) -> None:
-    app = Session(*OWN[1:], with_meta(OWN[0], labels={}), *LEDGER, *OPERATOR, api=api)
+def test_a_stack_is_read_with_the_chain_of_the_operator(only: Any, expected: Any) -> None:
+    app = Session(*OWN[1:], with_meta(OWN[0], labels={}), *LEDGER, *OPERATOR)
     assert read(app, None, *only) == (expected, [])
-    assert (("AuditRecord", None) not in app.api.lists) is (api is Streaming and only == (STACK,))
+    assert (("AuditRecord", None) not in app.api.lists) is (only == (STACK,))
 
 
 def test_a_record_with_the_label_of_another_stack_is_found_if_labels_are_not_trusted() -> None:
@@ -124,13 +115,12 @@ def test_only_unreadable_records_of_the_chosen_stack_are_findings(chosen: Any, o
     assert read(app, None, *only, trusts_labels=False) == ({}, ["Unreadable"] * count)
 
 
-@pytest.mark.parametrize("api", [Api, Streaming])
 @pytest.mark.parametrize(
     ("subjects", "expected"), [(["uid-c"], [3, 4]), ([], [4]), (["no label"], [4]), (None, [2, 3, 4])], ids=str
 )
-def test_records_about_other_promotions_are_not_read(api: type[Api], subjects: Any, expected: list[int]) -> None:
+def test_records_about_other_promotions_are_not_read(subjects: Any, expected: list[int]) -> None:
     records = chain(about("uat", kind="Environment"), "b", "c", about("production", kind="Environment"))
-    app = Session(*records, api=api)
+    app = Session(*records)
     found = trail.read_trail(app, ROOT, None, (STACK,), everything, subjects=subjects)
     assert numbers(found.chains[STACK]) == [1, *expected]
     assert all("in ()" not in (selector or "") for _, selector in app.api.lists)
@@ -139,8 +129,8 @@ def test_records_about_other_promotions_are_not_read(api: type[Api], subjects: A
 
 
 def test_the_first_record_and_unreadable_ones_are_never_passed_over() -> None:
-    app = Session(*OWN[:2], unreadable(OWN[2]), api=Api)
-    found = trail.read_trail(app, ROOT, None, (STACK,), everything, subjects=["uid-other"])
+    app = Session(*OWN[:2], unreadable(OWN[2]))
+    found = trail.read_trail(app, ROOT, None, (STACK,), everything, subjects=["uid-other"], trusts_labels=False)
     assert (numbers(found.chains[STACK]), flaws(found.unreadable)) == ([1], ["Unreadable"])
 
 
@@ -417,7 +407,6 @@ def versions(found: builds.Builds) -> list[int]:
 )
 def test_past_builds_are_read_only_if_a_question_needs_them(scope: Any, known: Any, more: Any, expected: Any) -> None:
     assert versions(builds.read_builds(Session(*HISTORY, *more), STACK, scope, known)) == expected
-    assert versions(builds.read_builds(Session(*HISTORY, *more, api=Api), STACK, scope, known)) == [1, 2, 3, 4]
 
 
 def test_any_build_may_have_been_on_a_train_that_is_chosen_by_its_day() -> None:
@@ -450,7 +439,6 @@ def test_only_a_name_that_is_a_label_has_a_past(name: str, has_past: bool) -> No
     app = Session(past(ran(1), application=name), with_meta(ran(2), namespace="ledger"))
     assert len(builds.list_for_application(app, Promotion, name)) == has_past
     assert len(app.api.lists) == 1 + has_past
-    assert len(builds.list_for_application(Session(*HISTORY, api=Api), Release, "payments")) == 4
 
 
 def test_the_promotions_of_a_release_are_found_also_after_it_was_deleted() -> None:

@@ -55,9 +55,6 @@ class Server(FakeApi):
         self.subjects |= {each["spec"]["subject"]["name"] for each in items if kind.name == "AuditRecord"}
         return sorted(items, key=lambda each: each["metadata"]["name"])
 
-    def stream(self, kind, namespace, selector=None):
-        return iter(self.list(kind, namespace, selector))
-
 
 @dataclass(frozen=True)
 class State:

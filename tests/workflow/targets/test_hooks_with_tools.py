@@ -8,7 +8,6 @@ from collections.abc import Callable
 from contextlib import suppress
 from dataclasses import replace
 from datetime import timedelta
-from types import SimpleNamespace
 from typing import Any
 
 import pytest
@@ -17,7 +16,6 @@ from lockflight.api.auditrecord import AuditAction
 from lockflight.policy.plans.model import Ref
 from lockflight.policy.targets.drift.manifest_comparison import as_helm_applies
 from lockflight.ports.helm import HelmJob, Rendered
-from lockflight.ports.tools import Tools
 from tests.fakes.helm import rendering
 from tests.fakes.tools import unpacked
 from tests.workflow.faults import Killed, Strike
@@ -288,14 +286,9 @@ async def test_a_correction_installs_again_with_a_rotated_value_but_never_pushes
     assert ("may reveal a secret" if rotated == "weak" else "was applied again") in status["revert"]["message"]
 
 
-@pytest.mark.parametrize("lacks", ["engine", "steps"])
-async def test_hooks_need_the_helm_engine(world: ToolWorld, lacks: str) -> None:
+async def test_hooks_need_the_helm_engine(world: ToolWorld) -> None:
     deps = world.process.deps
-    if lacks == "engine":
-        deps.options = replace(deps.options, helm_program=True)
-    else:
-        # An implementation of the port Tools need not have them.
-        deps.tools = SimpleNamespace(**{name: getattr(world.tools, name) for name in vars(Tools) if name[0] != "_"})
+    deps.options = replace(deps.options, helm_program=True)
     _draw(world, whole_chart)
     promotion = await world.deploy("1.0.0")
     assert await world.gate(promotion, "Binding") == "UnsupportedByTool"

@@ -29,7 +29,6 @@ from lockflight.cli import output
 from lockflight.cli.app import App, command_options, pass_app
 from lockflight.cli.approvals.sign_off_result import check_that_it_counts
 from lockflight.cli.changes.diff import read_change_diff, show_change_diff
-from lockflight.cli.client import Manifest
 from lockflight.cli.commands import Command, Group
 from lockflight.cli.objects import parse, show_unchanged
 from lockflight.cli.options import (
@@ -62,6 +61,7 @@ from lockflight.operations.approvals.subjects import (
 from lockflight.operations.approvals.vote_effects import warnings_for
 from lockflight.operations.calendar.under_way import note_too_late_for_change
 from lockflight.operations.common.errors import CliError, ForbiddenError, InputError, NotFoundError
+from lockflight.operations.common.manifests import Manifest
 from lockflight.operations.common.objects import create, edit, first_problem, get, list_all
 from lockflight.operations.common.reading import readable_objects, readable_release, zone_of_stack
 from lockflight.operations.common.successors import require_no_successor

@@ -18,7 +18,6 @@ from lockflight.api.release import Release
 from lockflight.cli import output
 from lockflight.cli.app import App, command_options, pass_app
 from lockflight.cli.changes.life_cycle import incident_of, incident_options
-from lockflight.cli.client import Manifest
 from lockflight.cli.commands import Group
 from lockflight.cli.objects import parse
 from lockflight.cli.options import (
@@ -51,6 +50,7 @@ from lockflight.operations.changes.emergencies import (
     promote_for_tests,
 )
 from lockflight.operations.common.errors import NotFoundError, TimedOutError
+from lockflight.operations.common.manifests import Manifest
 from lockflight.operations.common.objects import get, wait_for
 from lockflight.operations.promotions.dry_run import DryRun
 from lockflight.operations.promotions.promoting import check_same_values, ensure_promotion

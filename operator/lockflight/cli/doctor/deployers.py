@@ -8,9 +8,9 @@ from lockflight.api.deployer import Deployer, DeployerType, tool_in
 from lockflight.api.environment import Environment
 from lockflight.api.release import Release
 from lockflight.api.schema import at
-from lockflight.cli.client import Manifest
 from lockflight.insight.doctor.deployers import rights_at
 from lockflight.insight.doctor.survey import ToolTarget
+from lockflight.operations.common.manifests import Manifest
 from lockflight.policy.targets.deployers import argocd, flux
 from lockflight.policy.targets.deployers.objects import Site, for_cluster
 from lockflight.policy.targets.deployers.settings.installation import CONFIG, config_path, project_path, rights_to_read

@@ -15,13 +15,14 @@ from lockflight.api.environment import Environment
 from lockflight.api.release import Release
 from lockflight.builders.release_spec import merged
 from lockflight.cli.app import App
-from lockflight.cli.client import Api, Manifest
+from lockflight.cli.client import Api
 from lockflight.cli.doctor.deployers import tool_targets
 from lockflight.cli.doctor.registries import probe_registries, registry_urls
 from lockflight.cli.doctor.tool_settings import SettingsReader
 from lockflight.insight.doctor.pods import sample_pods
 from lockflight.insight.doctor.survey import ChartValues, DryRun, Survey, ToolTarget, installed_values
 from lockflight.operations.common.errors import CliError, ForbiddenError, NotFoundError, UnreachableError
+from lockflight.operations.common.manifests import Manifest
 from lockflight.operations.common.objects import first_problem, list_all, missing_operator
 from lockflight.operations.releases.builds import list_present
 from lockflight.policy.audit.backup.orders import BACKUP_ANSWER, parse_answer

@@ -8,9 +8,10 @@ from lockflight.api.deployer import DeployerType, tool_in
 from lockflight.api.environment import Environment
 from lockflight.api.release import Release
 from lockflight.api.schema import at
-from lockflight.cli.client import Api, Manifest
+from lockflight.cli.client import Api
 from lockflight.cli.doctor.deployers import deployer_of
 from lockflight.operations.common.errors import NotFoundError
+from lockflight.operations.common.manifests import Manifest
 from lockflight.policy.targets.deployers import argocd
 from lockflight.policy.targets.deployers.objects import Site, for_cluster
 from lockflight.policy.targets.deployers.settings import installation

@@ -16,10 +16,10 @@ from lockflight.api.release import Release
 from lockflight.api.scans import IMAGE_SCAN, MAX_SCAN_REPORTS, MAX_WAIVER, Scan
 from lockflight.cli import output
 from lockflight.cli.app import App
-from lockflight.cli.client import Manifest
 from lockflight.cli.objects import parse
 from lockflight.cli.releases.withdrawals import note_standing_waivers
 from lockflight.operations.common.errors import CliError
+from lockflight.operations.common.manifests import Manifest
 from lockflight.operations.common.objects import first_problem, get, signed_entry, wait_for
 from lockflight.operations.common.permissions import append_result
 from lockflight.policy.calendar.times import read_day

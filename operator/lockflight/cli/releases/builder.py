@@ -38,13 +38,12 @@ from lockflight.builders.release_spec import (
     with_values,
 )
 from lockflight.cli.app import App
-from lockflight.cli.client import Manifest
 from lockflight.cli.releases.base import WhatRuns
 from lockflight.cli.releases.manifest_components import BuiltComponents, build_components
 from lockflight.cli.releases.options import Content
 from lockflight.cli.releases.review import check_values, review
 from lockflight.operations.common.errors import AlreadyExistsError, CliError, NotFoundError
-from lockflight.operations.common.manifests import manifest
+from lockflight.operations.common.manifests import Manifest, manifest
 from lockflight.operations.common.objects import create as make
 from lockflight.operations.common.objects import first_problem
 from lockflight.operations.promotions.dry_run import DryRun

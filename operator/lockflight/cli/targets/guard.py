@@ -29,12 +29,12 @@ from lockflight.api.common import (
 from lockflight.api.environment import Environment
 from lockflight.cli import output
 from lockflight.cli.app import App, command_options, pass_app
-from lockflight.cli.client import Manifest
 from lockflight.cli.commands import Group
 from lockflight.cli.options import root_option
 from lockflight.cli.targets.openings import covering_activity, show_writes
 from lockflight.memory import MIB, files
 from lockflight.operations.common.errors import CliError, NotFoundError
+from lockflight.operations.common.manifests import Manifest
 from lockflight.operations.common.objects import list_all
 from lockflight.policy.targets.access.guard import SESSION_ANNOTATIONS, namespace_of, with_closed_session
 lazy from lockflight.admission.shipped import HEADER, static_files

@@ -16,8 +16,8 @@ from lockflight.api.environment import Environment
 from lockflight.api.routine import Opening
 from lockflight.cli import output
 from lockflight.cli.app import App
-from lockflight.cli.client import Manifest
 from lockflight.operations.common.errors import CliError
+from lockflight.operations.common.manifests import Manifest
 from lockflight.operations.common.objects import list_all
 from lockflight.policy.changes.openings import has_times_of, why_not_covered
 from lockflight.policy.targets.access.guard import BreakGlassSession, namespace_of

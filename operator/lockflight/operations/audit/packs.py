@@ -47,7 +47,6 @@ from lockflight.operations.audit.reports import CustodyReport, check_trail, read
 from lockflight.operations.audit.signed_documents import OpenRegistries, collect_documents
 from lockflight.operations.audit.trail import Trail, chosen_stacks, read_trail, stacks
 from lockflight.operations.common.errors import CliError
-from lockflight.operations.common.objects import stream_manifests
 from lockflight.operations.common.session import Session
 from lockflight.policy.audit.chain import Finding, Flaw
 from lockflight.policy.audit.events import Event
@@ -346,7 +345,7 @@ def _objects(
     """Yield the objects in the cluster and the needed archived ones, each once. Add what is missing to ``gaps``."""
     uids, names = set[str](), set[Named]()
     for kind in _OBJECTS:
-        for item in stream_manifests(app, kind, files.stack):
+        for item in app.api.stream(kind, files.stack):
             uids.add(_uid(item))
             names.add((kind.name, item["metadata"]["name"]))
             yield mask_secrets({"kind": kind.name, **item})

@@ -15,7 +15,7 @@ from lockflight.api.release import RESTORED_FROM_ANNOTATION, Release
 from lockflight.api.standardchange import StandardChange
 from lockflight.operations.common.errors import CliError, NotFoundError
 from lockflight.operations.common.manifests import Manifest
-from lockflight.operations.common.objects import create, get, list_all, stream_manifests, wait_for
+from lockflight.operations.common.objects import create, get, list_all, wait_for
 from lockflight.operations.common.reading import objects_in_root
 from lockflight.operations.common.session import Session
 from lockflight.policy.audit.retention.archived import digest_of_path, release_folder, with_secrets
@@ -73,7 +73,7 @@ def _with_secrets(app: Session, archived: Release) -> Release:
     """Fill in the secret values, which the archive lacks, from a release that has the same ones. Raises CliError."""
 
     def donors() -> Iterator[Release]:
-        for manifest in stream_manifests(app, RELEASE, app.namespace):
+        for manifest in app.api.stream(RELEASE, app.namespace):
             with suppress(ValueError):
                 yield Release.model_validate(manifest)
 

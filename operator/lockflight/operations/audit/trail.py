@@ -36,8 +36,8 @@ from lockflight.insight.audit.record_choice import Choice, ChosenRecords, everyt
 from lockflight.operations.audit.record_spool import RecordSpool, whole
 from lockflight.operations.common.errors import CliError, ForbiddenError, NotFoundError, UnreachableError
 from lockflight.operations.common.manifests import Manifest
-from lockflight.operations.common.objects import first_problem, list_all, stream_all, stream_manifests
-from lockflight.operations.common.session import Session, StreamingApi
+from lockflight.operations.common.objects import first_problem, list_all, stream_all
+from lockflight.operations.common.session import Session
 from lockflight.policy.audit.archive import read_record, record_path, stack_folder
 from lockflight.policy.audit.chain import Finding, Flaw
 from lockflight.policy.audit.losses import AcceptedGaps, GapFinder, is_accepted, losses_in, unaccepted
@@ -208,7 +208,7 @@ def _stream(  # noqa: PLR0913
     # Only whole chains can be compared with the archive.
     subjects = None if archive is not None else subjects
     # No hash covers a label, so whoever verifies must not let the API server select by labels.
-    selectors = _selectors(wanted, subjects) if trusts_labels and isinstance(app.api, StreamingApi) else (None,)
+    selectors = _selectors(wanted, subjects) if trusts_labels else (None,)
     in_cluster = _in_cluster(app, root, selectors, wanted, unreadable, subjects)
     if archive is None:
         yield from in_cluster
@@ -319,10 +319,8 @@ def _listed(
     Each comes once, in the order of their names.
     """
     try:
-        lists = [stream_manifests(app, AUDIT_RECORD, root, selector) for selector in selectors]
-        lists += (
-            islice(stream_manifests(app, AUDIT_RECORD, root, _among(STACK_LABEL, [each])), 1) for each in first_of
-        )
+        lists = [app.api.stream(AUDIT_RECORD, root, selector) for selector in selectors]
+        lists += (islice(app.api.stream(AUDIT_RECORD, root, _among(STACK_LABEL, [each])), 1) for each in first_of)
         yield from (next(same) for _, same in groupby(heapq.merge(*lists, key=_name), key=_name))
     except ForbiddenError as error:
         raise ForbiddenError(error.problem, advice="auditors get it with the ClusterRole lockflight-auditor") from error

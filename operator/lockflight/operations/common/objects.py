@@ -25,7 +25,7 @@ from lockflight.operations.common.manifests import (
     last_edit,
     manifest,
 )
-from lockflight.operations.common.session import Session, StreamingApi
+from lockflight.operations.common.session import Session
 lazy from lockflight.api.environment import Environment
 lazy from lockflight.policy.releases.past_labels import PRESENT
 
@@ -119,9 +119,7 @@ def if_archived(app: Session, name: str) -> str:
 def _similar_names(app: Session, kind: Kind, name: str) -> Sequence[str]:
     """The names in the namespace, except past builds: a near match, open promotions, then the most similar ones."""
     try:
-        items = {
-            str(item["metadata"]["name"]): item for item in app.api.list(kind, app.namespace, selectable(app, PRESENT))
-        }
+        items = {str(item["metadata"]["name"]): item for item in app.api.list(kind, app.namespace, PRESENT)}
     except CliError:
         return ()
     by_similarity = get_close_matches(name, items, n=len(items) or 1, cutoff=0)
@@ -142,11 +140,6 @@ def listing_once() -> Iterator[None]:
         yield
     finally:
         _kept_lists.reset(token)
-
-
-def selectable(app: Session, selector: str) -> str | None:
-    """Return the selector, or None if this API only knows ``key=value``. Callers must cope with unfiltered lists."""
-    return selector if isinstance(app.api, StreamingApi) else None
 
 
 def list_all[T: AnyObject](
@@ -177,15 +170,8 @@ def stream_all[T: AnyObject](
 ) -> Iterator[T]:
     """The needed objects of a namespace, with only one page in memory at a time. Skips invalid ones with a warning."""
     unknown: dict[str, Sequence[str]] = {}
-    yield from _valid(app, model, filter(is_needed, stream_manifests(app, kind_of(model), namespace)), unknown)
+    yield from _valid(app, model, filter(is_needed, app.api.stream(kind_of(model), namespace)), unknown)
     _note_unknown_fields(app, model, unknown)
-
-
-def stream_manifests(app: Session, kind: Kind, namespace: str, selector: str | None = None) -> Iterable[Manifest]:
-    """The objects of a namespace in the order of their names, page by page if the API can do that."""
-    if isinstance(app.api, StreamingApi):
-        return app.api.stream(kind, namespace, selector)
-    return sorted(app.api.list(kind, namespace, selector), key=lambda item: item["metadata"]["name"])
 
 
 def _valid[T: AnyObject](

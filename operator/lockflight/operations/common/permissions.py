@@ -4,7 +4,7 @@ from lockflight.api.common import CANARY
 from lockflight.api.kinds import PROMOTION, RELEASE, Kind
 from lockflight.operations.common.errors import CliError, ForbiddenError, InputError, UnreachableError
 from lockflight.operations.common.manifests import Manifest, trial_promotion
-from lockflight.operations.common.session import DryRunApi, Session
+from lockflight.operations.common.session import Session
 from lockflight.policy.approvals.rights import APPROVAL_ROLES, ATTEST, EVIDENCE_TYPES, RESPOND, WAIVE
 
 
@@ -25,10 +25,8 @@ def is_on_call(app: Session) -> bool:
 
 def may_promote(app: Session, environment: str) -> bool:
     """False if the API server would forbid a promotion there. Few people may read who the stack's promoters are."""
-    if not isinstance(api := app.api, DryRunApi):
-        return True
     try:
-        api.try_create(PROMOTION, app.namespace, trial_promotion(environment, app.api.whoami().user))
+        app.api.try_create(PROMOTION, app.namespace, trial_promotion(environment, app.api.whoami().user))
     except UnreachableError:
         raise
     except (CliError, InputError) as error:

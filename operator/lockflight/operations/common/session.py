@@ -5,7 +5,7 @@ Operations take a ``Session`` as their parameter ``app``. The command line and t
 
 from collections.abc import Callable, Iterator, Mapping, Sequence
 from datetime import datetime
-from typing import Any, Protocol, runtime_checkable
+from typing import Any, Protocol
 
 from lockflight.api.kinds import Kind
 from lockflight.operations.common.manifests import Manifest
@@ -32,8 +32,17 @@ class ObjectApi(Protocol):
     def list(self, kind: Kind, namespace: str | None, selector: str | None = None) -> Sequence[Manifest]:
         """Objects in a namespace, or in all namespaces for None, optionally with a label selector."""
 
+    def stream(self, kind: Kind, namespace: str | None, selector: str | None = None) -> Iterator[Manifest]:
+        """Like ``list``, in the order of their names, and with only one page in memory at a time."""
+
+    def items(self, path: str) -> Sequence[Manifest]:
+        """All objects at an API path, for kinds that are not Lockflight's."""
+
     def create(self, kind: Kind, namespace: str, body: Manifest) -> Manifest:
         """Create an object. Raises AlreadyExistsError."""
+
+    def try_create(self, kind: Kind, namespace: str, body: Manifest) -> None:
+        """Like ``create``, without storing anything."""
 
     def merge(self, kind: Kind, namespace: str, name: str, patch: Mapping[str, Any]) -> Manifest:
         """Apply a merge patch (RFC 7386)."""
@@ -55,30 +64,6 @@ class ObjectApi(Protocol):
 
     def helm_secrets(self, namespace: str) -> Sequence[Mapping[str, Any]]:
         """The metadata of the Secrets in which Helm stores its releases, without their contents."""
-
-
-@runtime_checkable
-class StreamingApi(Protocol):
-    """An ``ObjectApi`` for long lists. Others only have to know selectors of the form ``key=value``."""
-
-    def stream(self, kind: Kind, namespace: str | None, selector: str | None = None) -> Iterator[Manifest]:
-        """Like ``list``, with only one page in memory at a time."""
-
-
-@runtime_checkable
-class DryRunApi(Protocol):
-    """An ``ObjectApi`` that can ask the admission policies."""
-
-    def try_create(self, kind: Kind, namespace: str, body: Manifest) -> None:
-        """Like ``create``, without storing anything."""
-
-
-@runtime_checkable
-class ClusterApi(Protocol):
-    """An ``ObjectApi`` that also lists the kinds of Kubernetes."""
-
-    def items(self, path: str) -> Sequence[Manifest]:
-        """All objects at an API path."""
 
 
 class Session(Protocol):

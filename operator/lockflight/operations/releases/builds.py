@@ -18,8 +18,8 @@ from lockflight.api.models import AnyObject
 from lockflight.api.promotion import Promotion
 from lockflight.api.release import Release
 from lockflight.operations.common.errors import ForbiddenError, NotFoundError
-from lockflight.operations.common.objects import list_all, selectable
-from lockflight.operations.common.session import Session, StreamingApi
+from lockflight.operations.common.objects import list_all
+from lockflight.operations.common.session import Session
 from lockflight.policy.releases.past_labels import (
     PAST_LABEL,
     PAST_OF_LABEL,
@@ -69,7 +69,7 @@ def train_scope(day: str | None) -> Scope | None:
 
 def list_present[B: (Release, Promotion)](app: Session, model: type[B], namespace: str | None) -> Sequence[B]:
     """At least all that is open, and the latest release of each application. Raises CliError."""
-    return list_all(app, model, namespace, selectable(app, PRESENT))
+    return list_all(app, model, namespace, PRESENT)
 
 
 def list_for_application[B: (Release, Promotion)](
@@ -110,10 +110,10 @@ def read_builds(app: Session, namespace: str | None, scope: Scope | None, known:
     If a past build is needed again, the labels may lag behind. Then all builds of its application are read. The
     environments and changes among the ``known`` objects help to notice that.
     """
-    selector = selectable(app, PRESENT_OR_NOTABLE if scope.for_train else PRESENT) if scope else None
+    selector = (PRESENT_OR_NOTABLE if scope.for_train else PRESENT) if scope else None
     # Promotions are read before releases, whose status follows from them.
     builds = Builds(list_all(app, Promotion, namespace, selector), list_all(app, Release, namespace, selector))
-    if scope is None or selector is None:
+    if scope is None:
         return builds
     known = tuple(known)
     applications = _names_of_service(scope.subject, [each for each in known if isinstance(each, Environment)])
@@ -149,7 +149,7 @@ def _with_past[B: (Release, Promotion)](
 ) -> Sequence[B]:
     # A name that is no valid label value, such as a mistyped one, would make the selector invalid.
     names = sorted(each for each in applications if re.fullmatch(LABEL, each) and len(each) <= _MAX_LABEL)
-    if not names or not isinstance(app.api, StreamingApi):
+    if not names:
         return present
     selector, keys = f"{PAST_OF_LABEL} in ({','.join(names)})", set(map(_key, present))
     known = _PAST_LISTS.setdefault(app.api, {})

@@ -20,7 +20,7 @@ from lockflight.insight.rules.strategy.installation import Installation
 from lockflight.operations.audit.trail import read_trail
 from lockflight.operations.common.errors import ForbiddenError, NotFoundError
 from lockflight.operations.common.objects import list_all
-from lockflight.operations.common.session import ClusterApi, Session
+from lockflight.operations.common.session import Session
 from lockflight.policy.targets.access.guard import namespace_of
 
 _RBAC: Final = "/apis/rbac.authorization.k8s.io/v1"
@@ -83,10 +83,8 @@ class _Reader:
     def installation(self) -> Installation:
         api = self._app.api
         records = self.if_allowed("the audit trail", self._records)
-        if not isinstance(api, ClusterApi):
-            return Installation(records=records, forbidden=self._forbidden)
         return Installation(
-            rbac=self.if_allowed("who holds which role", lambda: list(self._rbac(api))),
+            rbac=self.if_allowed("who holds which role", lambda: list(self._rbac())),
             policy_bindings=self.if_allowed("the admission policies", lambda: api.items(_POLICY_BINDINGS)),
             namespaces=self.if_allowed(
                 "the namespaces", lambda: [namespace_of(each["metadata"]) for each in api.items("/api/v1/namespaces")]
@@ -100,9 +98,9 @@ class _Reader:
         self.damaged += [f"AuditRecord {each.record}" for each in trail.unreadable]
         return [record for chain in trail.chains.values() for record in chain]
 
-    def _rbac(self, api: ClusterApi) -> Iterator[Manifest]:
+    def _rbac(self) -> Iterator[Manifest]:
         lists = [(kind, _RBAC) for kind in ("ClusterRole", "ClusterRoleBinding")]
         for namespace in (self._app.root, *self._stacks):
             lists += [(kind, f"{_RBAC}/namespaces/{namespace}") for kind in ("Role", "RoleBinding")]
         for kind, path in lists:
-            yield from ({**each, "kind": kind} for each in api.items(f"{path}/{kind.lower()}s"))
+            yield from ({**each, "kind": kind} for each in self._app.api.items(f"{path}/{kind.lower()}s"))

@@ -22,7 +22,7 @@ from lockflight.ports.metrics_servers import MetricsServers, NoMetricsServers
 from lockflight.ports.operator import Clock, Events, Leadership, Metrics, NoNotify, Notify
 from lockflight.ports.signatures import ArtifactSignatures, NoArtifactSignatures
 from lockflight.ports.tool_settings import NoToolSettings, ToolSettings
-from lockflight.ports.tools import HelmSteps, NoTools, Tools
+from lockflight.ports.tools import NoTools, Tools
 from lockflight.workflow.runtime.caches import PlanCache, RevisionCache
 from lockflight.workflow.runtime.context import Options
 from lockflight.workflow.runtime.lookups import Lookups
@@ -191,12 +191,7 @@ class Deps:
     @property
     def has_helm_steps(self) -> bool:
         """Whether hooks and Secrets can be applied beside Argo CD or Flux."""
-        return isinstance(self.tools, HelmSteps) and not self.options.helm_program
-
-    @property
-    def helm_steps(self) -> HelmSteps:
-        """The port that runs hooks and applies Secrets when Argo CD or Flux deploys the rest."""
-        return self.tools if isinstance(self.tools, HelmSteps) else NoTools()
+        return not self.options.helm_program
 
     @property
     def digest_key(self) -> bytes:

@@ -15,7 +15,6 @@ from lockflight.policy.plans.model import HelmStatus
 from lockflight.policy.plans.values.pending import ValuesOverTime
 from lockflight.ports.errors import ConflictError, GoneError
 from lockflight.ports.helm import HelmOutcome, Recorded
-from lockflight.ports.tools import NoTools
 from lockflight.workflow.plans.rendering import Source
 from lockflight.workflow.plans.returning_values import current_values, read_values_over_time
 from lockflight.workflow.runtime import deps as deps_module
@@ -141,11 +140,9 @@ def test_digests_of_secret_values_outlast_a_restart_only_with_a_configured_key()
 
 def test_tools_without_the_engine_have_no_helm_steps() -> None:
     able = make_deps()
-    assert (able.has_helm_steps, able.helm_steps is able.tools) == (True, True)
+    assert able.has_helm_steps
     able.options = replace(able.options, helm_program=True)
     assert not able.has_helm_steps
-    deps = make_deps(tools=object())
-    assert (deps.has_helm_steps, type(deps.helm_steps)) == (False, NoTools)
 
 
 @pytest.mark.parametrize(

@@ -97,11 +97,11 @@ class OutsideSteps:
 
     async def _run_hooks(self, event: str, note: str) -> None:
         subject = f"{event} hooks" if event else "hooks of a failed revision"
-        await self._run(subject, partial(self._deps.helm_steps.run_hooks, self._step, event), note)
+        await self._run(subject, partial(self._deps.tools.run_hooks, self._step, event), note)
 
     async def _apply(self, objects: Sequence[Manifest], note: str) -> None:
         if objects:
-            work = partial(self._deps.helm_steps.apply_own, self._step, objects)
+            work = partial(self._deps.tools.apply_own, self._step, objects)
             await self._run("objects outside of the artifact", work, note)
 
     async def _run(self, subject: str, work: Callable[[], Awaitable[HelmResult]], note: str) -> None:

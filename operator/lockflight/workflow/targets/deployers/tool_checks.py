@@ -27,7 +27,6 @@ from lockflight.policy.targets.deployers.outside import applied_by_tool
 from lockflight.policy.targets.deployers.settings.installation import ArgoSettings
 from lockflight.policy.targets.deployers.settings.judgment import FlawedSetting, SettingsJudgment, judge, unreadable
 from lockflight.ports.errors import PortError, RefusedError
-from lockflight.ports.tools import HasApplicationSets
 from lockflight.workflow.plans.planning import plan_for
 from lockflight.workflow.runtime.caches import Planned
 from lockflight.workflow.runtime.deps import Deps
@@ -127,7 +126,7 @@ async def _problem_at(deps: Deps, site: Site, *, is_first_pin: bool) -> PlanProb
 
 async def _set_problem(deps: Deps, application: Application) -> PlanProblem | None:
     name = generating_set(application.obj)
-    if not name or not isinstance(deps.tools, HasApplicationSets):
+    if not name:
         return None
     application_set = await deps.tools.application_set(application.site, name)
     return set_problem(application.site, application.obj, application_set) if application_set else None

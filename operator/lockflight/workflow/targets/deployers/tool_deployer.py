@@ -174,7 +174,7 @@ class ToolDeployer:
         # The templates may ask for these APIs.
         await self._apply_definitions(job, chart)
         with _ending_if_refused():
-            found = await self._deps.helm_steps.preview(replace(job, by_tool=True))
+            found = await self._deps.tools.preview(replace(job, by_tool=True))
         if isinstance(found, Preview):
             renderings, site = (planned, job.approved.planned_again), self._component.site(self._tool)
             key = self._deps.digest_key
