@@ -8,11 +8,11 @@ from lockflight.api.kinds import LIVING
 from lockflight.api.models import AnyObject
 from lockflight.handlers.controller import Enqueuer, reconcile
 from lockflight.policy.approvals.persons import BUILT_IN
-from lockflight.ports.charts import Charts, Images, NoImages
-from lockflight.ports.clusters import Clusters, NoClusters
+from lockflight.ports.charts import Charts, Images
+from lockflight.ports.clusters import Clusters
 from lockflight.ports.helm import Helm
 from lockflight.ports.kubernetes import Admission, Hub, Target
-from lockflight.ports.operator import Clock, Events, Leadership, Metrics, NoNotify, Notify
+from lockflight.ports.operator import Clock, Events, Leadership, Metrics, Notify
 from lockflight.ports.signatures import ArtifactSignatures, NoArtifactSignatures
 from lockflight.workflow.audit.trail import AuditTrail
 from lockflight.workflow.runtime.context import Options
@@ -20,6 +20,7 @@ from lockflight.workflow.runtime.deps import Deps
 from lockflight.workflow.runtime.keys import Key, key_of
 from lockflight.workflow.runtime.store import LiveStore
 from tests.fakes import FakeAdmission
+from tests.fakes.absent import absent_ports
 
 _MAX_PASSES = 400
 _DUE_WITHIN = timedelta(seconds=1)
@@ -62,7 +63,6 @@ class Process:
             hub=cluster,
             target=cluster,
             admission=admission or FakeAdmission(),
-            clusters=clusters or NoClusters(),
             helm=helm,
             charts=charts,
             events=events,
@@ -70,8 +70,7 @@ class Process:
             leadership=leadership,
             audit=AuditTrail(cluster, clock, options.root_namespace, persons=BUILT_IN, leadership=leadership),
             store=self.store,
-            images=images or NoImages(),
-            notify=notify or NoNotify(),
+            **absent_ports(clusters=clusters, images=images, notify=notify),
             options=options,
             artifact_signatures=artifact_signatures or NoArtifactSignatures(),
         )

@@ -97,16 +97,3 @@ class Images(Protocol):
     def needs_resolving(self, image: str) -> bool:
         """Whether ``resolve`` returns anything but ``image`` itself."""
         ...
-
-
-class NoImages:
-    """Used if nobody can be asked: images stay as the charts name them."""
-
-    async def resolve(self, image: str) -> str:
-        """The same image."""
-        return image
-
-    def needs_resolving(self, image: str) -> bool:
-        """Never."""
-        del image
-        return False

@@ -7,7 +7,6 @@ from typing import Protocol
 from lockflight.policy.targets.access.guard import TargetNamespace
 from lockflight.policy.targets.clusters.kubeconfig import ClusterAccess
 from lockflight.policy.targets.clusters.tokens import Token
-from lockflight.ports.errors import UnreachableError
 from lockflight.ports.kubernetes import Admission
 
 
@@ -53,34 +52,6 @@ class Clusters(Protocol):
         ...
 
 
-class NoClusters:
-    """Used if there are no other clusters."""
-
-    async def connect(self, name: str, access: ClusterAccess) -> None:
-        """Not possible."""
-        del access
-        msg = f"this operator cannot connect to cluster {name}"
-        raise UnreachableError(msg)
-
-    async def agent(self, name: str) -> ClusterAccess:
-        """Not possible."""
-        msg = f"this operator accepts no agent for cluster {name}"
-        raise UnreachableError(msg)
-
-    async def disconnect(self, name: str) -> None:
-        """No effect."""
-
-    async def contact(self, name: str, uid: str | None) -> Contact:
-        """Not possible."""
-        msg = f"cluster {name} is not connected"
-        raise UnreachableError(msg)
-
-    def admission(self, name: str) -> Admission:
-        """Not possible."""
-        msg = f"cluster {name} is not connected"
-        raise UnreachableError(msg)
-
-
 @dataclass(frozen=True, slots=True)
 class AgentToken:
     """The token with which an agent is connected to the hub."""
@@ -108,27 +79,3 @@ class Tokens(Protocol):
     async def renew_agent(self, cluster: str, token: Token, origin: str) -> Token:
         """Mode Pull: request a new token on the hub, and store it next to the agent."""
         ...
-
-
-class NoTokens:
-    """Used if there are no other clusters."""
-
-    async def stored(self, cluster: str) -> str:
-        """Nothing."""
-        del cluster
-        return ""
-
-    async def renew(self, cluster: str, token: Token, origin: str) -> Token:
-        """Not possible."""
-        del token, origin
-        msg = f"this operator renews no token for cluster {cluster}"
-        raise UnreachableError(msg)
-
-    def of_agent(self, cluster: str) -> AgentToken | None:
-        """None."""
-        del cluster
-        return None
-
-    async def renew_agent(self, cluster: str, token: Token, origin: str) -> Token:
-        """Not possible."""
-        return await self.renew(cluster, token, origin)

@@ -5,7 +5,7 @@ from datetime import datetime
 from typing import Protocol
 
 from lockflight.policy.promotions.analysis.servers import MetricsServer
-from lockflight.ports.errors import RefusedError, UnreachableError
+from lockflight.ports.errors import RefusedError
 
 
 class InvalidQueryError(RefusedError):
@@ -32,13 +32,3 @@ class MetricsServers(Protocol):
         Raises InvalidQueryError, and another PortError for anything but a complete answer. Messages name the server.
         """
         ...
-
-
-class NoMetricsServers:
-    """Used where the platform team has named no server."""
-
-    async def query(self, server: MetricsServer, query: str, at: datetime) -> tuple[float, ...]:
-        """Not possible."""
-        del query, at
-        msg = f"this operator cannot ask metrics server {server.name}"
-        raise UnreachableError(msg)

@@ -10,7 +10,6 @@ from typing import Final, Protocol
 from lockflight.api.models import AnyObject
 from lockflight.policy.notifications.addresses import Address, MailOAuth
 from lockflight.policy.notifications.payloads import Post
-from lockflight.ports.errors import UnreachableError
 
 
 class Clock(Protocol):
@@ -125,26 +124,3 @@ class Notify(Protocol):
         accepts none of them, and PartlyDeliveredError if it accepts only some.
         """
         ...
-
-
-class NoNotify:
-    """Used where nothing can be sent."""
-
-    async def post(self, url: str, address: Address, post: Post) -> bytes:
-        """Not possible."""
-        del url, post
-        msg = f"this operator cannot send to {address.host}"
-        raise UnreachableError(msg)
-
-    async def mail(
-        self,
-        address: Address,
-        mail: EmailMessage,
-        username: str,
-        password: str | MailOAuth,
-        recipients: Sequence[str] = (),
-    ) -> None:
-        """Not possible."""
-        del mail, username, password, recipients
-        msg = f"this operator cannot send to {address.host}"
-        raise UnreachableError(msg)

@@ -61,6 +61,7 @@ from lockflight.workflow.targets.deployers.pin import Component
 from lockflight.workflow.targets.deployers.prepare import reclaim_fields
 from tests.approving import approved
 from tests.fakes import FakeLeadership
+from tests.fakes.absent import absent_ports
 from tests.real import client, helm_engine, make_charts, make_helm, new_namespace, push, sample
 
 __all__ = ["client", "sample"]
@@ -243,6 +244,7 @@ async def target(cluster: Cluster, client: KubeClient, sample: PulledChart, tmp_
         leadership=FakeLeadership(),
         store=Store(),
         **dict.fromkeys(("hub", "admission", "charts", "events", "metrics", "audit"), unused),
+        **absent_ports(),
     )
     yield Target(cluster, deps, sample)
     await helm.close()

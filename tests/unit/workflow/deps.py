@@ -16,6 +16,7 @@ from tests.fakes import (
     RecordingEvents,
     RecordingMetrics,
 )
+from tests.fakes.absent import absent_ports
 
 
 def make_deps(**given: Any) -> Deps:
@@ -34,4 +35,4 @@ def make_deps(**given: Any) -> Deps:
         "audit": AuditTrail(cluster, FakeClock(), "lockflight-system", persons=BUILT_IN),
         "store": Store(),
     }
-    return Deps(**{**fakes, **given})
+    return Deps(**{**absent_ports(), **fakes, **given})

@@ -81,6 +81,7 @@ def _deps(objects: StackObjects, inputs: Inputs, gaps: Gaps, helm: Any, images: 
     hub: Any = _Hub(objects, inputs, gaps)
     return Deps(
         **dict.fromkeys(("hub", "target", "admission", "events", "metrics", "leadership", "audit"), hub),
+        **dict.fromkeys(("clusters", "tokens", "notify", "metrics_servers"), hub),
         clock=cast("Any", objects),
         helm=helm,
         charts=inputs.helm.charts,

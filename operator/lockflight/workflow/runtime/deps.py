@@ -14,12 +14,12 @@ from lockflight.memory.large_work import LargeWork
 from lockflight.memory.places import Places
 from lockflight.policy.targets.access.selftest import AdmissionStatus, PolicyComparison
 from lockflight.ports.audit import Audit, DocumentArchive
-from lockflight.ports.charts import Charts, Images, NoImages, NoSignatures, Signatures
-from lockflight.ports.clusters import Clusters, NoClusters, NoTokens, Tokens
+from lockflight.ports.charts import Charts, Images, NoSignatures, Signatures
+from lockflight.ports.clusters import Clusters, Tokens
 from lockflight.ports.helm import Helm
 from lockflight.ports.kubernetes import Admission, Hub, RecordedReads, Target
-from lockflight.ports.metrics_servers import MetricsServers, NoMetricsServers
-from lockflight.ports.operator import Clock, Events, Leadership, Metrics, NoNotify, Notify
+from lockflight.ports.metrics_servers import MetricsServers
+from lockflight.ports.operator import Clock, Events, Leadership, Metrics, Notify
 from lockflight.ports.signatures import ArtifactSignatures, NoArtifactSignatures
 from lockflight.ports.tool_settings import NoToolSettings, ToolSettings
 from lockflight.ports.tools import NoTools, Tools
@@ -107,14 +107,14 @@ class Deps:
     metrics: Metrics
     leadership: Leadership
     audit: Audit
+    clusters: Clusters
+    images: Images
+    notify: Notify
+    tokens: Tokens
+    metrics_servers: MetricsServers
     store: Store
     signatures: Signatures = field(default_factory=NoSignatures)
-    clusters: Clusters = field(default_factory=NoClusters)
-    images: Images = field(default_factory=NoImages)
-    notify: Notify = field(default_factory=NoNotify)
-    tokens: Tokens = field(default_factory=NoTokens)
     tools: Tools = field(default_factory=NoTools)
-    metrics_servers: MetricsServers = field(default_factory=NoMetricsServers)
     tool_settings: ToolSettings = field(default_factory=NoToolSettings)
     artifact_signatures: ArtifactSignatures = field(default_factory=NoArtifactSignatures)
     documents: DocumentArchive | None = None
