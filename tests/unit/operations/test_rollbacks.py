@@ -316,10 +316,9 @@ def test_what_ran_before(objects, version, note):
     assert says(desk.notes, note)
 
 
-def test_a_caller_can_name_the_release_before():
+def test_no_change_covers_the_return_to_a_release_that_did_not_run_before():
     desk, target, running = at([*FIRST, used()])
     wanted = model(release("1.0.0"))
-    assert rollbacks.covering_change(desk, target, running, wanted, wanted) == "chg"
     assert rollbacks.covering_change(desk, target, running, wanted) is None
 
 

@@ -321,14 +321,12 @@ def history_of(app: Session, target: Environment, application: str, running: Tar
     return HelmHistory(target, promotions, ApplicationReleases(releases), shown=running)
 
 
-def covering_change(
-    app: Session, target: Environment, running: TargetStatus, release: Release, before: Release | None = None
-) -> str | None:
+def covering_change(app: Session, target: Environment, running: TargetStatus, release: Release) -> str | None:
     """The change under which the running release was deployed, if it still covers the rollback.
 
-    A bulk change is named ``namespace/name``. ``before`` is the release that ran before, if the caller knows it.
+    A bulk change is named ``namespace/name``.
     """
-    before = before or next(iter(earlier_releases(app, target, running)), None)
+    before = next(iter(earlier_releases(app, target, running)), None)
     if before is None or before.metadata.name != release.metadata.name:
         return None
     name, change = _last_change(app, _history(app, target, running), running)

@@ -139,7 +139,6 @@ def _has_failed(each: Deployment) -> bool:
 class Recovery:
     """An application that worked again after an incident or a failed deployment."""
 
-    environment: str
     at: datetime
     took: timedelta
 
@@ -197,7 +196,7 @@ class _Outages:
             self._recover(each, since, each.verified_at or each.finished_at or each.started_at)
 
     def _recover(self, each: Deployment, since: datetime, ended: datetime) -> None:
-        self.recoveries.append(Recovery(each.environment, ended, max(ended - since, timedelta())))
+        self.recoveries.append(Recovery(ended, max(ended - since, timedelta())))
 
 
 @dataclass(frozen=True, slots=True)

@@ -137,7 +137,7 @@ class _Planner:
         order, differing = self._order, [each for each in components if each.changed]
         if order.begun_with is not None and self._began_as is None:
             # An earlier version of Lockflight began it, and always restored the revisions.
-            return _with_way(await self._assemble(components, (), None), None)
+            return _without_way(await self._assemble(components, (), None))
         if not differing:
             return await self._assemble(components, (), None)
         tool = tool_in(self._effective.spec.deployer, self._environment.cluster)
@@ -491,8 +491,8 @@ class _Planner:
         return replace(planned, plan=replace(planned.plan, digest=former.digest, digest_version=former.digest_version))
 
 
-def _with_way(planned: Planned | PlanProblem, way: RollbackWay | None) -> Planned | PlanProblem:
-    return replace(planned, plan=replace(planned.plan, rollback=way)) if isinstance(planned, Planned) else planned
+def _without_way(planned: Planned | PlanProblem) -> Planned | PlanProblem:
+    return replace(planned, plan=replace(planned.plan, rollback=None)) if isinstance(planned, Planned) else planned
 
 
 def _has_same_values(today: Planned, restored: Planned) -> bool:

@@ -44,11 +44,6 @@ class Serialized(Sequence[Manifest]):
         return objects
 
     @property
-    def texts(self) -> list[bytes]:
-        """The JSON of all objects at once."""
-        return [text for page in self.pages() for text in gzip.decompress(page.packed).splitlines()]
-
-    @property
     def unpacked_size(self) -> int:
         """The bytes of all JSON. Each member of a gzip file ends with its own."""
         return sum(int.from_bytes(page.packed[-4:], "little") for page in self.pages())

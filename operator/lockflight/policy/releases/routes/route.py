@@ -51,8 +51,6 @@ class RouteRequest:
 
     kind: RouteKind
     problem: str
-    roles: tuple[str, ...] = ()
-    """Who has to approve, if nothing else is missing."""
 
     def __str__(self) -> str:
         """What a closed gate adds to its message."""
@@ -370,7 +368,7 @@ def _awaiting(request: _Request, problem: str, missing: Sequence[RoleCount] | No
     """Refuse the route for lack of approvals, or grant it in a forecast that assumes them."""
     if missing and Assumption.ROUTE in request.s.assumed:
         return request.permitted(f"change {request.name}, once it is approved")
-    return replace(request.refused(problem), roles=tuple(each.role for each in missing or ()))
+    return request.refused(problem)
 
 
 def _has_unseen_decision(change: ChangeRequest) -> bool:
