@@ -5,12 +5,15 @@ from typing import Any
 
 import pytest
 
+from lockflight.api.cluster import Cluster
+from lockflight.operations.common.errors import ForbiddenError
+from lockflight.operations.common.objects import list_all
 from tests.workflow.plans import test_cluster_values as regions
 from tests.workflow.played_once import played_once
 from tests.workflow.previews import manifest, preview
 from tests.workflow.targets.test_deployers import ARGO_CD, ToolWorld, image
 from tests.workflow.test_standard import CONTROLLED, PATTERN, approve
-from tests.workflow.world import EVIDENCE, INTEGRATION, FakeWorld
+from tests.workflow.world import EVIDENCE, INTEGRATION, ROOT, FakeWorld
 
 PRODUCTION = {
     **CONTROLLED,
@@ -157,8 +160,25 @@ async def test_misspelled_names_in_the_other_objects_are_found(fake: FakeWorld) 
 
 async def test_a_missing_chart_does_not_hide_the_other_refusals(fake: FakeWorld) -> None:
     await running(fake)
-    new = release(fake, chart={**fake.chart(), "version": "1.0.9"}, source={"branch": "wip"})
+    new = release(fake, chart={**fake.chart(), "version": "1.0.9"}, source={"branch": "wip", "tag": "v1.0.1"})
     assert [each["environments"] for each in (await found(fake, new, code=1))["refused"]] == [[], ["production"]]
+
+
+async def test_a_wrong_branch_does_not_hide_a_wrong_tag(fake: FakeWorld) -> None:
+    await running(fake)
+    branch, tag = (await found(fake, release(fake, source={"branch": "wip", "tag": "v1.0.0"}), code=1))["refused"]
+    assert "spec.source.branch is wip" in branch["message"]
+    assert "spec.source.tag is v1.0.0 instead of v1.0.1" in tag["message"]
+
+
+async def test_two_releases_with_one_version_are_refused(fake: FakeWorld) -> None:
+    await running(fake)
+    first, second = release(fake), release(fake, values={"replicaCount": 3})
+    second["metadata"]["name"] = "payments-copy"
+    (refusal,) = (await found(fake, first, second, code=1))["refused"]
+    assert refusal["subject"] == "Release payments/payments-copy"
+    assert "payments-1.0.1 has version 1.0.1, too" in refusal["message"]
+    assert (await preview(fake, first, second, options="--env integration")).exit_code == 0
 
 
 async def test_a_lower_version_is_refused_where_a_higher_one_runs(fake: FakeWorld) -> None:
@@ -211,6 +231,29 @@ async def test_each_cluster_is_previewed_with_its_own_values(fake: FakeWorld) ->
     await fake.change("next", "payments-1.0.0", "HelmRollback")
     await fake.settle()
     assert (await fake.status("ChangeRequest", "next"))["plans"][0]["changes"] == [change]
+
+
+async def test_a_cluster_that_does_not_exist_is_refused(fake: FakeWorld, monkeypatch: pytest.MonkeyPatch) -> None:
+    await regions.running(fake)
+    target = (await fake.raw("Environment", "production"))["spec"]["target"]
+    edited = await edit(fake, target={**target, "clusters": [*target["clusters"], "asai"]})
+    (refusal,) = (await found(fake, edited, code=1))["refused"]
+    assert f"names asai, but {ROOT} has no such Cluster (eu, us)" in refusal["message"]
+
+    def without_clusters(app: Any, model: type, namespace: str) -> Any:
+        if model is Cluster:
+            raise ForbiddenError("clusters is forbidden")
+        return list_all(app, model, namespace)
+
+    monkeypatch.setattr("lockflight.operations.plans.preview.list_all", without_clusters)
+    assert "no environment uses cluster asai yet" in messages(await found(fake, edited), "warnings")
+
+
+async def test_an_edit_of_a_baseline_names_the_stack_for_which_it_was_previewed(fake: FakeWorld) -> None:
+    await running(fake)
+    baseline = manifest(fake, "Environment", "integration", {"tier": "Integration"})
+    baseline["metadata"]["namespace"] = ROOT
+    assert "baseline changes in other stacks than payments" in messages(await found(fake, baseline), "notChecked")
 
 
 async def test_what_argo_cd_has_deployed_is_compared_in_the_same_way() -> None:
@@ -298,3 +341,16 @@ async def test_a_comment_has_values_only_on_request_and_keeps_text_as_text(fake:
     assert "@all" in whole
     assert not fence
     assert not any(word in line for line in outside for word in ("@all", "/merge", "<img"))
+
+
+@pytest.mark.parametrize("image", ["registry.example/private:2", "private words"])
+@pytest.mark.parametrize("is_down", [False, True])
+async def test_a_comment_names_an_image_only_on_request(fake: FakeWorld, image: str, is_down: bool) -> None:
+    await running(fake)
+    fake.images.down = is_down
+    edited = await edit(fake, values={"image": image})
+
+    plain, whole = [await preview(fake, edited, options=f"--markdown {more}") for more in ("", "--show-values")]
+
+    assert (plain.exit_code, "of component app" in plain.stdout) == (1, True), whole.stdout
+    assert ("private" in plain.stdout, "private" in whole.stdout) == (False, True), plain.stdout

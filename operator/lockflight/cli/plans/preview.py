@@ -25,7 +25,7 @@ from lockflight.cli.rules.process_sources import InvalidFileError, parse_source,
 from lockflight.insight.plans.preview import Preview, Verdict, as_markdown, sections
 from lockflight.insight.steps.stack_objects import StackObjects
 from lockflight.operations.common.errors import FAILED, UNREACHABLE, UnreachableError
-from lockflight.operations.plans.preview import Proposal, StackPreview, read_stack
+from lockflight.operations.plans.preview import Proposal, StackPreview, check_clusters, read_stack
 from lockflight.operations.plans.preview_ports import Inputs
 from lockflight.policy.plans.values.file import write_values_file
 from lockflight.policy.rules.unknown_names import unknown_environments
@@ -120,7 +120,8 @@ def _read_files(app: App, options: PreviewOptions, preview: Preview) -> _Files:
 
 async def _preview_stacks(app: App, files: _Files, inputs: Inputs, only: Sequence[str], preview: Preview) -> None:
     objects = files.objects.values()
-    for stack in sorted({each.metadata.namespace for each in objects} - {app.root}) or [app.namespace]:
+    stacks = sorted({each.metadata.namespace for each in objects} - {app.root}) or [app.namespace]
+    for stack in stacks:
         own = [each for each in objects if each.metadata.namespace in (stack, app.root)]
         session = replace(app, chosen_namespace=stack)
         before = read_stack(session, _proposal(own), preview)
@@ -137,7 +138,12 @@ async def _preview_stacks(app: App, files: _Files, inputs: Inputs, only: Sequenc
         for each in files.others:
             if each.metadata.namespace == stack and (warning := unknown_environments(each, names)):
                 preview.add(Verdict.WARNING, f"{each.kind} {stack}/{each.metadata.name}", warning)
+        check_clusters(session, before, proposal, preview)
         await StackPreview(before, proposal, inputs, preview).run()
+    for subject in (f"{kind} {place}/{name}" for kind, place, name in files.objects if place == app.root):
+        if subject in preview.subjects:
+            others = f"what this baseline changes in other stacks than {', '.join(stacks)}"
+            preview.add(Verdict.NOT_CHECKED, subject, f"{others}: preview it by itself, with -n for each")
 
 
 def _proposal(objects: Sequence[Release | Environment]) -> Proposal:

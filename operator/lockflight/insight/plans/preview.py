@@ -4,15 +4,18 @@ That command previews what the Releases and Environments in files would change, 
 """
 
 import re
-from collections.abc import Iterable, Iterator, Sequence
+from collections.abc import Callable, Iterable, Iterator, Sequence
 from dataclasses import dataclass, field, replace
 from enum import StrEnum
+from functools import partial
 from typing import Any, Final
 
 from lockflight.insight.changes.view import whole_lines
 from lockflight.insight.common.wording import one_line
 from lockflight.policy.changes.risk import Risk
+from lockflight.policy.plans.images import parse_image, repository_of
 from lockflight.policy.plans.whole_difference import WholeChange, with_lines
+from lockflight.workflow.plans.rendering import redact
 
 _MAX_COMMENT: Final = 60_000
 """GitHub takes 65,536 characters."""
@@ -91,6 +94,8 @@ class Preview:
     subjects: list[str] = field(default_factory=list)
     """The objects that are new or edited."""
     plans: list[PlanPreview] = field(default_factory=list)
+    images: set[str] = field(default_factory=set)
+    """The images in all plans. Helm values make their names, so a comment has them only on request."""
     _findings: dict[Finding, tuple[str, ...]] = field(default_factory=dict)
 
     def add(self, verdict: Verdict, subject: str, message: str) -> None:
@@ -135,7 +140,7 @@ class Preview:
             }
             for each in self.plans
         ]
-        return {"objects": self.subjects, "plans": plans} | {
+        return {"objects": list(dict.fromkeys(self.subjects)), "plans": plans} | {
             verdict.value: [
                 {"subject": each.subject, "environments": list(each.environments), "message": each.message}
                 for each in self.findings(verdict)
@@ -146,24 +151,35 @@ class Preview:
 
 def sections(preview: Preview, *, values: bool) -> Iterator[tuple[str, list[str]]]:
     """The headings with their lines: the plans, and then the findings, so that a terminal ends with those."""
+    hidden = [] if values else [{image: list(_spellings(image)) for image in preview.images}]
+    shown = partial(redact, secrets=hidden)
     for number, plan in enumerate(preview.plans):
-        yield plan.title, list(_plan_lines(plan, preview.plans[:number], values=values))
+        yield plan.title, list(_plan_lines(plan, preview.plans[:number], shown, values=values))
     for verdict in reversed(Verdict):
-        if lines := [_finding_line(each, values=values) for each in preview.findings(verdict)]:
+        if lines := [_finding_line(each, shown, values=values) for each in preview.findings(verdict)]:
             yield _HEADINGS[verdict], lines
 
 
-def _finding_line(finding: Finding, *, values: bool) -> str:
+def _spellings(image: str) -> Iterator[str]:
+    """The ways in which a message may name an image: also without its digest or its tag, and in a mirror."""
+    yield from (image, image.partition("@")[0], repository_of(image))
+    if name := parse_image(image):
+        yield from (str(name), f"{name.repository}:{name.tag}")
+
+
+def _finding_line(finding: Finding, shown: Callable[[str], str], *, values: bool) -> str:
     place = f" in {', '.join(finding.environments)}" if finding.environments else ""
     message = finding.message if values else finding.without_values or finding.message
-    return one_line(f"{finding.subject}{place}: {message}")
+    return one_line(f"{finding.subject}{place}: {shown(message)}")
 
 
-def _plan_lines(plan: PlanPreview, earlier: Sequence[PlanPreview], *, values: bool) -> Iterator[str]:
+def _plan_lines(
+    plan: PlanPreview, earlier: Sequence[PlanPreview], shown: Callable[[str], str], *, values: bool
+) -> Iterator[str]:
     lines = [(0, text) for text in (plan.summary, *plan.notes)]
     if plan.risk is not None:
-        lines += [(0, f"risk: {plan.risk.level}"), *((1, reason) for reason in plan.risk.reasons)]
-        lines += [(0, f"change: {plan.approval}"), *((1, misfit) for misfit in plan.misfits)]
+        lines += [(0, f"risk: {plan.risk.level}"), *((1, shown(reason)) for reason in plan.risk.reasons)]
+        lines += [(0, f"change: {plan.approval}"), *((1, shown(misfit)) for misfit in plan.misfits)]
     same = next((each for each in earlier if (each.release, each.changes) == (plan.release, plan.changes)), None)
     if plan.changes and same is not None:
         lines.append((0, f"The same fields change as in {same.environment}."))

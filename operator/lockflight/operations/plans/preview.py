@@ -8,11 +8,13 @@ import asyncio
 import re
 from collections.abc import Awaitable, Iterable, Iterator, Sequence
 from dataclasses import dataclass, replace
+from itertools import combinations, islice
 from typing import Final
 
 from lockflight.api import reasons
 from lockflight.api.address import cluster_of
 from lockflight.api.changerequest import ChangeRequest
+from lockflight.api.cluster import Cluster
 from lockflight.api.common import CREATOR_ANNOTATION, Tier, find
 from lockflight.api.configuration import ConfigurationState
 from lockflight.api.delegation import Delegation
@@ -49,6 +51,8 @@ from lockflight.policy.releases.fixes.losses import describe_losses
 from lockflight.policy.releases.routes.bought import chart_sources
 from lockflight.policy.releases.routes.expected import SOMEBODY
 from lockflight.policy.supply_chain.artifacts.rules import artifact_rules
+from lockflight.policy.supply_chain.reviews.claims import refused_claims
+from lockflight.policy.targets.clusters.readiness import cluster_problem
 from lockflight.workflow.audit.release_record import used_versions
 from lockflight.workflow.changes.assess import Assessment, assess, changes_or_problem, judge_patterns
 from lockflight.workflow.gates.stored_input import in_cluster
@@ -59,7 +63,7 @@ from lockflight.workflow.releases.reconcile import resolve_charts
 
 _NO_ACCESS: Final = (reasons.REGISTRY_REFUSED, reasons.REGISTRY_UNREACHABLE, reasons.CACHE_FULL)
 """The reasons why the user could not pull a chart. The operator may still be able to."""
-_NEEDS_OTHER_FILES: Final = (reasons.IMAGE_NOT_TESTED_UPSTREAM, reasons.BASE_MISSING)
+_NEEDS_OTHER_FILES: Final = (reasons.IMAGE_NOT_TESTED_UPSTREAM, reasons.IMAGE_NOT_RESOLVED, reasons.BASE_MISSING)
 """The reasons for waiting that no test or approval ends, so that a preview reports them as refusals."""
 _MADE_UP_DIGEST: Final = re.compile("@sha256:0{32}[0-9a-f]{32}")
 
@@ -118,6 +122,23 @@ def read_stack(app: Session, proposal: Proposal, preview: Preview) -> StackObjec
     return StackObjects(stack, app.root, objects, app.now())
 
 
+def check_clusters(app: Session, before: StackObjects, proposal: Proposal, preview: Preview) -> None:
+    """Look for the clusters that the proposal names, and that the stack does not use yet. Raises CliError."""
+    used = {"", *(each.cluster for one in before.store.list(Environment, before.stack) for each in one.by_cluster())}
+    new = [each for one in proposal.environments for each in one.by_cluster() if each.cluster not in used]
+    try:
+        known = [each.metadata.name for each in list_all(app, Cluster, app.root)] if new else []
+    except ForbiddenError:
+        # That takes more than a job in a stack, and no preview may fail for ever because a cluster is new.
+        for each in new:
+            doubt = f"no environment uses cluster {each.cluster} yet, and you may not read whether it exists"
+            preview.add(Verdict.WARNING, _subject(each), f"{doubt}: check its name")
+        return
+    for each in new:
+        if each.cluster not in known and (problem := cluster_problem(each, None, known, app.root)):
+            preview.add(Verdict.REFUSED, _subject(each), f"its gates stay closed: {problem.message}")
+
+
 class StackPreview:
     """Adds to ``preview`` what the proposal does to one stack."""
 
@@ -140,6 +161,7 @@ class StackPreview:
         """Add all findings and plans to the preview. Raises CliError if the API server does not answer."""
         self._check_edits()
         new = [each for each in await asyncio.gather(*map(self._resolved, self._new)) if not each.spec.adopts]
+        self._check_versions(new)
         cases = await asyncio.gather(*self._running_releases())
         # A fix takes the digests of images from its base, which may be new, too.
         for is_fix in (False, True):
@@ -147,6 +169,9 @@ class StackPreview:
             cases += await asyncio.gather(
                 *(self._case(each, name, is_new=True) for each in releases for name in self._places)
             )
+        for plan in (each.plan for case in cases for each in case.clusters):
+            self._preview.images.update(plan.images, plan.other_images, plan.unresolved_images)
+        self._preview.images.update(self._gaps.images)
         asked = (each for each in cases if not self._only or each.effective.name in self._only)
         for found in await asyncio.gather(*(self._judged(each, cases) for each in asked)):
             self._preview.extend(found)
@@ -170,6 +195,20 @@ class StackPreview:
                 self._preview.add(
                     Verdict.REFUSED if is_new else Verdict.WARNING, subject, f"its gates stay closed: {problem}"
                 )
+
+    def _check_versions(self, new: Sequence[Release]) -> None:
+        """Refuse other content under one version, as gate Version will once either release has reached UAT."""
+        tiers = (each.spec.tier for name, each in self._places.items() if not self._only or name in self._only)
+        if not any(tier.rank >= Tier.UAT.rank for tier in tiers):
+            return
+        for one, other in combinations((each for each in new if each.status.digest), 2):
+            is_same = (one.spec.application, one.spec.version) == (other.spec.application, other.spec.version)
+            if is_same and one.status.digest != other.status.digest:
+                message = (
+                    f"{one.metadata.name} has version {one.spec.version}, too, with other content, and only one of "
+                    "them can get past UAT: give this one another version"
+                )
+                self._preview.add(Verdict.REFUSED, _subject(other), message)
 
     def _running_releases(self) -> Iterator[Awaitable[_Case]]:
         """What runs where the files edit the environment or its ConfigMaps, and bring no new release."""
@@ -249,6 +288,10 @@ class StackPreview:
         if case.is_new:
             s = self._after.forecast_input(release, name).gate_input
             denials += release_refusals(s, now)
+            if effective.spec.entry and any(each.gate == reasons.SOURCE for each in denials):
+                # The gate stops at the first, but each would cost a version.
+                claims = refused_claims(s.request, release, s.objects.releases_by_name, effective.spec.entry)
+                denials += (NamedVerdict(reasons.SOURCE, each) for each in islice(claims, 1, None))
             # These two hold whatever runs there, even nothing.
             version = evaluate((reasons.VERSION,), with_observed(s, used_versions=used, revisions=()), now)
             denials += (each for each in version if each.verdict.reason in (VERSION_REUSED, reasons.BASE_MISSING))

@@ -4,6 +4,8 @@ These are ``entry.repositories``, ``entry.branches``, and ``entry.taggedOnly``. 
 later.
 """
 
+from collections.abc import Iterator
+
 from lockflight.api import reasons
 from lockflight.api.environment import Entry
 from lockflight.api.release import Release, ReleaseType, Source
@@ -30,31 +32,36 @@ from lockflight.policy.supply_chain.reviews.origin import Releases, claimed_comm
 
 def refuse_claims(request: Request, release: Release, releases: Releases, entry: Entry) -> Verdict | None:
     """A closed verdict if the rules do not accept even what the release says of itself."""
+    return next(refused_claims(request, release, releases, entry), None)
+
+
+def refused_claims(request: Request, release: Release, releases: Releases, entry: Entry) -> Iterator[Verdict]:
+    """A closed verdict for each of its claims that the rules do not accept."""
     if entry.repositories is None:
-        return _refuse_refs(request, release, entry)
+        yield from _refuse_refs(request, release, entry)
+        return
     origin = origin_of(release, releases)
     if origin is None:
         base = release.spec.based_on.name if release.spec.based_on else "?"
         message = f"spec.basedOn: the source is that of release {base}, which does not exist"
-        return waiting(reasons.BASE_MISSING, message, restore_base(request, base))
+        yield waiting(reasons.BASE_MISSING, message, restore_base(request, base))
+        return
     source = origin.spec.source or Source()
     if not allows_repository(entry, source.repository):
         # The address may contain a password.
         current = repository_name(source.repository or "") or "missing or not an address"
-        return denied(
+        yield denied(
             reasons.REPOSITORY_NOT_ALLOWED,
             f"spec.source.repository of {origin.metadata.name} is {current}, which entry.repositories does not list",
             new_version(request, release.spec.application, "build it in a listed repository"),
         )
-    if entry.reviews is None:
-        return _refuse_refs(request, release, entry)
-    if claimed_commit(release, releases) is None:
-        return denied(
+    if entry.reviews is not None and claimed_commit(release, releases) is None:
+        yield denied(
             reasons.REVISION_MISSING,
             f"spec.source.revision of {origin.metadata.name} is not the full ID of a commit, which entry.reviews needs",
             new_version(request, release.spec.application, "build it from its commit"),
         )
-    return _refuse_refs(request, origin, entry)
+    yield from _refuse_refs(request, release if entry.reviews is None else origin, entry)
 
 
 def refs_to_confirm(source: Source, entry: Entry) -> tuple[str, ...]:
@@ -63,7 +70,7 @@ def refs_to_confirm(source: Source, entry: Entry) -> tuple[str, ...]:
     return (branch_ref(source.branch or ""), *tags)
 
 
-def _refuse_refs(request: Request, release: Release, entry: Entry) -> Verdict | None:
+def _refuse_refs(request: Request, release: Release, entry: Entry) -> Iterator[Verdict]:
     source, version = release.spec.source or Source(), release.spec.version
     if entry.branches and not matches_branch(source.branch, listed_branches(entry)):
         message = f"spec.source.branch is {source.branch or 'missing'}, but only {', '.join(entry.branches)} may enter"
@@ -73,16 +80,15 @@ def _refuse_refs(request: Request, release: Release, entry: Entry) -> Verdict | 
         elif release.spec.type is ReleaseType.HOTFIX and source.branch:
             what = f"add its branch to entry.fixBranches of {request.environment}, so that it can be promoted again"
             way_on = edit_rules(request, what)
-        return denied(reasons.BRANCH_NOT_ALLOWED, message, way_on)
+        yield denied(reasons.BRANCH_NOT_ALLOWED, message, way_on)
     # New values have no commit of their own, so the tag of their base does as well.
     versions = (version, without_config(version)) if release.spec.type is ReleaseType.CONFIG else (version,)
     if entry.tagged_only and not any(source.tag in version_tags(release.spec.application, each) for each in versions):
-        return denied(
+        yield denied(
             reasons.NOT_TAGGED,
             f"spec.source.tag is {source.tag or 'missing'} instead of v{version}, and only tagged builds may enter",
             new_version(request, release.spec.application, "tag the commit"),
         )
-    return None
 
 
 # Which repositories an environment accepts, and in which branches reviews count.
