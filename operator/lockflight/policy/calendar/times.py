@@ -88,10 +88,7 @@ def local_or_utc(when: datetime, zone_name: str | None) -> str:
         return local_and_utc(when, ZoneInfo("UTC"))
 
 
-FURTHEST: Final = 400
-"""The largest shift in business days. A larger one is surely a mistake."""
 _WEEKEND: Final = frozenset({5, 6})
-_DAY: Final = timedelta(days=1)
 
 
 class Holidays:
@@ -113,25 +110,6 @@ class Holidays:
     def is_business_day(self, day: date) -> bool:
         """Whether ``day`` is neither on a weekend nor a holiday."""
         return day.weekday() not in self._weekend and self.holiday_name(day) is None
-
-    def shift(self, day: date, count: int) -> date:
-        """``day`` moved by ``count`` business days; for 0, ``day`` itself or the next business day.
-
-        Raises InvalidTime if ``count`` is more than 400, or if there are no business days for years.
-        """
-        if abs(count) > FURTHEST:
-            msg = f"{count}bd is too far: allowed are {FURTHEST} business days either way"
-            raise InvalidTime(msg)
-        step, remaining, shifted = (-_DAY if count < 0 else _DAY), abs(count), day
-        if count == 0:
-            shifted, remaining = day - _DAY, 1
-        for _ in range(FURTHEST * 5):
-            shifted += step
-            remaining -= self.is_business_day(shifted)
-            if remaining == 0:
-                return shifted
-        msg = f"there are hardly any business days around {day}: see holidays"
-        raise InvalidTime(msg)
 
 
 def holidays(

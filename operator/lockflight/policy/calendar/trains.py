@@ -24,13 +24,13 @@ from lockflight.policy.calendar.times import (
     add_time_span,
     apply_offset,
     holidays,
+    instant_at,
     load_time_zone,
     local_and_utc,
     parse_date,
     parse_wall_time,
     wall_time_to_instant,
 )
-from lockflight.policy.calendar.times import instant_at as business_days_at
 from lockflight.policy.rules.edits import has_open_edit
 
 _MONTHS: Final = {Every.MONTH: 1, Every.QUARTER: 3}
@@ -266,7 +266,7 @@ class Trains:
 
     def begins(self, sprint: Sprint) -> datetime:
         """The instant at which ``sprint`` begins."""
-        return business_days_at(sprint.start, time(0), self.zone)
+        return instant_at(sprint.start, time(0), self.zone)
 
     def since(self, day: date) -> Iterator[Train]:
         """Yield all trains, endlessly, from the first that may have a time on or after ``day``.

@@ -23,6 +23,7 @@ from lockflight.policy.calendar.recurrence import NearestSpans, Recurrence, Span
 from lockflight.policy.calendar.times import (
     Holidays,
     InvalidTime,
+    add_business_days,
     load_time_zone,
     parse_wall_time,
     wall_time_to_instant,
@@ -308,7 +309,10 @@ def _moved(day: date, span: str | None, sign: int, business_day_rules: Holidays)
     if span is None:
         return day
     if span.endswith("bd"):
-        return business_day_rules.shift(day, sign * int(span[:-2]))
+        count, is_business_day = int(span[:-2]), business_day_rules.is_business_day
+        # Even after a day off, the next business day is the first one that is frozen.
+        start, count = (day, -count) if sign < 0 else (day + _DAY, count - 1)
+        return add_business_days(start, count, is_business_day)
     return day + sign * int(span[:-1]) * _DAY
 
 

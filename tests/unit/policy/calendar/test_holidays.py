@@ -1,10 +1,8 @@
 """Business days."""
 
-from datetime import date, timedelta
+from datetime import date
 
 import pytest
-from hypothesis import given
-from hypothesis import strategies as st
 
 from lockflight.policy.calendar.times import InvalidTime, holidays
 
@@ -39,33 +37,6 @@ def test_weekends_are_those_of_the_country() -> None:
 
 
 @pytest.mark.parametrize(
-    ("day", "by", "to"),
-    [
-        ("2026-12-23", 1, "2026-12-28"),
-        ("2026-12-23", 0, "2026-12-23"),
-        ("2026-12-24", 0, "2026-12-28"),
-        ("2026-12-28", -1, "2026-12-23"),
-        ("2027-01-07", -1, "2027-01-05"),
-        ("2026-12-26", -3, "2026-12-21"),
-    ],
-)
-def test_times_shifted_by_business_days(day: str, by: int, to: str) -> None:
-    assert BAVARIA.shift(date.fromisoformat(day), by) == date.fromisoformat(to)
-
-
-@given(st.dates(date(2020, 1, 1), date(2040, 1, 1)), st.integers(-60, 60))
-def test_a_shift_passes_exactly_that_many_business_days(day: date, by: int) -> None:
-    found = BAVARIA.shift(day, by)
-    step = timedelta(days=1 if by >= 0 else -1)
-    passed, walked = 0, day - step if by == 0 else day
-    while walked != found:
-        walked += step
-        passed += BAVARIA.is_business_day(walked)
-    assert passed == max(1, abs(by))
-    assert BAVARIA.is_business_day(found)
-
-
-@pytest.mark.parametrize(
     ("given_", "says"),
     [
         (("XX", None, ()), "spec.holidays.country is 'XX': allowed are the ISO codes AD, AE"),
@@ -80,11 +51,3 @@ def test_unknown_countries_are_refused(given_: tuple[str | None, str | None, tup
     with pytest.raises(InvalidTime) as refused:
         holidays(*given_)
     assert says in str(refused.value)
-
-
-def test_a_shift_is_bounded() -> None:
-    with pytest.raises(InvalidTime, match="401bd is too far"):
-        BAVARIA.shift(date(2026, 1, 1), 401)
-    always = holidays(dates=[(date(2026, 1, 1) + timedelta(days=n)).isoformat() for n in range(2100)])
-    with pytest.raises(InvalidTime, match="hardly any business days"):
-        always.shift(date(2026, 1, 1), 1)

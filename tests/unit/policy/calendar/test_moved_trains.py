@@ -1,6 +1,6 @@
 """A single train can be moved, past trains keep their names, and freezes that swallow a train are found."""
 
-from datetime import UTC, datetime, timedelta
+from datetime import UTC, date, datetime, timedelta
 from typing import Any
 
 import pytest
@@ -11,6 +11,7 @@ from lockflight.policy.calendar.boarding import assign_train
 from lockflight.policy.calendar.freezes import describe_frozen_train, frozen_trains
 from lockflight.policy.calendar.times import InvalidTime
 from lockflight.policy.calendar.trains import all_trains, calendar_state, past_trains, train_status, trains
+from lockflight.policy.calendar.windows import freeze_for_critical_date
 from tests.unit.policy.builders import release
 
 NOW = datetime(2026, 12, 1, 9, tzinfo=UTC)
@@ -145,6 +146,19 @@ def test_critical_dates_of_the_calendar_count() -> None:
     (found,) = frozen_trains(calendar(criticalDates=[year_end]), [], NOW)
     assert found.name == "2026.13"
     assert frozen_trains(calendar(criticalDates=[year_end], **moved()), [], NOW) == ()
+
+
+@pytest.mark.parametrize(
+    ("day", "first", "after_last"), [(27, "11-26", "12-01"), (28, "11-27", "12-01"), (30, "11-27", "12-02")]
+)
+def test_a_critical_date_freezes_as_many_business_days_even_if_it_is_a_day_off(
+    day: int, first: str, after_last: str
+) -> None:
+    own = calendar(
+        criticalDates=[{"name": "closing", "date": f"11-{day}", "freeze": {"before": "1bd", "after": "1bd"}}]
+    )
+    spec = freeze_for_critical_date(own, own.spec.critical_dates[0], date(2026, 11, day)).spec
+    assert (spec.start, spec.end) == (f"2026-{first}T00:00:00", f"2026-{after_last}T00:00:00")
 
 
 def test_a_calendar_without_sprints_has_no_trains_but_windows() -> None:
