@@ -266,4 +266,52 @@ async def test_the_second_fix_of_an_incident_needs_a_change_and_no_sign_off_of_t
     await fleet.build("web", "1.0.2", type="Hotfix", basedOn={"name": "web-1.0.0"})
     lines = await why(fleet, "web-1.0.2")
     assert lines[0].endswith("the requester to raise a change for web-1.0.2 in production")
+    assert lines[2].endswith("emergency deploy web-1.0.2 --env production --incident INC-1 instead")
     assert "sign-off" not in "".join(lines)
+
+
+async def test_after_an_upgrade_by_hand_a_hotfix_needs_its_revert_and_no_new_approvals(tmp_path):
+    fleet = await small_fleet(tmp_path)
+    await fleet.build("web", "1.0.1", type="Hotfix", basedOn={"name": "web-1.0.0"})
+    await fleet.run("jo", f"{NEW} web-1.0.1 --hotfix PAY-1")
+    for member in BOARD[:2]:
+        await fleet.run(member, "approve web-1.0.1-production --role cab")
+    fleet.helm.upgrade_by_hand("shop-web-production", "web-app", replicaCount=7)
+    await fleet.advance(minutes=6)
+    await compare_targets(fleet.process.deps)
+    await fleet.advance(minutes=1)
+    said = "".join(await why(fleet, "web-1.0.1"))
+    assert ("drift revert" in said, "CAB" in said) == (True, False), said
+
+    await fleet.run("quinn", "sign-off web-1.0.1-system-test --role qa")
+    await fleet.run("bea", "sign-off web-1.0.1-uat --role business")
+    await fleet.advance(hours=26)
+    await fleet.run("jo", "drift revert --env production web")
+    lines = await why(fleet, "web-1.0.1")
+    assert "the operator to revert the drift" in lines[0], lines
+    assert "lockflight -n shop promote" not in "".join(lines)
+
+    for _ in range(2):
+        await compare_targets(fleet.process.deps)
+        await fleet.advance(minutes=10)
+    assert (await why(fleet, "web-1.0.1"))[1].endswith("promote web-1.0.1 --env production")
+    await fleet.run("jo", "promote web-1.0.1 --env production")
+    assert fleet.in_production()["web"] == "1.0.1"
+
+
+async def test_an_emergency_has_no_steps_of_another_region(tmp_path):
+    fleet = await small_fleet(tmp_path)
+    region = {"tier": "Production", "promotesFrom": ["uat"], "target": {"namespace": "shop-{application}-us"}}
+    await fleet.environment("production-us", region)
+    await fleet.settle()
+    await fleet.approve_rules()
+    await fleet.build("web", "1.0.1")
+    await fleet.run("jo", f"{NEW.replace('production', 'production-us')} web-1.0.1 --name for-us --strategy Uninstall")
+    await fleet.run("jo", "emergency deploy web-1.0.1 --env production --incident INC-1 --name inc-1", exit_code=None)
+    lines = await why(fleet, "inc-1")
+    assert lines[0].endswith("waits for ECAB to approve change inc-1"), lines
+    assert "-us" not in "".join(lines)
+    await fleet.run("erin", "approve inc-1 --role ecab")
+    await fleet.advance(hours=1)
+    await fleet.run("quinn", "sign-off web-1.0.1-system-test --role qa")
+    assert "-us" not in "".join(await why(fleet, "inc-1"))

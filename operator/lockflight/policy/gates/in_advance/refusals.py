@@ -16,7 +16,7 @@ from lockflight.api import reasons
 from lockflight.api.changerequest import ChangeRequest
 from lockflight.api.common import RiskLevel, find
 from lockflight.api.environment import Environment
-from lockflight.api.next_steps import NextStep
+from lockflight.api.next_steps import NextStep, StepAction
 from lockflight.api.promotion import Action, Outcome, Phase
 from lockflight.api.release import Release
 from lockflight.policy.approvals.decisions import pattern_approvals
@@ -100,6 +100,12 @@ def steps_ahead(s: GateInput, now: datetime) -> Iterator[NextStep]:
     for each in verdicts:
         if each.reason in (reasons.REPLACEMENT_REQUESTED, reasons.DRIFT_DETECTED) and not each.is_behind_blockers:
             yield from (found.with_fields(why=found.why or each.message, reason=each.reason) for found in each.steps)
+
+
+def reverts_ahead(s: GateInput, now: datetime) -> list[NextStep]:
+    """Those of ``steps_ahead`` that revert drift, or wait for its revert."""
+    reverting = (StepAction.REPAIR, StepAction.UNDER_WAY)
+    return [each for each in steps_ahead(s, now) if each.reason == reasons.DRIFT_DETECTED and each.action in reverting]
 
 
 def rejection_ahead(s: GateInput) -> Verdict | None:
