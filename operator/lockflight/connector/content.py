@@ -15,7 +15,7 @@ from lockflight.insight.changes.record import change_record
 from lockflight.insight.common.document import Material
 from lockflight.policy.changes.account import account_of
 from lockflight.policy.changes.account.request import NOT_STATED
-from lockflight.policy.changes.account.statements import Account, Part
+from lockflight.policy.changes.account.statements import Account, Basic, Part
 from lockflight.policy.changes.background.text import story_of
 from lockflight.policy.changes.removal_text import removal_notes
 from lockflight.policy.plans.whole_difference import WholeChange
@@ -118,7 +118,11 @@ def _facts(account: Account) -> Iterator[str]:
     yield from [f"Digest of the change: {change.status.plan_digest}"] if change.status.plan_digest else []
     yield f"Type: {'Unauthorized' if spec.unauthorized else spec.type.value}"
     for each in (*account.summary, *account.details):
-        if each.part is not Part.WAY_BACK and each.label not in ("Reason", "Ticket") and each.text != NOT_STATED:
+        if (
+            each.part is not Part.WAY_BACK
+            and each.basic not in (Basic.REASON, Basic.TICKET)
+            and each.text != NOT_STATED
+        ):
             yield f"{each.label}: {each.whole}"
 
 

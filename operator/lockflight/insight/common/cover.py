@@ -5,7 +5,7 @@ from dataclasses import replace
 from datetime import datetime
 from zoneinfo import ZoneInfo
 
-from lockflight.insight.common.document import Document, Section, Table, facts, section, table, text
+from lockflight.insight.common.document import Document, Purpose, Section, Table, facts, section, table, text
 
 _LINE = "_" * 28
 SIGNATURE = "Signature"
@@ -83,6 +83,6 @@ def with_cover(  # noqa: PLR0913
     if signatures:
         rows = tuple((role, _LINE, _LINE, _LINE) for role in signatures)
         last.append(Section("Signatures", (Table(("Role", "Name", "Date", SIGNATURE), rows),)))
-    appendix = next((n for n, part in enumerate(sections) if part.title.startswith("Appendix")), len(sections))
+    appendix = next((n for n, part in enumerate(sections) if part.purpose is Purpose.APPENDIX), len(sections))
     sections[appendix:appendix] = last
     return replace(document, sections=tuple(sections), cover=cover)

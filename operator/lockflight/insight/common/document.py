@@ -8,6 +8,7 @@ import re
 from collections.abc import Callable, Collection, Iterable, Mapping, Sequence
 from dataclasses import dataclass, field, replace
 from datetime import UTC, datetime
+from enum import StrEnum
 from itertools import compress
 from typing import Any, Final, Self
 from zoneinfo import ZoneInfo
@@ -124,12 +125,21 @@ BREACH_COLORS: Final = {
 Block = Facts | Table | Paragraph | Listed | Heading | Flow | Planner
 
 
+class Purpose(StrEnum):
+    """What a section is, if some channel gives it another place."""
+
+    TRAIL = "Trail"
+    """The audit records of the document's subject."""
+    APPENDIX = "Appendix"
+
+
 @dataclass(frozen=True, slots=True)
 class Section:
     """A heading and its content."""
 
     title: str
     blocks: tuple[Block, ...]
+    purpose: Purpose | None = None
 
 
 @dataclass(frozen=True, slots=True)
@@ -251,10 +261,10 @@ def text(words: object) -> Paragraph:
     return Paragraph(clean(words))
 
 
-def section(title: str, *blocks: Block | None) -> Section | None:
+def section(title: str, *blocks: Block | None, purpose: Purpose | None = None) -> Section | None:
     """A section without empty blocks; None if all are empty."""
     shown_blocks = tuple(b for b in blocks if b is not None and not (isinstance(b, Facts | Listed) and not _size(b)))
-    return Section(clean(title), shown_blocks) if shown_blocks else None
+    return Section(clean(title), shown_blocks, purpose) if shown_blocks else None
 
 
 def document(
@@ -281,7 +291,9 @@ def document(
     if digests:
         rows = tuple((digest[: _SHORT + len("sha256:")], digest) for digest in digests)
         shown_sections.append(
-            Section("Appendix: digests in full", (Table(("In this document", "Digest (SHA-256)"), rows),))
+            Section(
+                "Appendix: digests in full", (Table(("In this document", "Digest (SHA-256)"), rows),), Purpose.APPENDIX
+            )
         )
     return Document(clean(title), clean(subtitle), tuple(shown_sections))
 
@@ -542,4 +554,4 @@ def trail(records: Sequence[AuditRecord] | None, among: Sequence[AuditRecord] | 
         for r in records
     ]
     headers = ("Record", "Recorded", "Action", "Object", "By", "Hash")
-    return section("Audit trail", table(headers, rows, "No step is on record so far."))
+    return section("Audit trail", table(headers, rows, "No step is on record so far."), purpose=Purpose.TRAIL)

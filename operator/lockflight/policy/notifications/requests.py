@@ -33,7 +33,7 @@ from lockflight.policy.calendar.meetings import Meeting
 from lockflight.policy.calendar.unplaced import holds_in
 from lockflight.policy.changes.account import account_of
 from lockflight.policy.changes.account.request import subject
-from lockflight.policy.changes.account.statements import HISTORY, Account, Part, Weight
+from lockflight.policy.changes.account.statements import HISTORY, Account, Basic, Part, Weight
 from lockflight.policy.changes.covered_rollback import review_waits_until
 from lockflight.policy.changes.debts import describe_debt, open_debts
 from lockflight.policy.changes.emergency_debts import owes_ratification
@@ -224,7 +224,11 @@ def _about_change(
 def _lines(account: Account, parts: Collection[Part]) -> Iterator[str]:
     """All that is unusual, and the key statements of these parts. Of many with one label, the page has the rest."""
     summary = account.with_short_history(_MAX_CONCERNS, _MAX_COMMENT).summary
-    shown = (each for each in summary if each.weight is Weight.UNUSUAL or (each.part in parts and each.label != "What"))
+    shown = (
+        each
+        for each in summary
+        if each.weight is Weight.UNUSUAL or (each.part in parts and each.basic is not Basic.SUBJECT)
+    )
     for label, group in groupby(shown, key=lambda each: each.label):
         statements = list(group)
         limit = len(statements) if label == HISTORY else _MAX_CONCERNS

@@ -13,7 +13,7 @@ from lockflight.api.common import Tier
 from lockflight.api.environment import Environment
 from lockflight.api.promotion import Promotion
 from lockflight.api.release import Release
-from lockflight.insight.common.document import NOTHING, Block, Document, Material, Section, Table
+from lockflight.insight.common.document import NOTHING, Block, Document, Material, Purpose, Section, Table
 from lockflight.insight.common.document_sources import Source, about_environment, about_release, read_material
 from lockflight.insight.promotions.progress import Step
 from lockflight.insight.releases.note import release_note
@@ -113,7 +113,7 @@ def _for_page(document: Document, subject: str, first: Sequence[str] = ()) -> Do
     sections = [
         Section(section.title, tuple(_narrowed(block, subject) for block in section.blocks))
         for section in document.sections
-        if section.title != "Audit trail"
+        if section.purpose is not Purpose.TRAIL
     ]
     sections.sort(key=lambda section: first.index(section.title) if section.title in first else len(first))
     return Document(document.title, document.subtitle, tuple(sections))

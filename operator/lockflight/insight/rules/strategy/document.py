@@ -24,6 +24,7 @@ from lockflight.insight.common.document import (
     Flow,
     Heading,
     Listed,
+    Purpose,
     clean,
     document,
     facts,
@@ -89,7 +90,7 @@ def strategy_document(
         section("4. Change types", *strategy.changes()),
         section("5. Approval of these rules", *strategy.approvals()),
         section("6. Roles and access", *strategy.holders()),
-        section("Appendix: deployment settings", *strategy.by_environment(Topic.DEPLOYMENT)),
+        section("Appendix: deployment settings", *strategy.by_environment(Topic.DEPLOYMENT), purpose=Purpose.APPENDIX),
     )
     day = long_date(process.now.astimezone(strategy.zone))
     subtitle = f"Draft of {day}, from the files in {files}" if files else f"The rules in force on {day}"

@@ -5,7 +5,7 @@ rollback plan, and its schedule. Each statement is ``unusual`` (a warning), ``ke
 ``detail``. Its ``topics`` are reasons to discuss the change instead of approving it together with others.
 """
 
-from collections.abc import Iterator, Sequence
+from collections.abc import Iterable, Iterator, Sequence
 from dataclasses import replace
 from datetime import datetime, tzinfo
 from typing import Final
@@ -18,7 +18,7 @@ from lockflight.api.environment_rules import TemporaryAccess
 from lockflight.api.history import EventType
 from lockflight.api.routes import RouteKind
 from lockflight.api.standardchange import StandardChange
-from lockflight.policy.changes.account.statements import Part, Statement, Weight, detail, key, moment, unusual
+from lockflight.policy.changes.account.statements import Basic, Part, Statement, Weight, detail, key, moment, unusual
 from lockflight.policy.changes.background.text import Story, describe_strategy
 from lockflight.policy.changes.obstacles import describe_closed_gates
 from lockflight.policy.changes.removal_text import removal_effects, removal_noun, removal_verb
@@ -73,8 +73,8 @@ def subject(change: ChangeRequest, stack: str | None = None) -> str:
 def request_statements(change: ChangeRequest, zone: tzinfo | None, stack: str | None) -> Iterator[Statement]:
     """Yield what the change is for, why, what it permits, and its route to production."""
     spec = change.spec
-    yield key(Part.REQUEST, "What", subject(change, stack))
-    yield key(Part.REQUEST, "Reason", spec.reason)
+    yield Statement(Part.REQUEST, Weight.KEY, "What", subject(change, stack), basic=Basic.SUBJECT)
+    yield Statement(Part.REQUEST, Weight.KEY, "Reason", spec.reason, basic=Basic.REASON)
     if spec.expected_outcome:
         yield detail(Part.REQUEST, "Expected outcome", spec.expected_outcome)
     if (incident := spec.incident) is not None:
@@ -179,17 +179,21 @@ def _departures(change: ChangeRequest, zone: tzinfo | None) -> Iterator[Statemen
         yield unusual(Part.REQUEST, "Departs from", text, f"departs from {text}")
 
 
+def _about_ticket(text: str, more: Iterable[str] = (), url: str | None = None) -> Statement:
+    return Statement(Part.REQUEST, Weight.DETAIL, "Ticket", text, tuple(more), url, basic=Basic.TICKET)
+
+
 def _references(change: ChangeRequest) -> Iterator[Statement]:
     spec, use, ticket = change.spec, change.status.change_system, shown_ticket(change)
     if use is not None and (ticket is not None or use.ticket):
         number = (ticket.number or ticket.id) if ticket else use.ticket
         state = f", {ticket.reading.state}" if ticket and ticket.reading else ""
         problems = (each.message for each in (ticket.problem, ticket.warning) if each) if ticket else ()
-        yield detail(Part.REQUEST, "Ticket", f"{number} in {use.name}{state}", problems, use.url)
+        yield _about_ticket(f"{number} in {use.name}{state}", problems, use.url)
     elif spec.ticket is not None:
-        yield detail(Part.REQUEST, "Ticket", f"asks to take over {spec.ticket}")
+        yield _about_ticket(f"asks to take over {spec.ticket}")
     elif use is not None and use.needs_ticket:
-        yield detail(Part.REQUEST, "Ticket", f"not opened in {use.name} yet")
+        yield _about_ticket(f"not opened in {use.name} yet")
     for reference in spec.external_refs:
         yield detail(Part.REQUEST, "References", f"{reference.system} {reference.id}", url=reference.url)
 

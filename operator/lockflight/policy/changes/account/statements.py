@@ -48,6 +48,14 @@ class Weight(StrEnum):
     DETAIL = "Detail"
 
 
+class Basic(StrEnum):
+    """A statement that some channels leave out, because they have a place of their own for it."""
+
+    SUBJECT = "Subject"
+    REASON = "Reason"
+    TICKET = "Ticket"
+
+
 @dataclass(frozen=True, slots=True)
 class Statement:
     """One thing that is true of a change. Its texts may be anybody's, so a channel has to escape them."""
@@ -63,6 +71,7 @@ class Statement:
     """Why the change has to be discussed instead of being approved in bulk, each in a few words."""
     result: str | None = None
     """For a line of the checklist: the result of its stage."""
+    basic: Basic | None = None
 
     @property
     def whole(self) -> str:
