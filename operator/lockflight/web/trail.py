@@ -9,7 +9,6 @@ from zoneinfo import ZoneInfo
 
 from aiohttp import web
 
-from lockflight.api.auditrecord import AuditRecord
 from lockflight.api.common import Tier
 from lockflight.insight.audit.queries import Scope
 from lockflight.operations.audit.reports import AuditReport, audit_report, quarter_period
@@ -19,7 +18,6 @@ from lockflight.ports.errors import RefusedError
 from lockflight.web.session import PageSession
 from lockflight.web.visit import Visit
 
-Chains = dict[str, list[AuditRecord]]
 ALL_TIERS: Final = "all"
 FOR_AUDITORS: Final = (
     "The audit trail of all stacks is kept in one place, so being an auditor of one stack is not enough: ask the "

@@ -132,7 +132,7 @@ def test_each_object_is_in_the_pack_once(in_cluster, archived, expected):
         past.prune("payments-1.0.0", *objects)
     files = files_of(packs.pack_whole_chains(Desk(*past.records, *in_cluster), ROOT, past.archive))
     assert objects_in(files) == expected
-    assert packs.MISSING_OBJECTS.encode() not in files["report.md"]
+    assert b"Objects are missing" not in files["report.md"]
 
 
 def test_without_the_archive_the_report_counts_what_is_missing():
@@ -166,4 +166,4 @@ def test_a_pack_has_the_chain_of_custody_and_the_signed_documents_if_any_were_ch
     past.archive.contents[path] = b"kept"
     files = files_of(packs.pack_period(Desk(*past.records), ROOT, Scope(*PERIOD), past.archive))
     assert (files[path], "custody.csv" in files) == (b"kept", True)
-    assert f"{packs.MISSING_DOCUMENTS} (1)".encode() in files["report.md"]
+    assert b"Signed documents are missing (1)" in files["report.md"]

@@ -355,3 +355,11 @@ async def test_a_misspelled_stack_is_not_taken_for_all(ines: Browser) -> None:
 async def test_the_record_of_a_change_links_to_its_pdf(ines: Browser) -> None:
     address = re.findall(r'href="([^"]+/audit/changes/[^"]+)"', await (await ines.get(f"{BASE}/audit")).text())[0]
     assert f'href="{address.replace("/audit", "")}/record.pdf"' in await (await ines.get(address)).text()
+
+
+async def test_after_a_missing_start_the_page_of_a_change_does_not_know_what_runs(api: KubeApi, ines: Browser) -> None:
+    starts = (each for each in payments() if each["spec"]["action"] == "Applied")
+    lost = next(each for each in starts if each["spec"]["subject"]["name"] == "payments-1.2.0-production")
+    api.delete("AuditRecord", ROOT, lost["metadata"]["name"])
+
+    assert "Not known to run" in await text(ines, "/audit/changes/payments/again")

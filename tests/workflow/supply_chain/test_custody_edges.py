@@ -101,6 +101,18 @@ async def test_the_deployment_after_a_damaged_start_has_a_gap(bank: Audited) -> 
     assert (result.exit_code, gap["version"]) == (1, "1.2.0")
 
 
+async def test_the_deployment_after_a_lost_record_has_a_gap(bank: Audited) -> None:
+    for version in ("1.1.0", "1.2.0", "1.3.0"):
+        bank.repository.change()
+        await bank.ship(version)
+    record = await damage(bank.world, AuditAction.APPLIED, lambda spec: spec.update(action="Teleported"), 1)
+
+    report = json.loads((await bank.command("audit", "custody", QUARTER, "-o", "json")).stdout)
+    (gap,) = [each for each in report["exceptions"] if each["kind"] == "Gap"]
+    assert f"what ran before, because record {record} is missing or unreadable" in gap["details"]
+    assert gap["version"] == "1.2.0"
+
+
 async def test_a_commit_counts_once_although_two_environments_get_it(bank: Audited) -> None:
     world = bank.world
     await world.environment("standby", bank.production())

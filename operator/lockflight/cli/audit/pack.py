@@ -32,8 +32,6 @@ from lockflight.memory import MIB
 from lockflight.memory import files as bounded
 from lockflight.operations.audit.pack_tables import Comparison
 from lockflight.operations.audit.packs import (
-    MISSING_DOCUMENTS,
-    MISSING_OBJECTS,
     Pack,
     compare_tables,
     pack_period,
@@ -238,9 +236,8 @@ def export(
     if key is not None:
         pack.add(SIGNATURE, [sign({MANIFEST: pack.read(MANIFEST)}, key)])
     _write(target, pack)
-    for line in pack.read(packs.REPORT).decode().splitlines():
-        if line.startswith((MISSING_DOCUMENTS, MISSING_OBJECTS)):
-            note(line)
+    for warning in pack.warnings:
+        note(warning)
     if app.as_data:
         output.show_data(app, {"pack": str(target), "files": sorted(pack.sums), "signed": key is not None})
     else:

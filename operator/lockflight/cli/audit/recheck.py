@@ -15,6 +15,7 @@ from lockflight.api.signatures import VerifiedSignature
 from lockflight.api.text import text_of
 from lockflight.cli import output
 from lockflight.insight.audit import packs
+from lockflight.insight.audit.chain_survey import MissingRecords
 from lockflight.insight.audit.queries import Scope
 from lockflight.insight.supply_chain import view
 from lockflight.insight.supply_chain.offline import Clone, Recheck, Verifier, recheck_commits, recheck_signatures
@@ -108,7 +109,8 @@ def recheck_pack(
     try:
         shared = [record for record in records if record.spec.stack == record.metadata.namespace]
         stated = packs.scope_of(files)
-        custody = custody_of(WHOLE_TRAIL if stated is None else Scope.of(stated), records, shared, applications)
+        scope = WHOLE_TRAIL if stated is None else Scope.of(stated)
+        custody = custody_of(scope, records, shared, applications, MissingRecords(records).stand_ins())
     except (ValueError, LookupError, TypeError, AttributeError) as error:
         msg = f"the pack has a period or facts that this lockflight cannot read: {str(error).splitlines()[0]}"
         raise CliError(msg) from error

@@ -31,6 +31,31 @@ class HelmAction(NamedTuple):
     namespace: str
 
 
+class MissingRecords:
+    """Finds the gaps in chains that are read without leaving anything out."""
+
+    def __init__(self, records: Iterable[AuditRecord] = ()) -> None:
+        self._last: dict[str, AuditRecordSpec] = {}
+        self._before_gaps: list[AuditRecordSpec] = []
+        for record in records:
+            self.add(record.spec)
+
+    def add(self, record: AuditRecordSpec) -> None:
+        """Take in the next record of its stack."""
+        if (last := self._last.get(record.stack)) is not None and record.sequence > last.sequence + 1:
+            self._before_gaps.append(last)
+        self._last[record.stack] = record
+
+    def stand_ins(self, findings: Iterable[Finding] = ()) -> list[AuditRecordSpec]:
+        """Return a stand-in for the first record of each gap, with its stack, its number, and its earliest time.
+
+        A record that cannot be parsed leaves a gap, too. At a chain's end, only its name in the ``findings`` tells.
+        """
+        unreadable = {each.record for each in findings if each.flaw is Flaw.UNREADABLE}
+        at_end = (each for each in self._last.values() if record_name(each.stack, each.sequence + 1) in unreadable)
+        return [each.with_fields(sequence=each.sequence + 1, facts={}) for each in (*self._before_gaps, *at_end)]
+
+
 class ChainSurvey:
     """The result of reading a whole chain. It keeps only a few of the records."""
 
@@ -58,7 +83,6 @@ class ChainSurvey:
         """Those that ``sealed`` does not cover."""
         self.losses: tuple[AcceptedGaps, ...] = ()
         """The accepted ones. That is only true of records that end with those in the cluster."""
-        self._before_gaps: list[AuditRecordSpec] = []
         self._links: list[AuditRecord] = []
         self._verifier = ChainVerifier(stack, holds, partial=not complete)
         self._comparison = ChainComparison(tier=tier)
@@ -98,8 +122,6 @@ class ChainSurvey:
 
     def add(self, record: AuditRecord) -> None:
         """Take in the next record."""
-        if self.last is not None and record.spec.sequence > self.last.spec.sequence + 1:
-            self._before_gaps.append(self.last.spec)
         self.count, self.first, self.last = self.count + 1, self.first or record, record
         self._verifier.add(record)
         self.losses = losses_after(record.spec, self.losses)
@@ -122,16 +144,6 @@ class ChainSurvey:
         elif uses_helm(spec) and spec.sequence > (self.sealed.up_to if self.sealed else 0):
             namespace = Event.of(spec).namespace
             self.helm_actions.append(HelmAction(spec.sequence, record.metadata.name, spec.instant, namespace))
-
-    def missing(self, unreadable: Container[str]) -> list[AuditRecordSpec]:
-        """Return a stand-in for the first record of each gap, with its stack, its number, and its earliest time.
-
-        A record that cannot be parsed leaves a gap, too. At the chain's end, only its name in ``unreadable`` tells.
-        """
-        before = list(self._before_gaps)
-        if self.last is not None and record_name(self.stack, self.last.spec.sequence + 1) in unreadable:
-            before.append(self.last.spec)
-        return [each.with_fields(sequence=each.sequence + 1, facts={}) for each in before]
 
     def flaws(self) -> tuple[Finding, ...]:
         """The flaws of the chain itself, even if its beginning is only in the archive."""

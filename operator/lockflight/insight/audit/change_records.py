@@ -9,6 +9,7 @@ from datetime import UTC, datetime
 from itertools import chain
 
 from lockflight.api.auditrecord import AuditAction, AuditRecord
+from lockflight.insight.audit.chain_survey import MissingRecords
 from lockflight.insight.audit.population import recorded_changes
 from lockflight.insight.changes.record import change_record
 from lockflight.insight.common.document import Document, Material, document, section, text
@@ -22,7 +23,7 @@ ALWAYS = datetime.min.replace(tzinfo=UTC), datetime.max.replace(tzinfo=UTC)
 
 
 class RecordedChanges:
-    """The changes that have a record Described, and any record in a period."""
+    """The changes that have a record Described, and any record in a period. It needs unfiltered chains."""
 
     def __init__(self, records: Iterable[AuditRecord], begin: datetime, end: datetime) -> None:
         self._about = defaultdict[str, list[AuditRecord]](list)
@@ -31,9 +32,11 @@ class RecordedChanges:
         """By the UID of their change."""
         self._freezes: list[AuditRecord] = []
         self._last: dict[str, AuditRecord] = {}
+        self._missing = MissingRecords()
         in_period: set[str] = set()
         for record in records:
             spec, subject = record.spec, record.spec.subject
+            self._missing.add(spec)
             if spec.action in HOLDS:
                 self._holds[subject.namespace, subject.name].append(record)
             elif subject.kind == "FreezeWindow":
@@ -62,7 +65,7 @@ class RecordedChanges:
     def documents(self, records: Sequence[AuditRecord]) -> Iterator[tuple[str, Document]]:
         """Yield each change's namespace/name and document. ``records`` tell what became of its deployments."""
         afterward, names = defaultdict[str | None, list[Outcome]](list), Counter[str]()
-        for each in recorded_changes(records, *ALWAYS):
+        for each in recorded_changes(records, *ALWAYS, missing=self._missing.stand_ins()):
             afterward[each.change_uid] += filter(None, [each.afterward])
         for uid, record in self._last.items():
             name = f"{record.spec.subject.namespace}/{record.spec.subject.name}"

@@ -129,12 +129,8 @@ class Period:
     findings: tuple[Finding, ...]
     verified_up_to: datetime | None = None
     """Up to when the list of changes is complete; None if that is not shown for any part of the period."""
-
-    @property
-    def missing(self) -> list[AuditRecordSpec]:
-        """Stand-ins for the records that the chains lack, or that cannot be parsed."""
-        unreadable = {each.record for each in self.findings if each.flaw is Flaw.UNREADABLE}
-        return [record for each in self.checked if each.survey for record in each.survey.missing(unreadable)]
+    missing: Sequence[AuditRecordSpec] = ()
+    """Stand-ins for the records that the chains lack, or that cannot be parsed."""
 
 
 def check_survey(

@@ -11,7 +11,7 @@ from dataclasses import dataclass, replace
 from datetime import datetime
 
 from lockflight.api.artifacts import CheckedArtifact
-from lockflight.api.auditrecord import AuditRecord, record_name
+from lockflight.api.auditrecord import AuditRecord, AuditRecordSpec, record_name
 from lockflight.api.common import LONG_AGO
 from lockflight.api.reviews import GapCause, Merge, ReviewedRange, Reviews, ReviewState
 from lockflight.insight.audit.population import RecordedChange, RecordedKind, recorded_changes
@@ -105,6 +105,7 @@ def deployments_in(
     end: datetime,
     tier: str | None,
     persons_at: Callable[[datetime], Persons],
+    missing: Sequence[AuditRecordSpec],
 ) -> tuple[Deployment, ...]:
     """The deployments and rollbacks in [begin, end), oldest first. Raises ValueError for facts that are invalid."""
     by_place: dict[Place, list[RecordedChange]] = defaultdict(list)
@@ -112,7 +113,7 @@ def deployments_in(
         brings_release = change.start and not change.start.is_uninstall_rollback
         if change.kind in (RecordedKind.DEPLOYMENT, RecordedKind.ROLLBACK) and brings_release:
             by_place[_place(change)].append(change)
-    trail = _Trail(SealedHistories(records), SealedOutcomes(records), persons_at)
+    trail = _Trail(SealedHistories(records), SealedOutcomes(records, missing), persons_at)
     found = (each for starts in by_place.values() for each in _Starts(trail).follow(starts, begin))
     return tuple(sorted(found, key=lambda each: (each.first.at, each.place, each.first.record.spec.sequence)))
 
@@ -166,8 +167,13 @@ class _Starts:
             before = self._running.get(start.cluster)
             if damaged := self._trail.outcomes.damaged_between(before.record if before else None, start.record):
                 name = record_name(damaged.stack, damaged.sequence)
-                gap = f"it is not known what ran before, because the records of the start {name} are damaged"
-                deployment = replace(deployment, since=None, gap=gap)
+                is_missing = damaged in self._trail.outcomes.missing
+                cause = (
+                    f"record {name} is missing or unreadable"
+                    if is_missing
+                    else f"the records of the start {name} are damaged"
+                )
+                deployment = replace(deployment, since=None, gap=f"it is not known what ran before, because {cause}")
             if not must_join:
                 deployment = replace(deployment, gap="", must_join=False)
             by_promotion[uid] = _in_all_clusters(by_promotion[uid], deployment) if uid in by_promotion else deployment

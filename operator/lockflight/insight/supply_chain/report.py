@@ -10,7 +10,7 @@ from datetime import UTC, datetime
 from typing import Final
 
 from lockflight.api.artifacts import Artifact
-from lockflight.api.auditrecord import AuditAction, AuditRecord
+from lockflight.api.auditrecord import AuditAction, AuditRecord, AuditRecordSpec
 from lockflight.api.common import Tier, counted, grouped
 from lockflight.api.identities import Identities
 from lockflight.insight.audit.population import RecordedKind, recorded_changes
@@ -71,13 +71,17 @@ class Custody:
 
 
 def custody_of(
-    scope: Scope, records: Sequence[AuditRecord], shared: Iterable[AuditRecord], applications: Collection[str] = ()
+    scope: Scope,
+    records: Sequence[AuditRecord],
+    shared: Iterable[AuditRecord],
+    applications: Collection[str] = (),
+    missing: Sequence[AuditRecordSpec] = (),
 ) -> Custody:
     """Build the report from the stacks' ``records`` and the operator's ``shared`` ones. Raises ValueError."""
     if applications:
         records = [each for each in records if Event.of(each.spec).application in ("", *applications)]
     persons_at, sign_offs = _persons_over_time(shared), _SignOffs(records)
-    deployments = deployments_in(records, scope.begin, scope.end, scope.tier, persons_at)
+    deployments = deployments_in(records, scope.begin, scope.end, scope.tier, persons_at, missing)
     signed_off = {each.first.record.metadata.name: sign_offs.for_deployment(each) for each in deployments}
     exceptions: list[CustodyException] = []
     for same_place in _by_place(deployments).values():

@@ -12,7 +12,7 @@ from datetime import datetime, timedelta
 from typing import Any, Final
 from zoneinfo import ZoneInfo
 
-from lockflight.api.auditrecord import AuditAction, AuditRecord
+from lockflight.api.auditrecord import AuditAction, AuditRecord, AuditRecordSpec
 from lockflight.api.changerequest import ChangeRequest
 from lockflight.api.environment import Environment
 from lockflight.api.kinds import BY_NAME
@@ -79,6 +79,8 @@ class Sources:
     def __init__(self, app: Session, root: str, archive: Archive | None) -> None:
         self._app, self._root, self._archive, self._stack = app, root, archive, app.namespace
         self._gaps: Sequence[Gap] = ()
+        self._missing: Sequence[AuditRecordSpec] = ()
+        """What the records that were last read lack."""
         self._withheld: set[str] = set()
         self._since: datetime | None = None
         """From when records were last asked for. Whoever may not read them in the cluster needs no earlier files."""
@@ -191,7 +193,8 @@ class Sources:
         """Return a sentence for each of the change's deployments that the audit trail says was taken back later."""
         choice = record_choice.about_change(self._stack, change.metadata.name, with_outcomes=True)
         created = change.metadata.creation_timestamp or m.now
-        done = recorded_changes(self._records(choice, since=self._since) or (), created, m.now + timedelta(seconds=1))
+        records = self._records(choice, since=self._since) or ()
+        done = recorded_changes(records, created, m.now + timedelta(seconds=1), missing=self._missing)
         outcomes = (each.afterward for each in done if each.change_uid == change.metadata.uid)
         return [f"According to the audit trail, {text}." for text in describe_taken_back(outcomes, m.zone, m.now)]
 
@@ -329,6 +332,7 @@ class Sources:
             if self._archive is not None and not isinstance(error, ForbiddenError):
                 raise
             return None
+        self._missing = trail.missing
         namespaces = trail.chains if stack == root else dict.fromkeys((stack, root))
         own = [*findings_about(stack, trail.unreadable), *findings_about(root, trail.unreadable)]
         for finding in trail.unreadable if stack == root else own:

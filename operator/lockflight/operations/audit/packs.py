@@ -14,7 +14,7 @@ from collections import Counter
 from collections.abc import Container, Iterable, Iterator, Mapping, Sequence
 from dataclasses import replace
 from datetime import UTC, datetime
-from typing import IO, Any, Final
+from typing import IO, Any, Final, NamedTuple
 from zoneinfo import ZoneInfo
 
 from lockflight.api.auditrecord import AuditRecord
@@ -22,6 +22,7 @@ from lockflight.api.common import Tier
 from lockflight.api.kinds import CHANGE_REQUEST, ENVIRONMENT, PROMOTION, RELEASE
 from lockflight.api.release_record import PrunedEntry
 from lockflight.insight.audit import packs as audit
+from lockflight.insight.audit.chain_survey import MissingRecords
 from lockflight.insight.audit.change_records import ALWAYS, RecordedChanges
 from lockflight.insight.audit.overview import SharedRecords
 from lockflight.insight.audit.population import recorded_changes
@@ -71,6 +72,17 @@ _PIECE_BYTES: Final = 256 * 1024
 _COMPRESSION: Final = 6
 
 
+class _Remark(NamedTuple):
+    """A paragraph of a pack's report."""
+
+    text: str
+    is_warning: bool = False
+
+
+def _paragraphs(remarks: Iterable[_Remark]) -> list[str]:
+    return [line for each in remarks for line in (each.text, "")]
+
+
 class Pack:
     """The files of a pack, without a signature. They can be far larger than the memory."""
 
@@ -78,6 +90,8 @@ class Pack:
         self.chains = chains
         self.sums: dict[str, tuple[int, str]] = {}
         """Size and SHA-256 of each file."""
+        self.warnings: Sequence[str] = ()
+        """What it lacks, as its report says."""
         self._spool = Spool()
         self._places: dict[str, list[int]] = {}
 
@@ -135,17 +149,20 @@ def pack_whole_chains(
 
     Signed documents come from the archive, or else from the ``registries``. Raises CliError.
     """
-    chains = _readable(read_trail(app, root, archive, only or chosen_stacks(app), everything)).chains
+    trail = _readable(read_trail(app, root, archive, only or chosen_stacks(app), everything))
+    chains = trail.chains
     pack = Pack(_with_records(chains, (*(only or stacks(app, chains)), root)))
     names, choice = [stack for stack in pack.chains if stack != root], about_tier(WHOLE_TRAIL.tier)
-    gaps: list[str] = []
+    gaps: list[_Remark] = []
     for stack in names:
         objects = _objects(app, PrunedFiles(stack, chains[stack], archive), None, gaps)
         pack.add(audit.objects_file(stack), audit.json_lines(objects))
     of_stacks = [record for stack in names for record in chosen(chains[stack], choice)]
-    custody = read_custody(WHOLE_TRAIL, of_stacks, pack.chains.get(root, ()))
+    custody = read_custody(WHOLE_TRAIL, of_stacks, pack.chains.get(root, ()), trail.missing)
     documents, about_documents = _signed_documents(custody, archive, registries)
-    text = "\n".join([_report(pack.chains, is_signed=is_signed), *gaps, *about_documents])
+    remarks = [*gaps, *about_documents]
+    pack.warnings = [each.text for each in remarks if each.is_warning]
+    text = "\n".join([_report(pack.chains, is_signed=is_signed), *_paragraphs(remarks)])
     for name, content in _change_records(pack.chains, None):
         pack.add(name, [content])
     return _completed(pack, {**documents, audit.REPORT: text.encode()}, app.now(), tables=about_tables())
@@ -181,12 +198,14 @@ def pack_period(  # noqa: PLR0913
     pack = Pack(
         {stack: audit.part_for_period(chain, scope.begin, scope.end, needed) for stack, chain in chains.items()}
     )
-    gaps: list[str] = []
+    gaps: list[_Remark] = []
     for stack in (each for each in chains if each != root):
         objects = _objects_of_changes(app, PrunedFiles(stack, chains[stack], archive), report, subjects, gaps)
         pack.add(audit.objects_file(stack), audit.json_lines(objects))
     contents = [f"- {stack}: {_extent(part)}" for stack, part in sorted(pack.chains.items())]
-    lines = [*_beginning(is_signed=is_signed), _ABOUT_A_PERIOD, "", *contents, "", *gaps, *about_documents]
+    remarks = [*gaps, *about_documents]
+    pack.warnings = [each.text for each in remarks if each.is_warning]
+    lines = [*_beginning(is_signed=is_signed), _ABOUT_A_PERIOD, "", *contents, "", *_paragraphs(remarks)]
     files[audit.REPORT] = "\n".join([*lines, markdown.write(report.overview(ZoneInfo("UTC")))]).encode()
     files[audit.CHANGES] = report.csv().encode("utf-8-sig")
     del report
@@ -202,7 +221,8 @@ def _report_from(chains: Mapping[str, Sequence[AuditRecord]], scope: Scope) -> C
     needed = [r for _, chain in sorted(chains.items()) for r in chosen(chain, about_tier(scope.tier), unreadable)]
     shared = [record for record in needed if record.spec.stack == record.metadata.namespace]
     of_stacks = tuple(record for record in needed if record.spec.stack != record.metadata.namespace)
-    return CustodyReport.of(scope, Period(of_stacks, (), tuple(unreadable)), SharedRecords("", shared, ()))
+    period = Period(of_stacks, (), tuple(unreadable), missing=MissingRecords(_all(chains)).stand_ins())
+    return CustodyReport.of(scope, period, SharedRecords("", shared, ()))
 
 
 def _all(chains: Mapping[str, Sequence[AuditRecord]]) -> Iterator[AuditRecord]:
@@ -284,7 +304,7 @@ def _completed(
 
 def _signed_documents(
     custody: Custody, archive: Archive | None, registries: OpenRegistries | None
-) -> tuple[dict[str, bytes], list[str]]:
+) -> tuple[dict[str, bytes], list[_Remark]]:
     """The documents that the deployments have relied on, and what the report says about them."""
     if not custody.is_relevant:
         return {}, []
@@ -293,14 +313,9 @@ def _signed_documents(
     except PortError as error:
         raise CliError(str(error)) from error
     causes = Counter(documents.missing.values())
-    missing = [f"{MISSING_DOCUMENTS} ({count}): {_cell(cause)}" for cause, count in causes.items()]
-    return documents.found, [text for line in (_ABOUT_CUSTODY, *missing) for text in (line, "")]
+    missing = (f"Signed documents are missing ({count}): {_cell(cause)}" for cause, count in causes.items())
+    return documents.found, [_Remark(_ABOUT_CUSTODY), *(_Remark(each, is_warning=True) for each in missing)]
 
-
-MISSING_DOCUMENTS = "Signed documents are missing"
-"""Begins each line of a pack's report that says why signed documents are missing."""
-MISSING_OBJECTS = "Objects are missing"
-"""Begins each line that says why releases, promotions, or changes are missing."""
 
 _ABOUT_CUSTODY = """\
 To check commits and signatures again, run `lockflight audit verify-pack PACK --git CLONE --trust KEY`.
@@ -340,7 +355,7 @@ def _with_records(
 
 
 def _objects(
-    app: Session, files: PrunedFiles, needed: set[Named] | None, gaps: list[str]
+    app: Session, files: PrunedFiles, needed: set[Named] | None, gaps: list[_Remark]
 ) -> Iterator[Mapping[str, Any]]:
     """Yield the objects in the cluster and the needed archived ones, each once. Add what is missing to ``gaps``."""
     uids, names = set[str](), set[Named]()
@@ -355,7 +370,8 @@ def _objects(
 
     if files.archive is None and (count := len({name for e in files.entries() for name in needed_in(e)} - names)):
         problem = f"{count} of {files.stack} have moved to the archive"
-        gaps += [f"{MISSING_OBJECTS}: {problem}. To include them, export again with {WITH_ARCHIVE}", ""]
+        advice = f"To include them, export again with {WITH_ARCHIVE}"
+        gaps.append(_Remark(f"Objects are missing: {problem}. {advice}", is_warning=True))
     # Of an object that was archived twice, the later copy counts.
     for each in replace(files, records=files.records[::-1]).objects(lambda entry: bool(needed_in(entry))):
         key = each.kind, each.metadata.name
@@ -373,7 +389,8 @@ def _objects(
     for description in described_changes(deleted):
         yield description.change.dump()
     if deleted:
-        gaps += [f"Changes of {files.stack} that are as their last record Described has them: {len(deleted)}.", ""]
+        text = f"Changes of {files.stack} that are as their last record Described has them: {len(deleted)}."
+        gaps.append(_Remark(text))
 
 
 def _uid(item: Mapping[str, Any]) -> str:
@@ -382,7 +399,7 @@ def _uid(item: Mapping[str, Any]) -> str:
 
 
 def _objects_of_changes(
-    app: Session, files: PrunedFiles, report: CustodyReport, subjects: Container[str], gaps: list[str]
+    app: Session, files: PrunedFiles, report: CustodyReport, subjects: Container[str], gaps: list[_Remark]
 ) -> Iterator[Mapping[str, Any]]:
     """The promotions and change requests of the listed changes, with their environments and releases."""
     changes = [change for change in report.changes if change.record.spec.stack == files.stack]

@@ -14,7 +14,7 @@ from zoneinfo import ZoneInfo
 
 from pydantic import ValidationError
 
-from lockflight.api.auditrecord import AuditRecord, is_after_chain, record_name
+from lockflight.api.auditrecord import AuditRecord, AuditRecordSpec, is_after_chain, record_name
 from lockflight.api.changerequest import ChangeRequest
 from lockflight.api.standardchange import StandardChange
 from lockflight.insight.approvals.ratifications import Ratifications
@@ -86,7 +86,7 @@ class CustodyReport(AuditReport):
 
     def custody(self) -> Custody:
         """The commits and builds behind the deployments. Raises CliError."""
-        return read_custody(self.scope, self.period.records, self.shared.records)
+        return read_custody(self.scope, self.period.records, self.shared.records, self.period.missing)
 
     def custody_csv(self, custody: Custody) -> str:
         """The chain of custody for a spreadsheet."""
@@ -171,10 +171,15 @@ def check_trail(  # noqa: PLR0913
     return _checked_period(app, trail, names, scope.begin, scope.end, archive, earlier), shared
 
 
-def read_custody(scope: view.Scope, of_stacks: Sequence[AuditRecord], shared: Sequence[AuditRecord]) -> Custody:
+def read_custody(
+    scope: view.Scope,
+    of_stacks: Sequence[AuditRecord],
+    shared: Sequence[AuditRecord],
+    missing: Sequence[AuditRecordSpec],
+) -> Custody:
     """The chain of custody according to these records. Raises CliError."""
     try:
-        return custody_of(scope, of_stacks, shared)
+        return custody_of(scope, of_stacks, shared, missing=missing)
     except ValueError as error:
         problem = first_problem(error) if isinstance(error, ValidationError) else error
         msg = f"a record has facts that this lockflight cannot read ({problem}): use a newer version"
@@ -237,7 +242,7 @@ def _checked_period(  # noqa: PLR0913
     limit = min(finish, now, *view.compared_up_to(entire))
     has_faults = any(finding.flaw is not Flaw.NOT_COMPARED for finding in entire.findings)
     is_verified = begin < limit and not has_faults and not (entire.findings and checked_until(limit).findings)
-    return replace(entire, verified_up_to=limit if is_verified else None)
+    return replace(entire, verified_up_to=limit if is_verified else None, missing=trail.missing)
 
 
 def population_csv(changes: Iterable[RecordedChange], ratifications: Ratifications | None, completeness: str) -> str:

@@ -21,7 +21,7 @@ from typing import Any, Final
 from pydantic import ValidationError
 
 from lockflight.adapters.helm_storage import stored
-from lockflight.api.auditrecord import LABELED_KINDS, SUBJECT_LABEL, AuditRecord, record_name
+from lockflight.api.auditrecord import LABELED_KINDS, SUBJECT_LABEL, AuditRecord, AuditRecordSpec, record_name
 from lockflight.api.changerequest import ChangeRequest
 from lockflight.api.common import STACK_LABEL
 from lockflight.api.environment import Environment
@@ -29,7 +29,7 @@ from lockflight.api.kinds import AUDIT_RECORD
 from lockflight.api.promotion import Promotion
 from lockflight.api.schema import at
 from lockflight.api.unreadable import advice, stack_of_record
-from lockflight.insight.audit.chain_survey import ChainSurvey
+from lockflight.insight.audit.chain_survey import ChainSurvey, MissingRecords
 from lockflight.insight.audit.packs import joined_records
 from lockflight.insight.audit.queries import Observed
 from lockflight.insight.audit.record_choice import Choice, ChosenRecords, everything
@@ -130,6 +130,8 @@ class Trail:
     """The records that cannot be read or are missing, and the differences between archive and cluster."""
     surveys: Mapping[str, ChainSurvey] = field(default_factory=dict)
     """By stack, if they were asked for."""
+    missing: Sequence[AuditRecordSpec] = ()
+    """See ``MissingRecords``. Empty if only some subjects were read."""
 
 
 def read_trail(  # noqa: PLR0913
@@ -162,7 +164,7 @@ def read_trail(  # noqa: PLR0913
     # A pack has all records, whatever they say.
     checked = unreadable if survey is not None and choice is not everything else None
     kept = defaultdict[str, ChosenRecords](lambda: ChosenRecords(choice, record_spool.put, checked))
-    surveys: dict[str, ChainSurvey] = {}
+    surveys, missing = dict[str, ChainSurvey](), MissingRecords()
     for record in _stream(
         app,
         root,
@@ -180,8 +182,12 @@ def read_trail(  # noqa: PLR0913
         if survey is not None:
             surveys[stack] = surveys.get(stack) or survey(stack)
             surveys[stack].add(record)
+        if subjects is None:
+            missing.add(record.spec)
         kept[stack].add(record)
-    return Trail({stack: each.records for stack, each in kept.items()}, unreadable, surveys)
+    return Trail(
+        {stack: each.records for stack, each in kept.items()}, unreadable, surveys, missing.stand_ins(unreadable)
+    )
 
 
 def _stream(  # noqa: PLR0913

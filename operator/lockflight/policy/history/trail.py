@@ -128,11 +128,11 @@ class SealedOutcomes:
 
     Only the targets that are asked for are read. A promotion with a damaged record (see ``readable_part``) may have
     changed any target that the rest of its start allows. What ran there is unknown from then until the next deployment.
-    The same goes for every target of its stack after one of the ``missing`` records (see ``ChainSurvey.missing``).
+    The same goes for every target of its stack after one of the ``missing`` records (see ``MissingRecords``).
     """
 
     def __init__(self, records: Iterable[AuditRecord], missing: Sequence[AuditRecordSpec] = ()) -> None:
-        self._missing = missing
+        self.missing = missing
         self._starts = defaultdict[tuple[str, ...], list[AuditRecord]](list)
         """By stack, application, environment, and cluster."""
         self._of_promotion = defaultdict[str, list[AuditRecordSpec]](list)
@@ -179,13 +179,13 @@ class SealedOutcomes:
         return min(later, key=lambda each: each.sequence, default=None)
 
     def damaged_between(self, earlier: AuditRecord | None, start: AuditRecord) -> AuditRecordSpec | None:
-        """A start with damaged records that may have changed the target before ``start``, since the ``earlier`` one."""
+        """A damaged start or a missing record that may have changed the target between ``earlier`` and ``start``."""
         first, end = earlier.spec.sequence if earlier else 0, start.spec.sequence
         return next((each for each in self._damaged_at(start) if first <= each.sequence < end), None)
 
     def _damaged_at(self, start: AuditRecord) -> list[AuditRecordSpec]:
         damaged = [each.record for each in self._damaged if _may_be_at(each, Applied.of(start.spec))]
-        return damaged + [each for each in self._missing if each.stack == start.spec.stack]
+        return damaged + [each for each in self.missing if each.stack == start.spec.stack]
 
     def _outcome(self, start: AuditRecord) -> Outcome | None:
         history, uid = self._history(start), start.spec.subject.uid

@@ -10,7 +10,7 @@ from zoneinfo import ZoneInfo
 
 from aiohttp import web
 
-from lockflight.api.auditrecord import AuditAction, AuditRecord
+from lockflight.api.auditrecord import AuditAction, AuditRecord, AuditRecordSpec
 from lockflight.api.common import Tier
 from lockflight.api.kinds import AUDIT_RECORD
 from lockflight.insight.approvals.ratifications import Ratifications
@@ -35,7 +35,7 @@ from lockflight.insight.common.wording import Fact
 from lockflight.insight.rules.changed_rules import author_of, changed_rules
 from lockflight.operations.audit.pruned import described_change
 from lockflight.operations.audit.reports import AuditReport, quarter_period
-from lockflight.operations.audit.trail import read_trail
+from lockflight.operations.audit.trail import Trail, read_trail
 from lockflight.policy.audit.events import Decided, name_in
 from lockflight.policy.audit.retention.descriptions import Description
 from lockflight.policy.changes.account import account_of
@@ -167,9 +167,9 @@ async def change(visit: Visit) -> web.Response:
     """``/audit/changes/{stack}/{name}``: who approved a change, on which evidence, and how it ended."""
     await _enter(visit)
     stack, name, root = visit.request.match_info["stack"], visit.request.match_info["name"], visit.site.root
-    all_chains = await _chains(visit, stack, about_change(stack, name, with_outcomes=True))
+    found = await _read(visit, stack, about_change(stack, name, with_outcomes=True))
     # A bulk change is in the operator's namespace, but its promotions are in the stacks.
-    related = [r for each in (all_chains if stack == root else (stack, root)) for r in all_chains.get(each, [])]
+    related = [r for each in (found.chains if stack == root else (stack, root)) for r in found.chains.get(each, [])]
 
     return visit.page(
         "audit_change.html",
@@ -178,24 +178,26 @@ async def change(visit: Visit) -> web.Response:
         name=name,
         outcome=view.describe_outcome,
         command=f"lockflight -n {stack} audit show {name}",
-        **await visit.site.workers.trail(partial(_story, visit, related, stack, name)),
+        **await visit.site.workers.trail(partial(_story, visit, related, found.missing, stack, name)),
     )
 
 
-async def _chains(visit: Visit, stack: str, choice: Choice, subjects: Sequence[str] | None = None) -> trail.Chains:
+async def _read(visit: Visit, stack: str, choice: Choice, subjects: Sequence[str] | None = None) -> Trail:
     return await trail.as_auditor(
-        visit, lambda app: read_trail(app, app.root, None, (stack,), choice, subjects=subjects).chains
+        visit, lambda app: read_trail(app, app.root, None, (stack,), choice, subjects=subjects)
     )
 
 
-def _story(visit: Visit, related: Sequence[AuditRecord], stack: str, name: str) -> dict[str, Any]:
+def _story(
+    visit: Visit, related: Sequence[AuditRecord], missing: Sequence[AuditRecordSpec], stack: str, name: str
+) -> dict[str, Any]:
     """What the page shows of one change. Raises HTTPNotFound."""
     records, ratifications = records_of_change(related, stack, name), Ratifications(related)
     if not records:
         advice = f" For earlier records, run: lockflight -n {stack} audit show {name} --archive ARCHIVE"
         problem = f"The audit trail in the cluster says nothing about change {name} in {stack}."
         raise web.HTTPNotFound(text=problem + (advice if archived_before(related, stack) else ""))
-    done = [each for each in recorded_changes(related, *ALWAYS) if each.change_key == (stack, name)]
+    done = [each for each in recorded_changes(related, *ALWAYS, missing=missing) if each.change_key == (stack, name)]
     own = [r.spec for r in records if r.spec.subject.kind == "ChangeRequest"]
     uids = dict.fromkeys(spec.subject.uid for spec in own)
     starts = [each for each in done if each.record.spec.action is AuditAction.APPLIED]
@@ -237,7 +239,7 @@ async def rules(visit: Visit) -> web.Response:
     await _enter(visit)
     stack, name = visit.request.match_info["stack"], visit.request.match_info["name"]
     day = trail.read_date(visit.request.query.get("on") or str(visit.now.astimezone(UTC).date()))
-    all_chains = await _chains(visit, stack, about_rules, subjects=())
+    all_chains = (await _read(visit, stack, about_rules, subjects=())).chains
     chains = {namespace: all_chains.get(namespace, []) for namespace in (stack, visit.site.root)}
     records, end = [r for chain in chains.values() for r in chain], trail.midnight(day + timedelta(days=1))
     rule_records = view.rules_for(rules_on(records, end), visit.site.root, stack, name)
