@@ -142,6 +142,7 @@ def test_the_agenda_can_be_filtered_by_label() -> None:
 def test_minutes_list_decisions_with_author_and_plan() -> None:
     found = run(api(decided(comment="fine", onBehalfOf="bob")), "cab", "minutes", "--meeting", "2026-11-24")
     assert found.stdout.startswith("# Change advisory board: minutes of 2026-11-24")
+    assert "from midnight to midnight in UTC" in found.stdout
     (row,) = [line for line in found.stdout.splitlines() if "Approved by" in line]
     assert "| Approved | alice | fine |" in found.stdout
     for text in ("chg-1", "Approved", "cab", "alice", "bob", "sha256:bbbbbbbbbbbb"):

@@ -228,7 +228,7 @@ def minutes_document(  # noqa: PLR0913
     changes = {d.subject.metadata.uid: d.subject for d in recorded if isinstance(d.subject, ChangeRequest)}
     return document(
         f"Change advisory board: minutes of {items.day:%Y-%m-%d}",
-        f"{stacks}, as of {now.astimezone(zone):%Y-%m-%d %H:%M %Z}",
+        f"{stacks}, from midnight to midnight in {zone.key}, as of {now.astimezone(zone):%Y-%m-%d %H:%M %Z}",
         section("Not included", text(gap)) if gap else None,
         *([section("Attendance", table(("Name", "Present"), attendance, ""))] if attendance else []),
         _deciders(recorded, reviewed),
