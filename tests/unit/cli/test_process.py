@@ -331,6 +331,14 @@ def test_conflicts_in_edited_files(written: Path, file: str, old: str, new: str,
     assert expected is None or any(expected in each for each in conflicts(result)), result.output
 
 
+def test_bought_software_needs_somebody_who_may_report_its_scan(folder: Path) -> None:
+    assert init(*BASICS, "--bought", "payments=oci://vendor.example/db,postgres").exit_code == 0
+    edit(folder / "teams/payments.yaml", ", image-scan: *releasers", "")
+    result = check()
+    assert result.exit_code == 1
+    assert "production: nobody may report image-scan for payments, which is bought" in "".join(conflicts(result))
+
+
 @pytest.fixture
 def written(folder: Path) -> Path:
     """The files, without the time for checking them."""

@@ -1,5 +1,6 @@
 """A vendor's chart under the rules that ``process init --bought`` writes."""
 
+import csv
 import json
 import tarfile
 from pathlib import Path
@@ -123,6 +124,9 @@ async def test_auditors_read_it_also_after_the_baseline_has_changed(tmp_path: Pa
         record = pack.extractfile(next(name for name in pack.getnames() if name.endswith("changes/payments/chg-1.md")))
         assert record is not None
         assert f"| Bought software | from {CHARTS}/db" in record.read().decode()
+    await company.run("audra", f"audit export --quarter 2027-Q1 --to {tmp_path}/quarter")
+    (row,) = csv.DictReader((tmp_path / "quarter/changes.csv").read_text().splitlines())
+    assert row["Bought from"] == f"{CHARTS}/db"
     starts = [each["spec"] for each in company.cluster.all_raw() if each["spec"].get("action") == "Applied"]
     assert [each["facts"]["bought"] for each in starts if "facts" in each] == [[f"{CHARTS}/db"]] * 4
 

@@ -326,6 +326,9 @@ def population_sheet(
         yield from (ratification and list(ratification.ratifiers), completeness, ratification and ratification.sentence)
 
     rows = [(*row, *map(_cell, more(change))) for row, change in zip(rows, changes, strict=True)]
+    bought = [_cell(list(each.start.bought or ()) if each.start else None) for each in changes]
+    if any(each != "-" for each in bought):
+        return (*headers, *SHEET_HEADERS, "Bought from"), [(*r, each) for r, each in zip(rows, bought, strict=True)]
     return (*headers, *SHEET_HEADERS), rows
 
 

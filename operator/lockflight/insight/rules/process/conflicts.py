@@ -14,6 +14,7 @@ from lockflight.api.common import ChangeType, RiskLevel, RoleCount, Tier, listed
 from lockflight.api.environment import ChangeControl, Environment
 from lockflight.api.freezewindow import FreezeWindow, Override
 from lockflight.api.releasecalendar import ChangeWindow, ReleaseCalendar
+from lockflight.api.scans import IMAGE_SCAN
 from lockflight.api.standardchange import StandardChange
 from lockflight.insight.rules.process.rules import Process, Rule, Stage, is_rejected, key_of, name_of
 from lockflight.policy.approvals.decisions import separates_functions
@@ -81,6 +82,7 @@ def find_conflicts(process: Process, holders: Holders | None) -> list[RuleConfli
     if holders is not None:
         findings += _of_quorums(process, holders)
         findings += [finding for stage in process.stages for finding in _of_reporters(stage, holders)]
+        findings += [finding for baseline in process.baselines for finding in _of_bought(process, baseline, holders)]
     return list(dict.fromkeys(findings))
 
 
@@ -297,10 +299,22 @@ def _of_reporters(stage: Stage, holders: Holders) -> Iterator[RuleConflict]:
     roles = (
         *(check.external.role for check in checks if check.external),
         *(kind for kind in evidence if not comes_from_git_server(spec, kind)),
+        *([IMAGE_SCAN] if spec.entry and spec.entry.scan else ()),
     )
     if missing := [role for role in dict.fromkeys(roles) if not holders(stage.stack, "attest", role)]:
         message = f"nobody may report {listed(missing)}: name somebody in people.attesters of the stack's values"
         yield RuleConflict(name_of(stage.environment), message)
+
+
+def _of_bought(process: Process, baseline: Environment, holders: Holders) -> Iterator[RuleConflict]:
+    """Report what bought software needs, if nobody may report it where it runs, or else in any stack."""
+    stages = [each for each in process.stages if each.effective.spec.tier is baseline.spec.tier]
+    for rule in (baseline.spec.entry.bought if baseline.spec.entry and stages else None) or ():
+        own = [each for each in stages if each.environment.targets_of(rule.application)] or stages
+        roles = (*([IMAGE_SCAN] if rule.scan else ()), *(rule.evidence or ()))
+        if missing := [role for role in roles if not any(holders(each.stack, "attest", role) for each in own)]:
+            message = f"nobody may report {listed(missing)} for {rule.application}, which is bought"
+            yield RuleConflict(name_of(baseline), f"{message}: name somebody in people.attesters of its stack's values")
 
 
 # Quorums
