@@ -182,6 +182,24 @@ async def test_repeating_a_command_succeeds_and_changes_nothing(company, lines):
     assert written(company) == before
 
 
+async def test_canceling_an_ended_change_names_the_one_that_goes_on(company):
+    await company.run("alice", f"change cancel {CHANGE} --reason No")
+    await company.run("alice", f"change reopen {CHANGE}")
+    said = await company.run("alice", f"change cancel {CHANGE} --reason No", exit_code=1)
+    assert f"{CHANGE} is over, but {CHANGE}-2 is open for the same" in said
+
+
+async def test_a_schedule_takes_the_local_time_of_the_calendar(company):
+    line = ACTIVITY.replace("2027-02-23T10:00:00Z", "2027-07-06T10:00").replace(
+        "2027-02-23T12:00:00Z", "2027-07-06T12:00"
+    )
+    await company.run("jo", f"{line} --name summer")
+    await company.run("jo", f"{line} --name summer")
+    await company.run("jo", "change edit summer --schedule-end 2027-07-06T13:00")
+    schedule = (await company.raw("ChangeRequest", "summer"))["spec"]["schedule"]
+    assert schedule == {"start": "2027-07-06T08:00:00Z", "end": "2027-07-06T11:00:00Z"}
+
+
 async def test_a_second_change_that_says_something_else_is_not_dropped_silently(company):
     before = written(company)
     said = await company.run("jo", NEW.replace("Small", "Large"), exit_code=1)

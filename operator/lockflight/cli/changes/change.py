@@ -320,7 +320,7 @@ def new(
         statements["rollbackPlan"] = _plan(drafted, strategy, steps)
     spec = completed(drafted, {**statements, "schedule": schedule})
     called = name or (default_name(app, release_name, environments[0], standard) if release_name else None)
-    statements["schedule"] = stated_schedule(schedule_start, schedule_end)
+    statements["schedule"] = stated_schedule(app, schedule_start, schedule_end)
     if (earlier := changes.raised_before(app, spec, called, statements)) is not None:
         called = earlier.metadata.name
         # For a change that replaces nothing so far, --replaces is refused with the edit that does it.
@@ -446,7 +446,7 @@ def _edits(app: App, shown: ChangeRequest, given: Mapping[str, Any]) -> dict[str
         statements["rollbackPlan"] = _plan(shown.spec.dump(), given["strategy"], given["steps"])
     start, end = given["schedule_start"], given["schedule_end"]
     if end and not start and shown.spec.schedule is not None:
-        statements["schedule"] = {"end": end}
+        statements["schedule"] = stated_schedule(app, None, end)
     elif schedule := schedule_of(app, start, end):
         statements["schedule"] = schedule
     spec = shown.spec.with_fields(type=ChangeType.NORMAL) if given["normal"] else shown.spec

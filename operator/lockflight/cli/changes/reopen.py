@@ -1,6 +1,7 @@
 """The command ``change reopen``, which asks again for a change that has ended, and the options for a schedule."""
 
 from collections.abc import Callable
+from contextlib import suppress
 from datetime import datetime, timedelta
 from typing import Any, Final
 
@@ -17,6 +18,8 @@ from lockflight.operations.changes.raising import check_fit, completed, is_usabl
 from lockflight.operations.changes.states import why_not_editable
 from lockflight.operations.common.errors import CliError
 from lockflight.operations.common.objects import create, get, list_all
+from lockflight.operations.common.reading import zone_of_stack
+from lockflight.policy.calendar.times import YEARS, InvalidTime, parse_wall_time, wall_time_to_instant
 from lockflight.writers.notes import note
 
 _OPEN_FOR: Final = timedelta(days=7)
@@ -35,8 +38,8 @@ def schedule_options(function: Callable[..., None]) -> Callable[..., None]:
         click.option(
             "--schedule-start",
             metavar="TIME",
-            help="Earliest start, in RFC 3339 with offset, such as 2026-12-01T09:00:00+01:00. [default: now, if there "
-            "is an end]",
+            help="Earliest start, such as 2026-12-01T09:00 in the calendar's time zone, or with an offset. [default: "
+            "now, if there is an end]",
         ),
     ):
         function = option(function)
@@ -47,12 +50,22 @@ def schedule_of(app: App, start: str | None, end: str | None) -> dict[str, Any] 
     """The schedule; None without either option. Raises click.UsageError."""
     if start is None and end is None:
         return None
+    start, end = _with_offset(app, start), _with_offset(app, end)
     return {"start": start or _text(app.now()), "end": end or _text(parse_time(str(start)) + _OPEN_FOR)}
 
 
-def stated_schedule(start: str | None, end: str | None) -> dict[str, str]:
+def stated_schedule(app: App, start: str | None, end: str | None) -> dict[str, str]:
     """The part of a schedule that does not depend on when the command runs."""
-    return {name: text for name, text in (("start", start), ("end", end)) if text}
+    return {name: str(_with_offset(app, text)) for name, text in (("start", start), ("end", end)) if text}
+
+
+def _with_offset(app: App, text: str | None) -> str | None:
+    """A local time in the calendar's zone as an instant. Any other text stays, for the model to judge."""
+    with suppress(InvalidTime):
+        local = parse_wall_time(text) if text and ":" in text else None
+        if local is not None and local.year in YEARS and (zone := zone_of_stack(app)):
+            return _text(wall_time_to_instant(local, zone))
+    return text
 
 
 def _text(instant: datetime) -> str:
@@ -89,7 +102,7 @@ def reopen(app: App, *, change: str, schedule_start: str | None, schedule_end: s
     changes = list_all(app, ChangeRequest, app.namespace)
     for each in changes:
         if each.spec.reopens == change and is_usable(each):
-            require_same(app, each, {"reason": reason, "schedule": stated_schedule(schedule_start, schedule_end)})
+            require_same(app, each, {"reason": reason, "schedule": stated_schedule(app, schedule_start, schedule_end)})
             show_unchanged(app, each)
             return
     names = {each.metadata.name for each in changes}

@@ -27,6 +27,7 @@ from lockflight.operations.common.errors import CliError, InputError
 from lockflight.operations.common.manifests import Manifest
 from lockflight.operations.common.objects import edit, edit_by_name, invalid, list_all, parse, signed_entry
 from lockflight.operations.common.session import Session
+from lockflight.operations.common.successors import require_no_successor
 from lockflight.operations.promotions.dry_run import DryRun
 from lockflight.operations.promotions.promoting import free_name
 from lockflight.operations.promotions.rollbacks import expected_reversals
@@ -274,6 +275,7 @@ def cancel_change(app: Session, name: str, reason: str) -> tuple[Manifest, bool]
     """Cancel a change. Also returns False if somebody has done so already. Raises CliError and InputError."""
     manifest = app.api.get(CHANGE_REQUEST, app.namespace, name)
     change = parse(app, ChangeRequest, manifest)
+    require_no_successor(app, change)
     if change.spec.cancel is not None:
         return manifest, False
     if (refusal := why_not_cancelable(change)) is not None:
