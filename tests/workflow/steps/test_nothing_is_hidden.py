@@ -315,3 +315,10 @@ async def test_an_emergency_has_no_steps_of_another_region(tmp_path):
     await fleet.advance(hours=1)
     await fleet.run("quinn", "sign-off web-1.0.1-system-test --role qa")
     assert "-us" not in "".join(await why(fleet, "inc-1"))
+
+
+async def test_the_process_of_one_team_names_no_application_of_another(tmp_path):
+    fleet = await small_fleet(tmp_path)
+    own = await fleet.run("jo", "-n shop report process")
+    assert "issuer" not in own
+    assert "api, ledger, web, and 1 application not deployed here" in own

@@ -60,7 +60,7 @@ def process_document(app: Session, stacks: Sequence[str]) -> tuple[Document, Zon
         systems = reader.if_allowed("the ticket systems", lambda: list_all(app, ChangeSystem, app.root))
     installation = reader.installation()
     unread = [*(f"{kind} {namespace}/{name}" for kind, namespace, name in app.unreadable), *reader.damaged]
-    return strategy_document(process, systems or (), unread=unread, installation=installation)
+    return strategy_document(process, systems or (), unread=unread, installation=installation, is_partial=bool(stacks))
 
 
 class _Reader:

@@ -13,11 +13,11 @@ from zoneinfo import ZoneInfo
 
 from lockflight.api import reasons
 from lockflight.api.changesystem import ChangeSystem
-from lockflight.api.common import RoleCount, Tier, grouped
+from lockflight.api.common import RoleCount, Tier, counted, grouped
 from lockflight.api.freezewindow import FreezeWindow, versions_in_force
 from lockflight.api.in_force import generation_in_force, has_edit
 from lockflight.api.models import Rule
-from lockflight.api.standardchange import StandardChange
+from lockflight.api.standardchange import StandardChange, StandardChangeSpec
 from lockflight.insight.common.document import (
     Block,
     Document,
@@ -75,10 +75,12 @@ def strategy_document(
     files: str | None = None,
     unread: Sequence[str] = (),
     installation: Installation | None,
+    is_partial: bool = False,
 ) -> tuple[Document, ZoneInfo]:
     """The document, and the time zone of its times.
 
     ``files`` names where the rules come from, unless that is a cluster. ``unread`` is what could not be read.
+    ``is_partial`` says that there may be other stacks, whose applications it should not list.
     """
     strategy = _Strategy(process, systems, files, unread, installation or Installation())
     sections = (
@@ -87,7 +89,7 @@ def strategy_document(
         section("1. Environments", *strategy.by_environment(Topic.PLACE)),
         section("2. Promotion flow", *strategy.flow()),
         section("3. Release cadence", *strategy.cadence()),
-        section("4. Change types", *strategy.changes()),
+        section("4. Change types", *strategy.changes(is_partial=is_partial)),
         section("5. Approval of these rules", *strategy.approvals()),
         section("6. Roles and access", *strategy.holders()),
         section("Appendix: deployment settings", *strategy.by_environment(Topic.DEPLOYMENT), purpose=Purpose.APPENDIX),
@@ -261,7 +263,7 @@ class _Strategy:
                 yield Heading(text=clean(f"{self._title(freeze)}{edited}"))
                 yield _facts(describe(version.spec), Topic.FREEZE)
 
-    def changes(self) -> Iterator[Block]:
+    def changes(self, *, is_partial: bool) -> Iterator[Block]:
         controlled = {
             self._named(*key): by_stack
             for key, by_stack in self._said.items()
@@ -275,12 +277,12 @@ class _Strategy:
                 yield Heading(text=clean(f"{title} to {name}"))
                 yield facts(*rows.items(), *({} if NOT_ACCEPTED in rows else always.CHANGES[topic]).items())
             if topic is Topic.STANDARD:
-                yield from self._catalog()
+                yield from self._catalog(is_partial=is_partial)
         for system in self._systems:
             yield Heading(text=clean(self._title(system)))
             yield _facts(describe(system.spec), Topic.CHANGES)
 
-    def _catalog(self) -> Iterator[Block]:
+    def _catalog(self, *, is_partial: bool) -> Iterator[Block]:
         for pattern in self._patterns:
             if key_of(pattern) in self._process.rule_approvals and key_of(pattern) not in self._unapproved:
                 stack = pattern.metadata.namespace
@@ -289,9 +291,19 @@ class _Strategy:
                         f"Pattern {pattern.metadata.name}{'' if stack == self._process.root else f' of {stack}'}"
                     )
                 )
-                yield _facts(describe(pattern.spec), Topic.STANDARD)
+                yield _facts(describe(self._for_these_stacks(pattern) if is_partial else pattern.spec), Topic.STANDARD)
                 if obstacle := _why_unusable(pattern):
                     yield text(f"It cannot be used now: {obstacle}.")
+
+    def _for_these_stacks(self, rule: StandardChange) -> StandardChangeSpec:
+        """A pattern for all stacks, with only a count of the applications that run in none of the described ones."""
+        pattern = rule.spec.pattern
+        own = [name for name in pattern.applications if any(e.environment.targets_of(name) for e in self._stages)]
+        others = len(pattern.applications) - len(own)
+        if not others or rule.metadata.namespace != self._process.root:
+            return rule.spec
+        rest = f"{counted(others, 'application')} not deployed here"
+        return rule.spec.with_fields(pattern=pattern.with_fields(applications=(*own, rest)))
 
     def approvals(self) -> Iterator[Block]:
         governed = [
