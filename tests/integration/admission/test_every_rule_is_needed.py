@@ -125,7 +125,7 @@ def test_every_rule_has_an_attack() -> None:
         if not stem.startswith("stamp") and documents(text)[1]["spec"]["validationActions"] != ["Warn"]
         for validation in documents(text)[0]["spec"]["validations"]
         if not any(f"{a.policy}.yaml" == stem and a.says in validation["messageExpression"] for a in ATTACKS)
-        and not any(words in validation["messageExpression"] for words in (*STAMPED, *OVER_BUDGET, *SLIPS))
+        and not any(words in validation["messageExpression"] for words in (*STAMPED, *OVER_BUDGET, *SLIPS, *ON_CALL))
         # The other lists have the same text: what the first one shows holds for them.
         and (stem == "people-changerequests-approvals.yaml" or not stem.startswith("people-"))
     ]
@@ -141,6 +141,8 @@ STAMPED = (
 """Rules that have no effect while a stamp replaces forged values. See test_strict_clients and test_attacks."""
 SLIPS = ("is a target of stack", "default is no stack", "drops null from Helm values")
 """They catch mistakes, not attacks: see test_freeze_place.py and test_null_values.py."""
+ON_CALL = ("on call, you can",)
+"""They only apply to people with that job. test_on_call_job.py has each refuse a request, by its own message."""
 OVER_BUDGET = ("valuesFrom has too many new entries",)
 """Rules for what is too large to be checked in parts, which takes rights of its own to try. See test_accepted."""
 
