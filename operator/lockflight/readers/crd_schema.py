@@ -13,12 +13,13 @@ from difflib import get_close_matches
 from functools import cache
 from typing import Any, Final
 
+import yaml
 lazy from cel import stdlib
 lazy from cel.cel import Context, evaluate
 
-from lockflight.api.common import Manifest
+from lockflight.api.common import GROUP, Manifest
 from lockflight.api.kinds import BY_NAME
-from lockflight.crdgen import crd
+from lockflight.assets import asset
 from lockflight.operations.common.objects import pattern_advice
 
 _Schema = Mapping[str, Any]
@@ -89,7 +90,8 @@ def validate(manifest: Manifest) -> Validated:
 
 @cache
 def _schema_of(kind: str) -> _Schema:
-    schema = crd(BY_NAME[kind])["spec"]["versions"][0]["schema"]["openAPIV3Schema"]
+    crd = yaml.load(asset(f"crds/{BY_NAME[kind].plural}.{GROUP}.yaml").read_bytes(), yaml.CSafeLoader)
+    schema = crd["spec"]["versions"][0]["schema"]["openAPIV3Schema"]
     # kubectl apply does not write the status.
     fields = {**schema["properties"], "metadata": _METADATA, "status": {}}
     return {**schema, "properties": fields, "required": ["metadata", *schema["required"]]}
