@@ -219,19 +219,23 @@ class LazyGroup(Group):
         return list(self.entries)
 
     def get_command(self, ctx: click.Context, cmd_name: str) -> click.Command | None:
-        """Import the command. Raises CliError if a library is missing."""
+        """Import the command."""
         entry = self.entries.get(cmd_name)
         if entry is None:
             return None
-        try:
-            command = getattr(importlib.import_module(entry.module), entry.attribute)
-        except ModuleNotFoundError as error:
-            msg = f"`{cmd_name}` needs the Python package {error.name}: pip install {error.name}"
-            raise CliError(msg) from error
+        command = getattr(importlib.import_module(entry.module), entry.attribute)
         if not isinstance(command, click.Command):
             msg = f"{entry.module}.{entry.attribute} is not a command"
             raise TypeError(msg)
         return command
+
+    def invoke(self, ctx: click.Context) -> Any:
+        """Run the command. Raises CliError if a library is missing, which only shows when it is first used."""
+        try:
+            return super().invoke(ctx)
+        except ModuleNotFoundError as error:
+            msg = f"this command needs the Python package {error.name}: pip install {error.name}"
+            raise CliError(msg) from error
 
     def format_commands(self, ctx: click.Context, formatter: click.HelpFormatter) -> None:
         """Write the table of commands without importing them."""

@@ -1,7 +1,6 @@
 """The entry point of ``lockflight`` and ``kubectl lockflight``."""
 
 import gc
-import os
 import sys
 from pathlib import Path
 
@@ -9,6 +8,7 @@ import click
 
 from lockflight.cli.app import global_options
 from lockflight.cli.commands import EXIT_CODES, Entry, LazyGroup
+from lockflight.cli.loading import load_on_demand
 lazy from lockflight.cli.guide import write_commands
 
 
@@ -164,11 +164,7 @@ def cli() -> None:
 
 def main() -> None:
     """Run the command line, as ``lockflight`` or ``kubectl lockflight``."""
-    # Most of what a command loads stays in memory until it ends: looking for garbage takes a tenth of its time.
-    # The commands create 100,000 to 250,000 such objects, so the first search has to come later than that.
-    gc.set_threshold(400_000, 5, 20)
-    # Otherwise pydantic reads the metadata of all installed packages, to look for plugins.
-    os.environ.setdefault("PYDANTIC_DISABLE_PLUGINS", "__all__")
+    load_on_demand()
     called = Path(sys.argv[0]).stem
     name = "kubectl lockflight" if called.replace("_", "-") == "kubectl-lockflight" else "lockflight"
     try:

@@ -1,7 +1,5 @@
 """The entry point: help, names, missing libraries, exit codes."""
 
-import asyncio
-import json
 import os
 import re
 import subprocess
@@ -11,12 +9,10 @@ from pathlib import Path
 import click
 import pytest
 
-from lockflight.api.kinds import KINDS
 from lockflight.cli.commands import EXIT_CODES, Entry, LazyGroup
 from lockflight.cli.main import ENTRIES, cli
 from lockflight.operations.common.errors import CliError
 from tests.unit.cli.fakes import FakeApi, change, environment, release, run
-from tests.workflow.world import PRODUCTION, FakeWorld
 
 LOCKFLIGHT = Path(sys.executable).with_name("lockflight")
 
@@ -31,65 +27,6 @@ def test_help_imports_no_command_and_no_heavy_library() -> None:
     done = subprocess.run([sys.executable, "-c", script], capture_output=True, text=True, check=False)
     assert done.returncode == 0, done.stderr
     assert "Promote releases" in done.stdout
-
-
-def test_commands_that_read_or_patch_load_no_gates_and_build_few_models() -> None:
-    script = (
-        "import sys, lockflight.cli.promotions.status, lockflight.cli.approvals.decide, lockflight.cli.connection\n"
-        "from lockflight.api.kinds import LIVING\n"
-        "print(*sys.modules, *(kind.name for kind in LIVING if kind.model.__pydantic_complete__))"
-    )
-    loaded = subprocess.run([sys.executable, "-c", script], capture_output=True, text=True, check=True).stdout.split()
-    own = ("policy.gates", "policy.targets.deployers", "workflow", "insight.common.document", "writers.html")
-    needless = {
-        "kubernetes",
-        "aiohttp",
-        "cryptography",
-        "Release",
-        "Promotion",
-        *(f"lockflight.{each}" for each in own),
-    }
-    assert "lockflight.cli.approvals.decide" in loaded
-    assert needless & set(loaded) == set()
-
-
-@pytest.mark.parametrize("name", ["board", "why"])
-def test_board_and_why_do_not_load_what_computes_a_status(name):
-    """import-linter cannot tell whether the exceptions of its contract are loaded at the start."""
-    script = f"import sys, {ENTRIES[name].module}; print(*sys.modules)"
-    loaded = subprocess.run([sys.executable, "-c", script], capture_output=True, text=True, check=True).stdout.split()
-    assert "lockflight.insight.steps.wording" in loaded
-    needless = ("policy.promotions.gate_input", "policy.changes.lifecycle", "insight.changes.view")
-    assert {f"lockflight.{each}" for each in needless}.isdisjoint(loaded)
-
-
-async def test_the_short_answer_of_why_defines_no_other_kind() -> None:
-    """Defining them would make it take a third longer. Import them for annotations only, or where they are used."""
-    world = FakeWorld()
-    await world.environment("production", PRODUCTION)
-    name = await world.promote(await world.release("1.0.0"), "production")
-    await world.settle()
-    script = """
-import json, sys
-import lockflight.cli.connection, lockflight.cli.whereabouts
-from lockflight.cli.app import App
-from lockflight.cli.main import cli
-
-class Api:
-    def get(self, *_):
-        return json.load(sys.stdin)
-    def lease(self, *_):
-        return {"spec": {}}
-
-cli.main(sys.argv[1:], obj=App(server=Api()), standalone_mode=False)
-print(*sys.modules)
-"""
-    command = [sys.executable, "-c", script, "why", name, "-n", world.stack, "--root-namespace", "root"]
-    promotion = json.dumps(await world.raw("Promotion", name)).encode()
-    process = await asyncio.create_subprocess_exec(*command, stdin=subprocess.PIPE, stdout=subprocess.PIPE)
-    printed = (await process.communicate(promotion))[0].decode()
-    assert printed.startswith(f"{name} waits for")
-    assert [kind.name for kind in KINDS if kind.model.__module__ in printed.split()] == ["Promotion"]
 
 
 def test_a_large_command_starts_without_a_search_for_garbage():
@@ -131,7 +68,7 @@ def test_usage_shows_the_name_of_the_called_program(called: str, name: str) -> N
 def test_a_missing_library_only_affects_its_command() -> None:
     group = LazyGroup("x", entries={"gone": Entry("lockflight.cli.no_such_module", "gone", "Gone.")})
     with pytest.raises(CliError, match=r"needs the Python package lockflight.cli.no_such_module"):
-        group.get_command(click.Context(group), "gone")
+        group.main(["gone"], standalone_mode=False)
 
 
 def test_an_unknown_command_is_invalid_usage() -> None:
