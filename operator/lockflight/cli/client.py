@@ -14,6 +14,7 @@ from urllib.parse import quote, urlencode
 from lockflight.api.common import API_VERSION, ENVIRONMENT_LABEL, GROUP, STACK_LABEL, VERSION
 from lockflight.api.kinds import Kind
 from lockflight.api.schema import METADATA_LIST, read_json
+from lockflight.cli.connection import connect
 from lockflight.operations.common.errors import (
     AlreadyExistsError,
     CliError,
@@ -26,7 +27,6 @@ from lockflight.operations.common.manifests import Manifest
 from lockflight.operations.common.session import ObjectApi
 from lockflight.policy.targets.clusters.api_answers import Failure, Meaning, read_failure
 from lockflight.policy.targets.clusters.paging import Paging
-lazy from lockflight.cli.connection import connect
 
 MERGE, JSON_PATCH = "application/merge-patch+json", "application/json-patch+json"
 

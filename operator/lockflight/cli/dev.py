@@ -7,6 +7,7 @@ import shutil
 import subprocess
 import sys
 from collections.abc import Callable, Sequence
+from concurrent.futures import ThreadPoolExecutor
 from contextlib import suppress
 from functools import wraps
 from importlib.util import find_spec
@@ -14,24 +15,22 @@ from pathlib import Path
 from tempfile import TemporaryDirectory
 from time import monotonic
 from typing import Any
-lazy from concurrent.futures import ThreadPoolExecutor
 
 import click
 from rich.console import Console
 
 from lockflight.assets import asset
 from lockflight.cli.commands import Command, Group
-from lockflight.operations.common.errors import CliError
-lazy from lockflight.demo import board, clusters, main_story, proof, story
-lazy from lockflight.demo.acts import Act, play
-lazy from lockflight.demo.bank.opening import open_bank
-lazy from lockflight.demo.narrator import DemoError, Narrator
-lazy from lockflight.devcluster import ADMIN, DEMO_PEOPLE, Cluster, DevClusterError, NotUpError
-lazy from lockflight.devcluster.deployers import ensure_argocd_server, ensure_deployers, ensure_sample_stack
-lazy from lockflight.devcluster.external import describe_choice, discard_state, open_cluster, push_chart
-lazy from lockflight.devcluster.install import install_programs, tools_for
-lazy from lockflight.devcluster.metrics import ensure_metrics, find_prometheus
-lazy from lockflight.devcluster.operator import (
+from lockflight.demo import board, clusters, main_story, proof, story
+from lockflight.demo.acts import Act, play
+from lockflight.demo.bank.opening import open_bank
+from lockflight.demo.narrator import DemoError, Narrator
+from lockflight.devcluster import ADMIN, DEMO_PEOPLE, Cluster, DevClusterError, NotUpError
+from lockflight.devcluster.deployers import ensure_argocd_server, ensure_deployers, ensure_sample_stack
+from lockflight.devcluster.external import describe_choice, discard_state, open_cluster, push_chart
+from lockflight.devcluster.install import install_programs, tools_for
+from lockflight.devcluster.metrics import ensure_metrics, find_prometheus
+from lockflight.devcluster.operator import (
     OperatorError,
     ensure_operator,
     install,
@@ -39,10 +38,11 @@ lazy from lockflight.devcluster.operator import (
     operator_logs,
     start,
 )
-lazy from lockflight.devcluster.programs import OPERATOR
-lazy from lockflight.devcluster.state import CLIENT_TOOLS, CONTROL_PLANE, Layout, default_state, tail
-lazy from lockflight.devcluster.targets import connect, install_target
-lazy from lockflight.devcluster.tickets import ensure_tickets
+from lockflight.devcluster.programs import OPERATOR
+from lockflight.devcluster.state import CLIENT_TOOLS, CONTROL_PLANE, Layout, default_state, tail
+from lockflight.devcluster.targets import connect, install_target
+from lockflight.devcluster.tickets import ensure_tickets
+from lockflight.operations.common.errors import CliError
 
 _NAME = click.option(
     "--name",

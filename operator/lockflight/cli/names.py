@@ -12,24 +12,24 @@ from typing import Any, Final
 
 import click
 
+from lockflight.api.changerequest import ChangePhase, ChangeRequest
+from lockflight.api.environment import Environment
 from lockflight.api.kinds import CHANGE_REQUEST, PROMOTION, RELEASE, Kind
+from lockflight.api.promotion import Phase, Promotion
+from lockflight.api.release import Release
+from lockflight.operations.changes.raising import is_usable
 from lockflight.operations.common.errors import CliError, ForbiddenError, NotFoundError
-lazy from lockflight.api.changerequest import ChangePhase, ChangeRequest
-lazy from lockflight.api.environment import Environment
-lazy from lockflight.api.promotion import Phase, Promotion
-lazy from lockflight.api.release import Release
-lazy from lockflight.operations.changes.raising import is_usable
-lazy from lockflight.operations.common.objects import get, list_all
-lazy from lockflight.operations.common.session import Session
-lazy from lockflight.operations.promotions.rollbacks import runs_there
-lazy from lockflight.operations.releases.builds import (
+from lockflight.operations.common.objects import get, list_all
+from lockflight.operations.common.session import Session
+from lockflight.operations.promotions.rollbacks import runs_there
+from lockflight.operations.releases.builds import (
     application_of,
     list_for_application,
     list_present,
     releases_of_application,
 )
-lazy from lockflight.policy.changes.emergency_debts import owes_ratification
-lazy from lockflight.policy.releases.versions import version_order
+from lockflight.policy.changes.emergency_debts import owes_ratification
+from lockflight.policy.releases.versions import version_order
 
 _MAX_CHOICES: Final = 8
 

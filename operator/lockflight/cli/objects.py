@@ -1,12 +1,12 @@
 """Parses objects for commands, and warns if no operator is running to process them."""
 
+from lockflight.api.models import AnyObject
 from lockflight.cli import output
 from lockflight.cli.app import App
 from lockflight.operations.common import objects
 from lockflight.operations.common.manifests import Manifest
 from lockflight.operations.common.objects import missing_operator
 from lockflight.writers.notes import note
-lazy from lockflight.api.models import AnyObject
 
 _FIX = "kubectl -n {root} get pods shows why; on an embedded cluster: lockflight dev up"
 

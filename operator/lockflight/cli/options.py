@@ -7,7 +7,7 @@ from functools import partial
 
 import click
 from click.shell_completion import CompletionItem
-lazy from pydantic import TypeAdapter, ValidationError
+from pydantic import TypeAdapter, ValidationError
 
 from lockflight.api.common import Label, parse_duration
 from lockflight.api.kinds import CHANGE_REQUEST, ENVIRONMENT, PROMOTION, RELEASE, Kind

@@ -10,16 +10,16 @@ from textwrap import shorten, wrap
 from typing import Any
 
 import click
-lazy from rich.box import SIMPLE_HEAD
-lazy from rich.console import Console
-lazy from rich.table import Table as RichTable
-lazy from rich.text import Text
+from rich.box import SIMPLE_HEAD
+from rich.console import Console
+from rich.table import Table as RichTable
+from rich.text import Text
 
 from lockflight.cli.app import App, running_command
+from lockflight.cli.csv_output import as_csv
 from lockflight.insight.common.wording import Fact, one_line
-lazy from lockflight.cli.csv_output import as_csv
-lazy from lockflight.writers.csv import write_table
-lazy from lockflight.writers.yaml_output import dump_documents
+from lockflight.writers.csv import write_table
+from lockflight.writers.yaml_output import dump_documents
 
 WIDTH = 160
 """Maximum width of a table. Longer cells are wrapped."""

@@ -11,16 +11,16 @@ from pathlib import Path
 from zoneinfo import ZoneInfo
 
 import click
-lazy import structlog
+import structlog
 
 from lockflight.cli.app import App, command_options, local_zone_name, pass_app
 from lockflight.cli.commands import Command
 from lockflight.cli.options import unresolved_root_option
 from lockflight.operations.common.errors import CliError
 from lockflight.ports.errors import PortError
+from lockflight.web import import_parts_only
+from lockflight.web.local import Access, namespace_of, run
 from lockflight.writers.notes import note
-lazy from lockflight.web import import_parts_only
-lazy from lockflight.web.local import Access, namespace_of, run
 
 
 @click.command(cls=Command)

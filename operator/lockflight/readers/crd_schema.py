@@ -14,8 +14,8 @@ from functools import cache
 from typing import Any, Final
 
 import yaml
-lazy from cel import stdlib
-lazy from cel.cel import Context, evaluate
+from cel import stdlib
+from cel.cel import Context, evaluate
 
 from lockflight.api.common import GROUP, Manifest
 from lockflight.api.kinds import BY_NAME

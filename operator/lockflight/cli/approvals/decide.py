@@ -13,7 +13,7 @@ from typing import Any, Final, cast
 from zoneinfo import ZoneInfo
 
 import click
-lazy from pydantic import ValidationError
+from pydantic import ValidationError
 
 from lockflight.api.changerequest import ChangeRequest
 from lockflight.api.common import StatedReason

@@ -18,12 +18,12 @@ from pathlib import Path
 from typing import TYPE_CHECKING, Final, cast
 
 from lockflight.adapters.archive import open_archive
+from lockflight.adapters.cloud_identity import personal_s3_endpoint
 from lockflight.cli.app import App
 from lockflight.memory import files
 from lockflight.operations.common.errors import CliError, ForbiddenError, UnreachableError
 from lockflight.ports.audit import Archive
 from lockflight.ports.errors import PortError
-lazy from lockflight.adapters.cloud_identity import personal_s3_endpoint
 
 if TYPE_CHECKING:
     from lockflight.adapters.archive_s3 import S3Archive

@@ -10,10 +10,10 @@ from collections.abc import Mapping
 from pathlib import Path
 from typing import Final
 
+from lockflight.adapters.git_servers.values import authors_of
 from lockflight.api.reviews import COMMIT_ID
 from lockflight.insight.supply_chain.offline import GitCommit
 from lockflight.operations.common.errors import CliError
-lazy from lockflight.adapters.git_servers.values import authors_of
 
 _SECONDS: Final = 300
 _SETTINGS: Final = ("core.commitGraph=false", "log.showSignature=false", "advice.graftFileDeprecated=false")

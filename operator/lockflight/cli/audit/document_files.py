@@ -16,8 +16,8 @@ from lockflight.cli.app import App
 from lockflight.insight.common.cover import with_cover
 from lockflight.insight.common.document import Document
 from lockflight.operations.common.errors import CliError, UnreachableError
+from lockflight.writers import html, markdown
 from lockflight.writers.notes import note
-lazy from lockflight.writers import html, markdown
 
 FORMATS = ("md", "html", "pdf")
 

@@ -13,10 +13,14 @@ from pathlib import Path
 from zoneinfo import ZoneInfo
 
 import click
-lazy from cryptography.exceptions import InvalidSignature
-lazy from cryptography.hazmat.primitives.asymmetric.ed25519 import Ed25519PrivateKey, Ed25519PublicKey
-lazy from cryptography.hazmat.primitives.serialization import load_pem_private_key, load_pem_public_key
+from cryptography.exceptions import InvalidSignature
+from cryptography.hazmat.primitives.asymmetric.ed25519 import Ed25519PrivateKey, Ed25519PublicKey
+from cryptography.hazmat.primitives.serialization import load_pem_private_key, load_pem_public_key
 
+from lockflight.adapters.clock import SystemClock
+from lockflight.adapters.logins import Logins
+from lockflight.adapters.registry_client import RegistryClient
+from lockflight.adapters.registry_signatures import RegistrySignatures
 from lockflight.api.common import Tier
 from lockflight.cli import output
 from lockflight.cli.app import App, command_options, pass_app
@@ -45,10 +49,6 @@ from lockflight.policy.audit.checkpoints import InvalidCheckpoint, parse_checkpo
 from lockflight.ports.audit import Archive
 from lockflight.ports.signatures import ArtifactSignatures
 from lockflight.writers.notes import note
-lazy from lockflight.adapters.clock import SystemClock
-lazy from lockflight.adapters.logins import Logins
-lazy from lockflight.adapters.registry_client import RegistryClient
-lazy from lockflight.adapters.registry_signatures import RegistrySignatures
 
 _MAX_PACK_BYTES = 512 * 1024 * 1024
 """Maximum size of an unpacked evidence pack, which is untrusted."""

@@ -21,6 +21,7 @@ from lockflight.cli.audit.custody import custody
 from lockflight.cli.audit.document_files import Delivery, deliver, document_options
 from lockflight.cli.audit.options import TIERS, archive_options, chosen_tier, parse_period, quarter_or_days
 from lockflight.cli.audit.pack import export, heads_of, key_option, verify_pack
+from lockflight.cli.changes.diff import read_change_diff, show_summary
 from lockflight.cli.commands import Group
 from lockflight.cli.options import environment_option, parse_time, root_option
 from lockflight.insight.approvals.ratifications import Ratification, Ratifications
@@ -30,6 +31,8 @@ from lockflight.insight.audit.packs import records_of_change, rule_version, rule
 from lockflight.insight.audit.population import HEADERS, hands_in, people_in, unused_tickets, without_ticket
 from lockflight.insight.audit.queries import left
 from lockflight.insight.audit.record_choice import about_change, about_rules
+from lockflight.insight.changes.record import describe_approvers, with_holds
+from lockflight.insight.changes.view import fact_of
 from lockflight.insight.common.wording import short
 from lockflight.insight.rules.environment_history import period_text
 from lockflight.operations.audit.pruned import (
@@ -48,14 +51,11 @@ from lockflight.policy.audit.archive import HOLD_ALL, LEGAL_HOLD_PREFIX, RESTORE
 from lockflight.policy.audit.chain import Finding, Flaw, head_of
 from lockflight.policy.audit.retention.descriptions import Description
 from lockflight.policy.calendar.times import InvalidTime, load_time_zone
+from lockflight.policy.changes.account import account_of
+from lockflight.policy.changes.account.course import with_recorded_covers
+from lockflight.policy.changes.account.statements import Part
 from lockflight.ports.audit import Archive
 from lockflight.writers.notes import note
-lazy from lockflight.cli.changes.diff import read_change_diff, show_summary
-lazy from lockflight.insight.changes.record import describe_approvers, with_holds
-lazy from lockflight.insight.changes.view import fact_of
-lazy from lockflight.policy.changes.account import account_of
-lazy from lockflight.policy.changes.account.course import with_recorded_covers
-lazy from lockflight.policy.changes.account.statements import Part
 
 _COMPARED_WITHIN: Final = timedelta(hours=2)
 """The operator compares a deployment with Helm's storage an hour later."""

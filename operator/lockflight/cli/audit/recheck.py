@@ -10,6 +10,7 @@ from functools import cache
 from pathlib import Path
 from typing import Any
 
+from lockflight.adapters.signed_documents import verify_document
 from lockflight.api.common import counted
 from lockflight.api.signatures import VerifiedSignature
 from lockflight.api.text import text_of
@@ -26,7 +27,6 @@ from lockflight.operations.common.errors import CliError
 from lockflight.policy.audit.events import Applied
 from lockflight.policy.supply_chain.trusted_signers import Anchors, fingerprint
 from lockflight.ports.signatures import VerifierError
-lazy from lockflight.adapters.signed_documents import verify_document
 
 
 @dataclass(frozen=True, slots=True)

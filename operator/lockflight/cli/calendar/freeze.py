@@ -6,7 +6,7 @@ from functools import partial
 from zoneinfo import ZoneInfo, ZoneInfoNotFoundError
 
 import click
-lazy from pydantic import ValidationError
+from pydantic import ValidationError
 
 from lockflight.api.common import ChangeType, RoleCount, Tier
 from lockflight.api.environment import Environment

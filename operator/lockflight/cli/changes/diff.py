@@ -16,6 +16,7 @@ from lockflight.cli import output
 from lockflight.cli.app import App, command_options, pass_app
 from lockflight.cli.commands import Command
 from lockflight.cli.options import optional_change_argument
+from lockflight.cli.plans.preview import PreviewOptions, show_preview
 from lockflight.insight.changes import view as change_view
 from lockflight.insight.changes.view import ChangeDiff, EnvironmentDiff
 from lockflight.operations.common.errors import NotFoundError
@@ -25,7 +26,6 @@ from lockflight.operations.releases.builds import list_for_application
 from lockflight.policy.changes.account.decisions import review_acts
 from lockflight.policy.changes.account.statements import Account, Part, Statement, Weight, by_label, within
 from lockflight.policy.plans.whole_difference import WholeDifference
-lazy from lockflight.cli.plans.preview import PreviewOptions, show_preview
 
 _SCREEN: Final = 25
 _MARKS: Final = {"Passed": "+", "Pending": "?", "NotPassed": "x", "Adopted": "-"}

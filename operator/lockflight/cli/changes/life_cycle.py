@@ -7,7 +7,7 @@ from datetime import timedelta
 from typing import Any
 
 import click
-lazy from pydantic import ValidationError
+from pydantic import ValidationError
 
 from lockflight.api import reasons
 from lockflight.api.change_records import Bypass, Incident, IncidentSeverity, ReviewOutcome
@@ -30,6 +30,7 @@ from lockflight.cli.options import (
     timeout_option,
     yes_option,
 )
+from lockflight.cli.promotions.waits import wait_for_sign_off, wait_for_step
 from lockflight.insight.steps.wording import describe_wait
 from lockflight.insight.targets.drift import drift_lines
 from lockflight.operations.approvals.decisions import Assessment, Decider, change_of
@@ -46,7 +47,6 @@ from lockflight.policy.changes.debts import SETTLED_BY_REVIEW, acceptance, open_
 from lockflight.policy.common.steps import add_command
 from lockflight.policy.promotions.attesting import results_to_report
 from lockflight.writers.notes import note
-lazy from lockflight.cli.promotions.waits import wait_for_sign_off, wait_for_step
 
 _PAUSED = (reasons.CHANGE_HELD, reasons.OTHER_CHANGE_HELD, reasons.CHANGE_DEFERRED, reasons.CONDITION_UNMET)
 

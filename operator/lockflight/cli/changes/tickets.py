@@ -13,6 +13,8 @@ from typing import Final
 import click
 from pydantic import ValidationError
 
+from lockflight.adapters.clock import SystemClock
+from lockflight.adapters.tickets import open_system
 from lockflight.api.changesystem import ChangeSystem
 from lockflight.api.common import ChangeType, RiskLevel, RoleCount
 from lockflight.api.environment import Environment
@@ -23,20 +25,18 @@ from lockflight.cli import output
 from lockflight.cli.app import App, command_options, pass_app
 from lockflight.cli.commands import Group
 from lockflight.cli.options import DURATION, unresolved_root_option
+from lockflight.connector.rehearsal import Rehearsal
 from lockflight.insight.common.wording import one_line
 from lockflight.insight.doctor.survey import Finding, Level
+from lockflight.insight.steps.stack_objects import StackObjects
 from lockflight.memory import files
 from lockflight.operations.common.discovery import DEFAULT_ROOT
 from lockflight.operations.common.errors import FAILED, ForbiddenError
+from lockflight.policy.approvals.required import merge_role_counts
+from lockflight.policy.changes.ticket_roles import relayed_roles
+from lockflight.policy.changes.tickets import required_system
+from lockflight.policy.rules.effective import normal_change_approvals
 from lockflight.writers.notes import note
-lazy from lockflight.adapters.clock import SystemClock
-lazy from lockflight.adapters.tickets import open_system
-lazy from lockflight.connector.rehearsal import Rehearsal
-lazy from lockflight.insight.steps.stack_objects import StackObjects
-lazy from lockflight.policy.approvals.required import merge_role_counts
-lazy from lockflight.policy.changes.ticket_roles import relayed_roles
-lazy from lockflight.policy.changes.tickets import required_system
-lazy from lockflight.policy.rules.effective import normal_change_approvals
 
 _LOGIN_KEYS: Final = ("clientId", "clientSecret", "username", "password", "apiKey", "token")
 _MARKS: Final = {Level.OK: "ok", Level.WARNING: "warning", Level.PROBLEM: "PROBLEM"}

@@ -16,7 +16,7 @@ from lockflight.insight.common.wording import one_line
 from lockflight.insight.doctor import diagnose, fixing_values
 from lockflight.insight.doctor.survey import Finding, Level
 from lockflight.operations.common.errors import FAILED
-lazy from lockflight.writers.yaml_output import dump_documents
+from lockflight.writers.yaml_output import dump_documents
 
 _MARKS = {Level.OK: "ok", Level.WARNING: "warning", Level.PROBLEM: "PROBLEM"}
 

@@ -39,10 +39,10 @@ from lockflight.operations.releases.builds import Scope, read_builds
 from lockflight.policy.common.commands import create_release_command
 from lockflight.policy.common.internal_errors import internal_error_of
 from lockflight.policy.history.migration_text import describe_failure, way_on
+from lockflight.policy.promotions.waves import environment_targets
 from lockflight.policy.targets.health.text import describe_health
 from lockflight.policy.targets.places import describe_left_behind
 from lockflight.writers.notes import note
-lazy from lockflight.policy.promotions.waves import environment_targets
 
 _SIGNS = {"→": "is being promoted", "?": "is deployed, but its promotion is still open"}
 _CLUSTER_HEADERS = ("cluster", "stack", "environment", "application", "release")

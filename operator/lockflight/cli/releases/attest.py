@@ -12,16 +12,19 @@ from typing import Any
 
 import click
 from click.core import ParameterSource
-lazy from pydantic import ValidationError
+from pydantic import ValidationError
 
+from lockflight.api.evidence import PULL_REQUEST, EvidenceWord
 from lockflight.api.kinds import PROMOTION, RELEASE
 from lockflight.api.promotion import Phase, Promotion
 from lockflight.api.release import Release
+from lockflight.api.reviews import COMMIT_ID
 from lockflight.cli import output
 from lockflight.cli.app import App, command_options, pass_app
 from lockflight.cli.intent import warn_of_unused
 from lockflight.cli.objects import parse
 from lockflight.cli.options import DURATION, RoleType, attested_argument
+from lockflight.cli.promotions.waits import deployments_so_far, is_step_open, wait_for_step, wait_until_running
 from lockflight.cli.releases import attest_scans
 from lockflight.cli.releases.evidence import DEFAULT_TYPES, ParsedEvidence, ReportsCommand, from_reports, ignore_option
 from lockflight.cli.releases.withdrawals import note_standing_results
@@ -35,9 +38,6 @@ from lockflight.readers.reports.kinds import Format
 from lockflight.readers.reports.sarif_levels import LEVELS
 from lockflight.readers.reports.text import ReportError
 from lockflight.writers.notes import note
-lazy from lockflight.api.evidence import PULL_REQUEST, EvidenceWord
-lazy from lockflight.api.reviews import COMMIT_ID
-lazy from lockflight.cli.promotions.waits import deployments_so_far, is_step_open, wait_for_step, wait_until_running
 
 
 @dataclass(frozen=True, slots=True)

@@ -8,9 +8,10 @@ from pathlib import Path
 from typing import Any, Final
 
 import click
-lazy from pydantic import ValidationError
+from pydantic import ValidationError
 
 from lockflight.api.common import parse_duration
+from lockflight.api.evidence import EvidenceWord
 from lockflight.api.kinds import RELEASE
 from lockflight.api.release import Release
 from lockflight.api.scans import IMAGE_SCAN, MAX_SCAN_REPORTS, MAX_WAIVER, Scan
@@ -28,7 +29,6 @@ from lockflight.policy.supply_chain.scans.findings import Tally, describe_findin
 from lockflight.readers.reports.scans import read_scan
 from lockflight.readers.reports.text import ReportError
 from lockflight.writers.notes import note
-lazy from lockflight.api.evidence import EvidenceWord
 
 _CLOCK_SKEW: Final = timedelta(minutes=10)
 

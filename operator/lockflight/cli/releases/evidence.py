@@ -8,15 +8,15 @@ from pathlib import Path
 from typing import Final
 
 import click
-lazy from pydantic import ValidationError
+from pydantic import ValidationError
 
 from lockflight.api.evidence import Evidence
 from lockflight.cli.commands import Command
+from lockflight.operations.common.objects import first_problem
 from lockflight.readers.reports import judge
 from lockflight.readers.reports.files import Report, Source, read_source
 from lockflight.readers.reports.kinds import LOAD_TESTS, Format
 from lockflight.readers.reports.text import ReportError, quote
-lazy from lockflight.operations.common.objects import first_problem
 
 UNIT_TESTS: Final = "unit-tests"
 STATIC_ANALYSIS: Final = "static-analysis"

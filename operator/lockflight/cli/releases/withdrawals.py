@@ -1,15 +1,12 @@
-"""Warns of evidence that still counts after a withdrawal, which takes back only what its author has said.
-
-The rules for approvals are imported late, because every pipeline runs ``attest``, and hardly any needs them.
-"""
+"""Warns of evidence that still counts after a withdrawal, which takes back only what its author has said."""
 
 from collections.abc import Sequence
 
 from lockflight.api.release import Release
 from lockflight.cli.app import App
+from lockflight.policy.releases.evidence import evidence_failed_by, vouched_for_by
+from lockflight.policy.supply_chain.scans.judgment import waived_by
 from lockflight.writers.notes import note
-lazy from lockflight.policy.releases.evidence import evidence_failed_by, vouched_for_by
-lazy from lockflight.policy.supply_chain.scans.judgment import waived_by
 
 
 def note_standing_results(app: App, release: Release, kind: str) -> None:

@@ -3,6 +3,7 @@
 from collections.abc import Iterable
 from functools import cache, partial
 
+from lockflight.adapters.helm_storage import stored
 from lockflight.api.address import cluster_of
 from lockflight.cli.app import App
 from lockflight.cli.client import Api
@@ -13,7 +14,6 @@ from lockflight.operations.releases.builds import Scope
 from lockflight.policy.approvals.rights import ASSUMED_RIGHTS, Question, Rights
 from lockflight.policy.plans.model import Revision
 from lockflight.policy.targets.access.guard import TargetNamespace, namespace_of
-lazy from lockflight.adapters.helm_storage import stored
 
 # Namespaces, Helm releases, and permissions
 

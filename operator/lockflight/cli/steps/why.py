@@ -9,13 +9,13 @@ from lockflight.cli.app import App, command_options, pass_app
 from lockflight.cli.commands import Command
 from lockflight.cli.objects import note_missing_operator
 from lockflight.cli.options import promotion_or_release_argument, root_option
+from lockflight.cli.steps.why_details import explain_in_detail
 from lockflight.cli.steps.why_steps import is_at_rest, show_state, show_steps
 from lockflight.operations.common.errors import NotFoundError
 from lockflight.operations.common.objects import get
 from lockflight.policy.common.internal_errors import internal_error_of
 from lockflight.policy.releases.routes.status import route_lines
 from lockflight.writers.notes import note
-lazy from lockflight.cli.steps.why_details import explain_in_detail
 
 
 @click.command(cls=Command)

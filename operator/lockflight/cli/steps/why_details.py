@@ -1,7 +1,4 @@
-"""Prints the long answers of ``why``: those about a release or a change, or that need more than a promotion's status.
-
-It is apart from ``why.py``, so that the common short answer does not have to import the gates.
-"""
+"""Prints the long answers of ``why``: about a release or a change, or with more than a promotion's status."""
 
 from collections.abc import Collection, Iterable, Iterator, Mapping, Sequence
 from contextlib import suppress
@@ -28,6 +25,7 @@ from lockflight.api.reasons import (
 from lockflight.api.release import Release
 from lockflight.cli import output
 from lockflight.cli.app import App
+from lockflight.cli.names import release_meant
 from lockflight.cli.objects import note_missing_operator
 from lockflight.cli.steps.why_steps import is_at_rest, show_state, show_steps
 from lockflight.insight.common.wording import one_line, when
@@ -46,8 +44,10 @@ from lockflight.operations.common.reading import (
     releases_behind,
     zone_of_stack,
 )
+from lockflight.operations.promotions.next_steps import Standstills, read_next_steps
 from lockflight.operations.releases.builds import list_present, promotions_of
 from lockflight.policy.approvals.answers import quoted_objection
+from lockflight.policy.changes.bulk import bulk_targets
 from lockflight.policy.changes.debts import SETTLED_BY_REVIEW, acceptance, describe_debt, in_working_order, open_debts
 from lockflight.policy.common.commands import schedule_command
 from lockflight.policy.common.internal_errors import internal_error_of
@@ -55,12 +55,9 @@ from lockflight.policy.common.object_names import promotion_name
 from lockflight.policy.history.migration_text import describe_failure, way_on
 from lockflight.policy.history.outcomes import Outcomes
 from lockflight.policy.releases.routes.status import route_lines, route_warnings
+from lockflight.policy.steps.order import in_order
 from lockflight.policy.targets.health.text import health_lines
 from lockflight.writers.notes import note
-lazy from lockflight.cli.names import release_meant
-lazy from lockflight.operations.promotions.next_steps import Standstills, read_next_steps
-lazy from lockflight.policy.changes.bulk import bulk_targets
-lazy from lockflight.policy.steps.order import in_order
 
 _COLOURS = {Outcome.PASSED: "green", Outcome.NOT_APPLICABLE: None, Outcome.WAITING: "yellow", Outcome.DENIED: "red"}
 

@@ -9,6 +9,8 @@ from urllib.parse import urlsplit
 import click
 from pydantic import ValidationError
 
+from lockflight.adapters.clock import SystemClock
+from lockflight.adapters.git_servers import open_server
 from lockflight.api.git_servers import GitServerEntry
 from lockflight.api.reviews import (
     DEFAULT_REVIEW_BRANCHES,
@@ -22,6 +24,8 @@ from lockflight.api.reviews import (
 from lockflight.cli.app import App, command_options, pass_app
 from lockflight.cli.changes.tickets import end_with_summary, login_in, show_finding
 from lockflight.cli.commands import Group
+from lockflight.connector.commit_reading import NOT_MERGED
+from lockflight.connector.source_reading import read_open, read_source
 from lockflight.insight.doctor.survey import Finding, Level
 from lockflight.operations.common.objects import first_problem
 from lockflight.policy.approvals.persons import BUILT_IN
@@ -31,10 +35,6 @@ from lockflight.policy.supply_chain.reviews.chain import Chain, CommitHistory, a
 from lockflight.policy.supply_chain.reviews.commits import JudgedCommit, dropping_pull_requests, judge_commits
 from lockflight.policy.supply_chain.reviews.messages import describe_dropping
 from lockflight.ports.errors import PortError
-lazy from lockflight.adapters.clock import SystemClock
-lazy from lockflight.adapters.git_servers import open_server
-lazy from lockflight.connector.commit_reading import NOT_MERGED
-lazy from lockflight.connector.source_reading import read_open, read_source
 
 _LOGIN_KEYS: Final = ("token", "appId", "privateKey", "ca.crt")
 _GAPS: Final = {

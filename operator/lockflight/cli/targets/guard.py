@@ -12,6 +12,8 @@ from typing import IO, Any
 import click
 from pydantic import ValidationError
 
+from lockflight.admission.shipped import HEADER, static_files
+from lockflight.admission.writers import Guard
 from lockflight.api.address import cluster_of, namespace_in
 from lockflight.api.common import (
     BREAK_GLASS_ANNOTATION,
@@ -27,6 +29,8 @@ from lockflight.api.common import (
     parse_duration,
 )
 from lockflight.api.environment import Environment
+from lockflight.api.identities import Identities
+from lockflight.builders.release_spec import read_values
 from lockflight.cli import output
 from lockflight.cli.app import App, command_options, pass_app
 from lockflight.cli.commands import Group
@@ -37,10 +41,6 @@ from lockflight.operations.common.errors import CliError, NotFoundError
 from lockflight.operations.common.manifests import Manifest
 from lockflight.operations.common.objects import list_all
 from lockflight.policy.targets.access.guard import SESSION_ANNOTATIONS, namespace_of, with_closed_session
-lazy from lockflight.admission.shipped import HEADER, static_files
-lazy from lockflight.admission.writers import Guard
-lazy from lockflight.api.identities import Identities
-lazy from lockflight.builders.release_spec import read_values
 
 POLICIES = ("lockflight-guard", "lockflight-guard-deletion", "lockflight-guard-root")
 _FAILURE = "validation.policy.admission.k8s.io/validation_failure"
