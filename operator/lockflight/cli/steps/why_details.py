@@ -82,7 +82,8 @@ def explain_in_detail(app: App, name: str, root: str, *, everything: bool) -> No
             return
         if advice := _if_misspelled(app, name, changes):
             msg = f"{app.namespace} has no promotion, release, change, or application {name}"
-            raise NotFoundError(msg, advice=advice) from error
+            # An archived release is usually named like the one after it.
+            raise NotFoundError(msg, advice="; ".join(filter(None, (if_archived(app, name), advice)))) from error
         raise NotFoundError(error.problem, advice=if_archived(app, name)) from error
     errors = _internal_errors(app, current.spec.release_ref.name, [current])
     failed = _failed_migrations(app, current.spec.release_ref.name) if current.status.has_ended else {}
