@@ -14,7 +14,6 @@ from pydantic import AfterValidator, BaseModel, BeforeValidator, ConfigDict, Fie
 from pydantic.alias_generators import to_camel
 from pydantic.config import JsonDict
 
-from lockflight.api.deferred import Deferrable
 from lockflight.api.schema import MOST_VALUES_LEVELS, is_nested_deeper
 from lockflight.formats import spellings
 
@@ -100,12 +99,11 @@ _INSTANT = (
 )
 
 
-class Copied(BaseModel, metaclass=Deferrable):
+class Copied(BaseModel):
     """Models that are never changed, only copied with other values in some fields.
 
     A model's validator is built when it is first used, because most commands need few of them. Make default
-    instances with ``model_construct``, which does not build it. No field may be a union of a model and another type
-    than None: ``deferred.py`` would report its errors in other words.
+    instances with ``model_construct``, which does not build it.
     """
 
     model_config = ConfigDict(defer_build=True)

@@ -1,10 +1,8 @@
 """Makes a command load only what it uses, because loading takes most of its time."""
 
-import dataclasses
 import gc
 import os
 import sys
-from copy import copy
 from importlib.machinery import ModuleSpec, PathFinder, SourceFileLoader
 from types import ModuleType
 from typing import Any, Final
@@ -16,7 +14,7 @@ _EXTRAS: Final = frozenset({"fpdf", "minio"})
 
 
 def load_on_demand() -> None:
-    """From now on, modules, models (see ``api/deferred.py``), and the methods of dataclasses wait for their first use.
+    """From now on, a module that ours import is only loaded at its first use.
 
     So a module must not rely on what another one does while it is imported.
     """
@@ -26,10 +24,6 @@ def load_on_demand() -> None:
     # Otherwise pydantic reads the metadata of all installed packages, to look for plugins.
     os.environ.setdefault("PYDANTIC_DISABLE_PLUGINS", "__all__")
     sys.meta_path.insert(0, _Finder())
-    # The builder is private, so try a newer Python before you add it here.
-    if sys.version_info[:2] == (3, 15):
-        builder = vars(dataclasses)["_FuncBuilder"]
-        _Method.add, builder.add_fns_to_class = builder.add_fns_to_class, _add_methods_later
 
 
 class _Finder:
@@ -51,35 +45,3 @@ class _Loader(SourceFileLoader):
 class _AllButExtras:
     def __contains__(self, name: str) -> bool:
         return name.partition(".")[0] not in _EXTRAS
-
-
-def _add_methods_later(builder: Any, cls: type) -> None:
-    for name, source in zip(builder.names, builder.src, strict=True):
-        if name in builder.unconditional_adds or name not in vars(cls):
-            setattr(cls, name, _Method(builder, cls, name, source))
-
-
-class _Method:
-    """A method of a dataclass that is compiled at its first call. Of the six that most have, few are ever called."""
-
-    add: Any
-
-    def __init__(self, builder: Any, owner: type, name: str, source: str) -> None:
-        self._builder, self._owner, self._name, self._source = builder, owner, name, source
-
-    def __set_name__(self, owner: type, _name: str) -> None:
-        # For slots, the class is created a second time.
-        self._owner = owner
-
-    def __get__(self, instance: object, _owner: type | None = None) -> Any:
-        return self if instance is None else self._compiled().__get__(instance)
-
-    def __call__(self, *args: Any, **kwargs: Any) -> Any:
-        return self._compiled()(*args, **kwargs)
-
-    def _compiled(self) -> Any:
-        one = copy(self._builder)
-        one.names, one.src, one.unconditional_adds = [self._name], [self._source], {self._name: True}
-        one.locals = one.locals | {"__class__": self._owner}
-        _Method.add(one, self._owner)
-        return vars(self._owner)[self._name]
