@@ -165,7 +165,7 @@ async def test_the_plan_names_a_freeze_that_an_edit_has_made_longer(company: Com
     release = await company.tested("1.1.0")
     await company.create("FreezeWindow", "audit", {**FREEZE, "end": "2027-01-31T00:00:00"})
     await _edit_freeze(company, end="2027-02-24T00:00:00")
-    assert "audit: freeze payments/audit, until" in company.read("plan", release, "--env", "production").output
+    assert "audit: freeze payments/audit, until" in company.read("plan", release, "--env", "production", "--all").output
 
 
 async def test_a_new_tier_voids_no_approval_of_an_emergency(company: Company) -> None:
