@@ -174,7 +174,7 @@ class StackObjects:
             place = replacement_of(candidate, next(self.train_calendars(), None), self._now) if candidate else None
             change = self.store.get(ChangeRequest, each.object.namespace, each.object.name)
             if each.action is StepAction.RAISE_CHANGE and each.is_on(release.kind, release.metadata):
-                change = expected_change(release, each.environment or "", self._now)
+                change = expected_change(release, each.environment, self._now) if each.environment else None
             elif each.action is not StepAction.EDIT_CHANGE:
                 continue
             if place and change and change.spec.release == release.metadata.name and not change.spec.replaces:
