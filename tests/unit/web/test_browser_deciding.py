@@ -102,7 +102,7 @@ def test_the_review_of_a_release_that_was_rolled_back_does_not_offer_successful(
 
     page = opened("alice", "/")
     check(page, page.url.rstrip("/"), "/changes/payments/chg-1031")
-    expect(page.locator("main")).to_contain_text("Rolled back by jo at 14:")
+    expect(page.locator("main")).to_contain_text("Rolled back by jo on 2026-12-01 at 14:")
     expect(page.locator("button[name=outcome]")).to_have_text(["Backed out", "With issues", "Failed"])
     page.get_by_label("Summary").fill("Refunds were refused")
     page.get_by_role("button", name="Backed out").click()
