@@ -160,7 +160,8 @@ def test_the_commands_for_evidence_and_for_an_external_step_work(stack: Stack) -
 
     def commands() -> list[str]:
         rows = stack.status("lfpromo", promotion).get("forecast", {}).get("waitingFor", [])
-        return [row["command"] for row in rows if "command" in row]
+        # Until the release has its digest, only lockflight can add evidence.
+        return [row["command"] for row in rows if row.get("command", "").startswith("kubectl")]
 
     eventually(lambda: len(commands()) == 1, "the command for the missing evidence")
     stack.cluster.kubectl(*shlex.split(commands()[0].replace("RESULT", "Passed"))[1:], person="jo")

@@ -54,6 +54,6 @@ def test_the_kubectl_command_of_a_gate_gives_the_missing_statement_of_a_change(s
     release = stack.release("1.0.0")
     change = stack.change("chg-1", release, impact={})
     promotion = stack.promote(release, "production")
-    eventually(lambda: "kubectl" in stack.gate(promotion, "Risk").get("message", ""), "the gate to print a command")
-    type_in(stack, stack.gate(promotion, "Risk")["message"], "jo")
+    (step,) = eventually(lambda: stack.gate(promotion, "Risk").get("steps"), "the gate's step")
+    type_in(stack, step["kubectl"], "jo")
     assert stack.get("lfchg", change)["spec"]["impact"]["security"]
