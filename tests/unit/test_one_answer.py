@@ -90,8 +90,9 @@ def test_what_people_write_has_one_reader():
             "builders/adoption/build.py",
             "builders/manifests/sources.py",
         ),
-        # Lockflight's own charts and templates.
+        # Lockflight's own charts, CRDs, and templates.
         *(
+            "readers/crd_schema.py",
             "admission/shipped.py",
             "builders/stack_values.py",
             "cli/rules/process_sources.py",

@@ -407,7 +407,7 @@ def world(cluster: ClusterLike, tmp_path_factory: pytest.TempPathFactory) -> Ite
         cluster.kubectl("delete", "--ignore-not-found", "--wait=false", "-f", "-", stdin=shipped)
         _await_gone(made)
         for text in (stack, EXTRA, attacks_pins.RIGHTS):
-            cluster.kubectl("delete", "--ignore-not-found", "--wait=false", "-f", "-", stdin=text)
+            _delete_once_permitted(cluster, text)
         for caller in callers.values():
             caller.close()
 
@@ -461,6 +461,18 @@ def await_policies(world: World) -> None:
     ]
     for _ in attempts("the policies are in force"):
         if all(_refuses(world, *probe) for probe in probes):
+            return
+
+
+def _delete_once_permitted(cluster: ClusterLike, text: str) -> None:
+    """The API server forgets deleted policies one by one, so the guard may outlast the others by a moment."""
+    for _ in attempts("no policy refuses the deletion"):
+        try:
+            cluster.kubectl("delete", "--ignore-not-found", "--wait=false", "-f", "-", stdin=text)
+        except CommandFailedError as refusal:
+            if "ValidatingAdmissionPolicy" not in refusal.stderr:
+                raise
+        else:
             return
 
 
