@@ -8,6 +8,8 @@ from dataclasses import dataclass
 from datetime import UTC, datetime
 from typing import Any, Final
 
+from pydantic.alias_generators import to_snake
+
 from lockflight.api.changerequest import ChangeRequest
 from lockflight.api.freezewindow import FreezeWindow
 from lockflight.api.kinds import BY_NAME, CHANGE_REQUEST, ENVIRONMENT, FREEZE_WINDOW, PROMOTION, RELEASE
@@ -65,6 +67,11 @@ class Task:
         if self.step is None:
             return "Approve"
         return self.step.action.value if self.title else self.step.what[:1].upper() + self.step.what[1:]
+
+    @property
+    def verb(self) -> str:
+        """The kind of task, such as "sign off", by which tasks are counted."""
+        return to_snake(self.step.action.value).replace("_", " ") if self.step else "approve"
 
     @property
     def is_later(self) -> bool:
