@@ -279,12 +279,18 @@ webhooks:
                 && !((request.userInfo.?username.orValue('')) == 'system:serviceaccount:lockflight-system:lockflight')
               )
               && (
-                string(
+                (
+                    (size(((object.?status.orValue({})).?approvals.orValue([]))) > size(((oldObject.?status.orValue({})).?approvals.orValue([]))))
+                      ? ((object.?status.orValue({})).?approvals.orValue([]))[size(((oldObject.?status.orValue({})).?approvals.orValue([])))]
+                    : {}
+                  ).?decision.orValue(null) == null
+                  ? ''
+                : string(
                   (
                     (size(((object.?status.orValue({})).?approvals.orValue([]))) > size(((oldObject.?status.orValue({})).?approvals.orValue([]))))
                       ? ((object.?status.orValue({})).?approvals.orValue([]))[size(((oldObject.?status.orValue({})).?approvals.orValue([])))]
                     : {}
-                  ).?decision.orValue('')
+                  ).decision
                 )
               ) in ['Rejected', 'Withdrawn']
             )
@@ -500,12 +506,18 @@ webhooks:
                 && !((request.userInfo.?username.orValue('')) == 'system:serviceaccount:lockflight-system:lockflight')
               )
               && (
-                string(
+                (
+                    (size(((object.?status.orValue({})).?approvals.orValue([]))) > size(((oldObject.?status.orValue({})).?approvals.orValue([]))))
+                      ? ((object.?status.orValue({})).?approvals.orValue([]))[size(((oldObject.?status.orValue({})).?approvals.orValue([])))]
+                    : {}
+                  ).?decision.orValue(null) == null
+                  ? ''
+                : string(
                   (
                     (size(((object.?status.orValue({})).?approvals.orValue([]))) > size(((oldObject.?status.orValue({})).?approvals.orValue([]))))
                       ? ((object.?status.orValue({})).?approvals.orValue([]))[size(((oldObject.?status.orValue({})).?approvals.orValue([])))]
                     : {}
-                  ).?decision.orValue('')
+                  ).decision
                 )
               ) in ['Rejected', 'Withdrawn']
             )
@@ -604,12 +616,18 @@ webhooks:
                 && !((request.userInfo.?username.orValue('')) == 'system:serviceaccount:lockflight-system:lockflight')
               )
               && (
-                string(
+                (
+                    (size(((object.?status.orValue({})).?approvals.orValue([]))) > size(((oldObject.?status.orValue({})).?approvals.orValue([]))))
+                      ? ((object.?status.orValue({})).?approvals.orValue([]))[size(((oldObject.?status.orValue({})).?approvals.orValue([])))]
+                    : {}
+                  ).?decision.orValue(null) == null
+                  ? ''
+                : string(
                   (
                     (size(((object.?status.orValue({})).?approvals.orValue([]))) > size(((oldObject.?status.orValue({})).?approvals.orValue([]))))
                       ? ((object.?status.orValue({})).?approvals.orValue([]))[size(((oldObject.?status.orValue({})).?approvals.orValue([])))]
                     : {}
-                  ).?decision.orValue('')
+                  ).decision
                 )
               ) in ['Rejected', 'Withdrawn']
             )
@@ -708,12 +726,18 @@ webhooks:
                 && !((request.userInfo.?username.orValue('')) == 'system:serviceaccount:lockflight-system:lockflight')
               )
               && (
-                string(
+                (
+                    (size(((object.?status.orValue({})).?approvals.orValue([]))) > size(((oldObject.?status.orValue({})).?approvals.orValue([]))))
+                      ? ((object.?status.orValue({})).?approvals.orValue([]))[size(((oldObject.?status.orValue({})).?approvals.orValue([])))]
+                    : {}
+                  ).?decision.orValue(null) == null
+                  ? ''
+                : string(
                   (
                     (size(((object.?status.orValue({})).?approvals.orValue([]))) > size(((oldObject.?status.orValue({})).?approvals.orValue([]))))
                       ? ((object.?status.orValue({})).?approvals.orValue([]))[size(((oldObject.?status.orValue({})).?approvals.orValue([])))]
                     : {}
-                  ).?decision.orValue('')
+                  ).decision
                 )
               ) in ['Rejected', 'Withdrawn']
             )
@@ -812,12 +836,18 @@ webhooks:
                 && !((request.userInfo.?username.orValue('')) == 'system:serviceaccount:lockflight-system:lockflight')
               )
               && (
-                string(
+                (
+                    (size(((object.?status.orValue({})).?approvals.orValue([]))) > size(((oldObject.?status.orValue({})).?approvals.orValue([]))))
+                      ? ((object.?status.orValue({})).?approvals.orValue([]))[size(((oldObject.?status.orValue({})).?approvals.orValue([])))]
+                    : {}
+                  ).?decision.orValue(null) == null
+                  ? ''
+                : string(
                   (
                     (size(((object.?status.orValue({})).?approvals.orValue([]))) > size(((oldObject.?status.orValue({})).?approvals.orValue([]))))
                       ? ((object.?status.orValue({})).?approvals.orValue([]))[size(((oldObject.?status.orValue({})).?approvals.orValue([])))]
                     : {}
-                  ).?decision.orValue('')
+                  ).decision
                 )
               ) in ['Rejected', 'Withdrawn']
             )
@@ -916,12 +946,18 @@ webhooks:
                 && !((request.userInfo.?username.orValue('')) == 'system:serviceaccount:lockflight-system:lockflight')
               )
               && (
-                string(
+                (
+                    (size(((object.?status.orValue({})).?approvals.orValue([]))) > size(((oldObject.?status.orValue({})).?approvals.orValue([]))))
+                      ? ((object.?status.orValue({})).?approvals.orValue([]))[size(((oldObject.?status.orValue({})).?approvals.orValue([])))]
+                    : {}
+                  ).?decision.orValue(null) == null
+                  ? ''
+                : string(
                   (
                     (size(((object.?status.orValue({})).?approvals.orValue([]))) > size(((oldObject.?status.orValue({})).?approvals.orValue([]))))
                       ? ((object.?status.orValue({})).?approvals.orValue([]))[size(((oldObject.?status.orValue({})).?approvals.orValue([])))]
                     : {}
-                  ).?decision.orValue('')
+                  ).decision
                 )
               ) in ['Rejected', 'Withdrawn']
             )

@@ -167,7 +167,7 @@ spec:
       variables.principal == '' ? 'approve' : variables.robot ? 'relay' : 'deputize'
   - name: word
     expression: |-
-      string(variables.entry.?decision.orValue(''))
+      variables.entry.?decision.orValue(null) == null ? '' : string(variables.entry.decision)
   - name: ambiguity
     expression: |-
       variables.generation > 1 ? 'was edited'

@@ -71,7 +71,7 @@ spec:
       'approve'
   - name: word
     expression: |-
-      string(variables.entry.?decision.orValue(''))
+      variables.entry.?decision.orValue(null) == null ? '' : string(variables.entry.decision)
   - name: ambiguity
     expression: |-
       variables.generation > 1 ? 'was edited'

@@ -28,7 +28,7 @@ spec:
   validations:
   - expression: 'false'
     messageExpression: |-
-      'sha256:6837eb7cb5571977204ea18600b6656176fe42718129df802ac12d949992cece '
+      'sha256:477d1f9427bdf5c46bd5efff54a4ca3ca8dbbbb81b28a0a6a42a60b2d1e126f2 '
       + object.metadata.?annotations.orValue({})[?'lockflight.dev/static-policies'].orValue('none')
     message: refused by lockflight-static
     reason: Forbidden

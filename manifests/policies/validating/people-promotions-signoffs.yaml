@@ -230,7 +230,7 @@ spec:
       )
   - name: word
     expression: |-
-      string(variables.entry.?decision.orValue(''))
+      variables.entry.?decision.orValue(null) == null ? '' : string(variables.entry.decision)
   - name: heard
     expression: |-
       variables.word == 'Withdrawn'

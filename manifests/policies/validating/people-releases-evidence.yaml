@@ -235,7 +235,7 @@ spec:
       )
   - name: word
     expression: |-
-      string(variables.entry.?result.orValue(''))
+      variables.entry.?result.orValue(null) == null ? '' : string(variables.entry.result)
   - name: heard
     expression: |-
       variables.word == 'Withdrawn'

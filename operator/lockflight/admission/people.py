@@ -517,7 +517,12 @@ def _variables(row: PeopleList) -> dict[str, str]:
             "variables.standing.filter(e, e.?onBehalfOf.orValue(e.?by.orValue('')).lowerAscii() == variables.speaker "
             f"&& e.?{row.role_key} == variables.entry.?{row.role_key})"
         ),
-        "word": f"string(variables.entry.?{row.decision}.orValue(''))" if row.decision else "''",
+        # Server-side apply can send null, which only the schema refuses, after the stamps.
+        "word": (
+            f"variables.entry.?{row.decision}.orValue(null) == null ? '' : string(variables.entry.{row.decision})"
+            if row.decision
+            else "''"
+        ),
         **_version_variables(row),
         # Entries that are accepted even if the list is full.
         "heard": (

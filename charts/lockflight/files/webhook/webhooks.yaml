@@ -62,12 +62,18 @@ webhooks:
                 && !((request.userInfo.?username.orValue('')) == 'system:serviceaccount:lockflight-system:lockflight')
               )
               && (
-                string(
+                (
+                    (size(((object.?status.orValue({})).?approvals.orValue([]))) > size(((oldObject.?status.orValue({})).?approvals.orValue([]))))
+                      ? ((object.?status.orValue({})).?approvals.orValue([]))[size(((oldObject.?status.orValue({})).?approvals.orValue([])))]
+                    : {}
+                  ).?decision.orValue(null) == null
+                  ? ''
+                : string(
                   (
                     (size(((object.?status.orValue({})).?approvals.orValue([]))) > size(((oldObject.?status.orValue({})).?approvals.orValue([]))))
                       ? ((object.?status.orValue({})).?approvals.orValue([]))[size(((oldObject.?status.orValue({})).?approvals.orValue([])))]
                     : {}
-                  ).?decision.orValue('')
+                  ).decision
                 )
               ) in ['Rejected', 'Withdrawn']
             )
@@ -265,12 +271,18 @@ webhooks:
                 && !((request.userInfo.?username.orValue('')) == 'system:serviceaccount:lockflight-system:lockflight')
               )
               && (
-                string(
+                (
+                    (size(((object.?status.orValue({})).?approvals.orValue([]))) > size(((oldObject.?status.orValue({})).?approvals.orValue([]))))
+                      ? ((object.?status.orValue({})).?approvals.orValue([]))[size(((oldObject.?status.orValue({})).?approvals.orValue([])))]
+                    : {}
+                  ).?decision.orValue(null) == null
+                  ? ''
+                : string(
                   (
                     (size(((object.?status.orValue({})).?approvals.orValue([]))) > size(((oldObject.?status.orValue({})).?approvals.orValue([]))))
                       ? ((object.?status.orValue({})).?approvals.orValue([]))[size(((oldObject.?status.orValue({})).?approvals.orValue([])))]
                     : {}
-                  ).?decision.orValue('')
+                  ).decision
                 )
               ) in ['Rejected', 'Withdrawn']
             )
@@ -363,12 +375,18 @@ webhooks:
                 && !((request.userInfo.?username.orValue('')) == 'system:serviceaccount:lockflight-system:lockflight')
               )
               && (
-                string(
+                (
+                    (size(((object.?status.orValue({})).?approvals.orValue([]))) > size(((oldObject.?status.orValue({})).?approvals.orValue([]))))
+                      ? ((object.?status.orValue({})).?approvals.orValue([]))[size(((oldObject.?status.orValue({})).?approvals.orValue([])))]
+                    : {}
+                  ).?decision.orValue(null) == null
+                  ? ''
+                : string(
                   (
                     (size(((object.?status.orValue({})).?approvals.orValue([]))) > size(((oldObject.?status.orValue({})).?approvals.orValue([]))))
                       ? ((object.?status.orValue({})).?approvals.orValue([]))[size(((oldObject.?status.orValue({})).?approvals.orValue([])))]
                     : {}
-                  ).?decision.orValue('')
+                  ).decision
                 )
               ) in ['Rejected', 'Withdrawn']
             )
@@ -461,12 +479,18 @@ webhooks:
                 && !((request.userInfo.?username.orValue('')) == 'system:serviceaccount:lockflight-system:lockflight')
               )
               && (
-                string(
+                (
+                    (size(((object.?status.orValue({})).?approvals.orValue([]))) > size(((oldObject.?status.orValue({})).?approvals.orValue([]))))
+                      ? ((object.?status.orValue({})).?approvals.orValue([]))[size(((oldObject.?status.orValue({})).?approvals.orValue([])))]
+                    : {}
+                  ).?decision.orValue(null) == null
+                  ? ''
+                : string(
                   (
                     (size(((object.?status.orValue({})).?approvals.orValue([]))) > size(((oldObject.?status.orValue({})).?approvals.orValue([]))))
                       ? ((object.?status.orValue({})).?approvals.orValue([]))[size(((oldObject.?status.orValue({})).?approvals.orValue([])))]
                     : {}
-                  ).?decision.orValue('')
+                  ).decision
                 )
               ) in ['Rejected', 'Withdrawn']
             )
@@ -559,12 +583,18 @@ webhooks:
                 && !((request.userInfo.?username.orValue('')) == 'system:serviceaccount:lockflight-system:lockflight')
               )
               && (
-                string(
+                (
+                    (size(((object.?status.orValue({})).?approvals.orValue([]))) > size(((oldObject.?status.orValue({})).?approvals.orValue([]))))
+                      ? ((object.?status.orValue({})).?approvals.orValue([]))[size(((oldObject.?status.orValue({})).?approvals.orValue([])))]
+                    : {}
+                  ).?decision.orValue(null) == null
+                  ? ''
+                : string(
                   (
                     (size(((object.?status.orValue({})).?approvals.orValue([]))) > size(((oldObject.?status.orValue({})).?approvals.orValue([]))))
                       ? ((object.?status.orValue({})).?approvals.orValue([]))[size(((oldObject.?status.orValue({})).?approvals.orValue([])))]
                     : {}
-                  ).?decision.orValue('')
+                  ).decision
                 )
               ) in ['Rejected', 'Withdrawn']
             )
@@ -657,12 +687,18 @@ webhooks:
                 && !((request.userInfo.?username.orValue('')) == 'system:serviceaccount:lockflight-system:lockflight')
               )
               && (
-                string(
+                (
+                    (size(((object.?status.orValue({})).?approvals.orValue([]))) > size(((oldObject.?status.orValue({})).?approvals.orValue([]))))
+                      ? ((object.?status.orValue({})).?approvals.orValue([]))[size(((oldObject.?status.orValue({})).?approvals.orValue([])))]
+                    : {}
+                  ).?decision.orValue(null) == null
+                  ? ''
+                : string(
                   (
                     (size(((object.?status.orValue({})).?approvals.orValue([]))) > size(((oldObject.?status.orValue({})).?approvals.orValue([]))))
                       ? ((object.?status.orValue({})).?approvals.orValue([]))[size(((oldObject.?status.orValue({})).?approvals.orValue([])))]
                     : {}
-                  ).?decision.orValue('')
+                  ).decision
                 )
               ) in ['Rejected', 'Withdrawn']
             )
