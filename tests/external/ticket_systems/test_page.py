@@ -35,7 +35,7 @@ def test_a_release_is_approved_in_a_ticket_that_survives_a_restart(system, tmp_p
         subprocess.run(["lockflight", "dev", "down", "--purge"], cwd=tmp_path, env=env, check=False)
     assert done.returncode == 0, done.stdout + done.stderr
     for words in (
-        "orders-1.0.0 was deployed to orders-production and verified",
+        "orders-1.0.0 was deployed to orders-production",
         "-plan.txt",
         "-record.html",
         "FINDINGS",

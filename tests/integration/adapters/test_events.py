@@ -39,7 +39,7 @@ async def test_an_event_names_the_object_and_reason(cluster: ClusterLike, client
 
 async def test_a_repeated_event_is_posted_only_after_a_while(cluster: ClusterLike, client: KubeClient) -> None:
     namespace, clock = new_namespace(cluster, deploys=False), FakeClock()
-    async with EventPoster(client, clock, "operator-1", once_per=timedelta(minutes=5), busy=lambda: False) as events:
+    async with EventPoster(client, clock, "operator-1", busy=lambda: False) as events:
         for _ in range(3):
             events.emit(freeze(namespace), Severity.NORMAL, "Active", "nothing moves")
         clock.advance(timedelta(minutes=5))

@@ -55,7 +55,8 @@ async def _go_back(app: App, client: KubeClient, earlier: Manifest, *, from_char
     target, obj = KubeCluster(client, SystemClock()), as_helm_applies(earlier, "shop-app", app.namespace)
     refusal = await target.refused_update(app.namespace, obj)
     assert refusal is not None
-    kept = await find_kept_values(cast(Deps, SimpleNamespace(target=target)), app.namespace, obj, refusal)
+    deps = cast(Deps, SimpleNamespace(target=target, options=SimpleNamespace(stateless_kinds=frozenset())))
+    kept = await find_kept_values(deps, app.namespace, obj, refusal)
     options = replace(app.job.options, kept=tuple(kept))
     if from_chart:
         result = await app.attempt(earlier, options=options)
