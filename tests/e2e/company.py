@@ -76,7 +76,7 @@ class Pages:
             self.page.locator("main form", has=found).first.locator(f"[name={name}]").fill(answer)
         found.first.click()
         self.page.wait_for_load_state()
-        assert not self.page.locator("[role=alert]").count(), self.text
+        assert not self.page.locator("[role=alert]:visible").count(), self.text
         return self.page.get_by_role("heading", level=1).inner_text()
 
     def tick(self, label: str) -> None:

@@ -62,5 +62,5 @@ def test_a_standard_change_needs_no_approval_unless_it_exceeds_its_pattern(stack
     beyond = _standard(stack, "1.0.2", replicas=3)
     message = stack.wait_for_gate(beyond, "StandardPattern", "PatternExceeded")
     assert "values /replicas (allowed: none)" in message
-    assert message.endswith("create a normal change")
+    assert "create a normal change; lockflight " in message
     assert stack.status("lfpromo", beyond)["phase"] == "Waiting"

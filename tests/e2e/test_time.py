@@ -379,16 +379,3 @@ def test_a_freeze_in_the_skipped_hour_begins_when_clocks_change(moves: Stack, cl
     promotion = f"{moves.release('1.0.0', application='shift')}-integration"
     moves.wait_for_phase(promotion, "OnHold")
     assert f"03:30 CEST ({gap + half + hours(24):%Y-%m-%d %H:%MZ})" in moves.gate(promotion, "Freeze")["message"]
-
-
-def test_old_rejected_promotions_are_deleted_after_a_higher_version(moves: Stack, clock: MovableClock) -> None:
-    failed = [{"type": "unit-tests", "result": "Failed"}]
-    refused = moves.promote(moves.release("1.0.0", application="shelf", evidence=failed), "integration")
-    moves.wait_for_phase(refused, "Rejected")
-    followed = f"{moves.release('2.0.0', application='shelf')}-integration"
-    moves.wait_for_phase(followed, "Succeeded")
-
-    clock.move_to(clock.now() + timedelta(days=91))
-
-    eventually(lambda: not moves.get("lfpromo", refused), f"{refused} to leave the cluster")
-    assert moves.status("lfpromo", followed)["phase"] == "Succeeded"

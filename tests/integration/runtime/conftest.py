@@ -192,5 +192,8 @@ def team(cluster: ClusterLike, request: pytest.FixtureRequest) -> Iterator[str]:
     """A stack's namespace for one test."""
     name = "runtime-" + request.node.name.removeprefix("test_").replace("_", "-")[:40].strip("-")
     apply(cluster, {"apiVersion": "v1", "kind": "Namespace", "metadata": {"name": name}})
+    # Without one, a freeze there would belong to no stack.
+    environment = {"metadata": {"name": "local", "namespace": name}, "spec": {"tier": "Local"}}
+    apply(cluster, {"apiVersion": "lockflight.dev/v1alpha1", "kind": "Environment", **environment})
     yield name
     connected(cluster.kubeconfig()).delete("namespace", name)
