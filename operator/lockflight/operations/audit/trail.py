@@ -326,7 +326,8 @@ def _listed(
     """
     try:
         lists = [app.api.stream(AUDIT_RECORD, root, selector) for selector in selectors]
-        lists += (islice(app.api.stream(AUDIT_RECORD, root, _among(STACK_LABEL, [each])), 1) for each in first_of)
+        of_each = (_among(STACK_LABEL, [stack]) for stack in sorted(first_of))
+        lists += (islice(app.api.stream(AUDIT_RECORD, root, selector), 1) for selector in of_each)
         yield from (next(same) for _, same in groupby(heapq.merge(*lists, key=_name), key=_name))
     except ForbiddenError as error:
         raise ForbiddenError(error.problem, advice="auditors get it with the ClusterRole lockflight-auditor") from error
