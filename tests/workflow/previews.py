@@ -13,6 +13,7 @@ import yaml
 from click.testing import Result
 
 from lockflight.adapters.helm_program import Capabilities
+from tests.unit.charts.helm import HELM
 from tests.workflow.terminal import run_as
 from tests.workflow.world import FakeWorld
 
@@ -35,6 +36,6 @@ async def preview(fake: FakeWorld, *documents: Mapping[str, Any], options: str =
     before = json.dumps(list(fake.cluster.stored().values()), default=str)
     with TemporaryDirectory() as folder, patch("lockflight.cli.plans.preview.own_helm", return_value=helm):
         await asyncio.to_thread(Path(folder, "delivery.yaml").write_text, yaml.safe_dump_all(documents))
-        result = await run_as(fake, person, ["diff", "-f", folder, *options.split()], fake.stack)
+        result = await run_as(fake, person, ["diff", "-f", folder, "--helm", str(HELM), *options.split()], fake.stack)
     assert json.dumps(list(fake.cluster.stored().values()), default=str) == before
     return result

@@ -6,6 +6,7 @@ from unittest.mock import patch
 import pytest
 
 from lockflight.operations.common.errors import ForbiddenError, UnreachableError
+from lockflight.policy.releases.past_labels import PAST_OF_LABEL
 from tests.unit.cli.fakes import Clock, FakeApi, run
 from tests.workflow.bank import BOARD
 from tests.workflow.fleet import RAISE, Fleet, small_fleet
@@ -66,8 +67,10 @@ async def test_a_train_goes_live_is_rolled_back_and_closed_with_its_true_outcome
             "3 of 3?"
             in run(api, "train", "rollback", "--reason", "Test", clock=clock, stdin="n\n", terminal=True).output
         )
-    # Once for the train, and once for all of its items.
-    assert [call.args[0].name for call in listed.call_args_list].count("Promotion") == 2
+    # The present ones once for the train, and once for all of its items. The past ones once for each application.
+    selectors = [call.args[2] for call in listed.call_args_list if call.args[0].name == "Promotion"]
+    past = [each for each in selectors if each.startswith(PAST_OF_LABEL)]
+    assert (len(selectors) - len(past), len(past), len(set(past))) == (2, 3, 3)
 
     returning = {"release": "api-1.0.0", "pointers": ["/password"], "count": 1, "fromSecrets": 1}
     api.objects["Environment", "shop", "production"]["status"]["returningValues"] = [returning]
