@@ -112,6 +112,7 @@ def wait(bell):
 """
 TESTS = """
 import door, threading
+threading.Thread(target=threading.Event().wait, daemon=True).start()
 door.opens(4)
 def test_enough(tmp_path): assert door.opens(4)
 def test_turn(): door.turn()
@@ -132,6 +133,8 @@ sys.exit(__main__.main())
 def test_a_run_lists_the_survivors_and_the_next_one_resumes(tmp_path):
     (tmp_path / "door.py").write_text(DOOR)
     (tmp_path / "test_door.py").write_text(TESTS)
+    # As in the project's own tests, a thread runs, and warnings are errors.
+    (tmp_path / "pytest.ini").write_text("[pytest]\nfilterwarnings = error\n")
     environment = os.environ | {"PYTHONPATH": str(targets.ROOT), "PYTEST_DISABLE_PLUGIN_AUTOLOAD": "1"}
 
     def run():

@@ -158,6 +158,8 @@ def main() -> int:
     plugins = [f"-pno:{name}" for name in ("randomly", "cacheprovider")]
     with tempfile.TemporaryDirectory(prefix="lockflight-mutation-") as scratch:
         arguments = ["-m", "not cluster", "-qq", "--capture=sys", f"--basetemp={scratch}/tests"]
+        # The only other thread is the proxy of tests/loopback, which waits for connections and holds no lock.
+        arguments += ["-W", "ignore:This process:DeprecationWarning"]
         return pytest.main([*folders, *arguments, *plugins], plugins=[_Run(options)])
 
 
