@@ -80,6 +80,17 @@ def _build_models(base: type[pydantic.BaseModel]) -> None:
         _build_models(model)
 
 
+def _start_hypothesis() -> None:
+    """Its first test searches the heap and reads the constants of all modules, which would use up a mutant's time."""
+    from hypothesis import given, strategies  # pytest has to import it first, as a plugin.
+
+    @given(strategies.text(), strategies.integers())
+    def draw(_text: str, _number: int) -> None:
+        pass
+
+    draw()
+
+
 def _report(mutants: Sequence[Mutant], results: dict[str, Result]) -> None:
     survivors = [each for each in mutants if results[each.id].noticed_by is None]
     for mutant in survivors:
@@ -116,6 +127,7 @@ class _Run:
         session.config._tmp_path_factory.getbasetemp()
         swapping.forget_results(units)
         _build_models(pydantic.BaseModel)
+        _start_hypothesis()
         gc.freeze()
         record = partial(reach.record, renew=options.renew, jobs=options.jobs)
         known = reach.Reach(record(options.state / "reach", session.items, units), units)

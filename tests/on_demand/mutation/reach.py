@@ -56,7 +56,7 @@ def _digest(module: Path) -> str:
 
 
 def _record(modules: Sequence[Sequence[pytest.Item]], units: Sequence[Unit]) -> Iterator[dict]:
-    seen = swapping.watch(units)
+    seen, cached = swapping.watch(units), swapping.with_caches(units)
     owners = {mutant.probe: unit.key for unit in units for mutant in unit.mutants}
     for module in modules:
         tests, deadline = {}, forks.processor_time() + SECONDS_PER_MODULE
@@ -64,7 +64,7 @@ def _record(modules: Sequence[Sequence[pytest.Item]], units: Sequence[Unit]) -> 
             if forks.processor_time() > deadline and item.get_closest_marker("slow"):
                 continue
             seen.clear()
-            swapping.forget_results(units)
+            swapping.forget_results(cached)
             forks.limit(_MAX_SECONDS)
             start = forks.processor_time()
             if not forks.passes(item):

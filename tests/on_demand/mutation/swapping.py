@@ -118,6 +118,10 @@ def _assign(unit: Unit, assignment: ast.stmt) -> None:
 
 def forget_results(units: Sequence[Unit]) -> None:
     """Empty the caches of these functions, which would answer in place of a mutant or a probe."""
-    for unit in units:
-        if clear := getattr(vars(unit.module).get(unit.name), "cache_clear", None):
-            clear()
+    for unit in with_caches(units):
+        vars(unit.module)[unit.name].cache_clear()
+
+
+def with_caches(units: Sequence[Unit]) -> list[Unit]:
+    """The functions that keep their results."""
+    return [unit for unit in units if hasattr(vars(unit.module).get(unit.name), "cache_clear")]
