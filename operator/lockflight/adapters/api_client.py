@@ -23,7 +23,7 @@ from lockflight.adapters import network
 from lockflight.adapters.kube_middleware import KubeMiddleware
 from lockflight.api.common import GROUP, VERSION
 from lockflight.api.kinds import Kind
-from lockflight.api.schema import read_json
+from lockflight.api.schema import at, read_json
 from lockflight.policy.plans.values.file import write_values_file
 from lockflight.policy.targets.clusters.api_answers import NO_ANSWER, Failure, Meaning, pause_before_retry, read_failure
 from lockflight.policy.targets.clusters.paging import Paging
@@ -47,7 +47,7 @@ finally:
     sys.set_lazy_imports_filter(_filter)
 
 MERGE_PATCH = "application/merge-patch+json"
-_APPLY: Final = "application/apply-patch+yaml"
+APPLY_PATCH: Final = "application/apply-patch+yaml"
 _JSON = "application/json"
 _LONG_LIST_SECONDS = 60.0
 """As long as the API server allows."""
@@ -103,6 +103,11 @@ class _SilenceError(UnreachableError):
 def path_of(*parts: str) -> str:
     """A URL path with all parts quoted."""
     return "/" + "/".join(quote(part, safe="") for part in parts)
+
+
+def lease_path(namespace: str, *name: str) -> str:
+    """The path of a namespace's Leases, or of one of them."""
+    return path_of("apis", "coordination.k8s.io", "v1", "namespaces", namespace, "leases", *name)
 
 
 def object_path(kind: Kind, namespace: str | None, *rest: str) -> str:
@@ -390,10 +395,10 @@ class KubeClient:
         target = f"{path}?{urlencode(query)}" if query else path
         seconds = max(self._timeout, _LONG_LIST_SECONDS if _is_of_long_list(target) else 0)
         payload: object = dict(body) if isinstance(body, Mapping) else body
-        if content_type == _APPLY and isinstance(body, Mapping):
+        if content_type == APPLY_PATCH and isinstance(body, Mapping):
             # The server reads it as YAML, and refuses emoji as JSON escapes them. Without the charset, the library
             # would encode the bytes again.
-            payload, content_type = write_values_file(body), f"{_APPLY}; charset=utf-8"
+            payload, content_type = write_values_file(body), f"{APPLY_PATCH}; charset=utf-8"
         headers = {"Accept": accept, "Content-Type": content_type, **_as(impersonate)}
         async with self._response(method, target, headers, seconds, payload) as response:
             return await self._body(response, f"{method} {path}")
@@ -537,3 +542,10 @@ def items_of(answer: Mapping[str, Any]) -> Sequence[dict[str, Any]]:
     """The items of a list response."""
     items = answer.get("items")
     return items if isinstance(items, list) else []
+
+
+async def is_allowed(client: KubeClient, spec: Mapping[str, Any]) -> bool:
+    """The answer to a SubjectAccessReview with this spec. Raises PortError."""
+    review = {"apiVersion": "authorization.k8s.io/v1", "kind": "SubjectAccessReview", "spec": spec}
+    answer = await client.write("POST", path_of("apis", "authorization.k8s.io", "v1", "subjectaccessreviews"), review)
+    return at(answer, "status", "allowed") is True

@@ -9,7 +9,7 @@ from collections.abc import Iterator, Sequence
 from contextlib import suppress
 from typing import Final
 
-from lockflight.adapters.api_client import KubeClient
+from lockflight.adapters.api_client import APPLY_PATCH, KubeClient
 from lockflight.adapters.api_resources import ApiResource, ApiResources
 from lockflight.adapters.helm_program import discover
 from lockflight.api.common import Manifest
@@ -95,7 +95,7 @@ class Definitions:
                 path,
                 with_digest_label(obj) if is_definition(obj) else obj,
                 query={"fieldManager": HELM, "force": "true"},
-                content_type="application/apply-patch+yaml",
+                content_type=APPLY_PATCH,
                 impersonate=user,
             )
             return True

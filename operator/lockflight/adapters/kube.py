@@ -11,7 +11,16 @@ from typing import Any, Protocol
 
 from pydantic import ValidationError
 
-from lockflight.adapters.api_client import MERGE_PATCH, AlreadyExistsError, KubeClient, items_of, object_path, path_of
+from lockflight.adapters.api_client import (
+    MERGE_PATCH,
+    AlreadyExistsError,
+    KubeClient,
+    is_allowed,
+    items_of,
+    lease_path,
+    object_path,
+    path_of,
+)
 from lockflight.adapters.replacing import Replacements
 from lockflight.adapters.target import Jobs, LiveObjects, PodLogs
 from lockflight.adapters.versioned import Items, VersionedLists, read_versions
@@ -22,7 +31,6 @@ from lockflight.api.common import (
     GUARD_CHANGED_ANNOTATION,
     STATIC_POLICY,
     STATIC_SUFFIX,
-    VERSION,
     grouped,
 )
 from lockflight.api.kinds import BY_NAME
@@ -34,7 +42,7 @@ from lockflight.policy.targets.access.guard import TargetNamespace, namespace_of
 from lockflight.policy.targets.access.rbac import RbacObjects
 from lockflight.policy.targets.access.selftest import NO_FILES, StaticPolicies, stamped_by_webhook
 from lockflight.ports.errors import ConflictError, GoneError, PortError, RefusedError, UnreachableError
-from lockflight.ports.kubernetes import Forgery, JobResult, Live, RefusedUpdate, Registered
+from lockflight.ports.kubernetes import Forgery, Registered
 from lockflight.ports.operator import Clock
 
 _RIGHTS_FOR = timedelta(seconds=10)
@@ -49,13 +57,19 @@ class KubeCluster:
         """Gets kind and content of each object that does not parse. The watch may not have reported it yet."""
         self._client = client
         self._clock = clock
-        self._live = LiveObjects(client)
-        self._replacements = Replacements(client, self._live)
+        self._live = live = LiveObjects(client)
         self._rbac = VersionedLists(client, RbacObjects)
         self._namespaced_rbac: tuple[Items, Mapping[str, RbacObjects]] = ((), {})
-        self._jobs = Jobs(client, clock)
-        self._logs = PodLogs(client)
         self._rights: OrderedDict[tuple[Any, ...], tuple[datetime, bool]] = OrderedDict()
+
+        # The parts of the port Target whose requests are made as a namespace's deployer.
+        replacements, jobs = Replacements(client, live), Jobs(client, clock)
+        self.live, self.warnings, self.claims = live.read, live.warnings, live.claims
+        self.metadata, self.all_metadata = live.metadata, live.all_metadata
+        self.own_fields, self.merge_metadata, self.patch_object = live.own_fields, live.merge_metadata, live.patch
+        self.reapplied, self.refused_update = live.reapplied, replacements.refused_update
+        self.delete_object, self.apply_object = replacements.delete, replacements.apply
+        self.run_job, self.job_result, self.container_log = jobs.run, jobs.result, PodLogs(client).tail
 
     async def get(self, kind: str, namespace: str, name: str) -> AnyObject | None:
         """A Lockflight object; None if it does not exist. Raises PortError, and ValueError if it cannot be parsed."""
@@ -134,7 +148,7 @@ class KubeCluster:
         patch: dict[str, Any] = {"status": dict(status)}
         if resource_version is not None:
             patch["metadata"] = {"resourceVersion": resource_version}
-        path = f"{_object_path(kind, namespace, name)}/status"
+        path = _object_path(kind, namespace, name, "status")
         return _parsed(kind, await self._client.write("PATCH", path, patch, content_type=MERGE_PATCH))
 
     async def namespace(self, name: str) -> TargetNamespace | None:
@@ -189,61 +203,13 @@ class KubeCluster:
         if not fresh and asked_at is not None and now - asked_at < _RIGHTS_FOR:
             return allowed
         attributes = {"group": group, "resource": resource, "verb": verb, "namespace": namespace, "name": name}
-        review = {
-            "apiVersion": "authorization.k8s.io/v1",
-            "kind": "SubjectAccessReview",
-            "spec": {"user": user, "groups": list(groups), "resourceAttributes": attributes},
-        }
-        path = path_of("apis", "authorization.k8s.io", "v1", "subjectaccessreviews")
-        answer = await self._client.write("POST", path, review)
-        allowed = answer.get("status", {}).get("allowed") is True
+        spec = {"user": user, "groups": list(groups), "resourceAttributes": attributes}
+        allowed = await is_allowed(self._client, spec)
         self._rights[question] = (now, allowed)
         self._rights.move_to_end(question)
         while now - next(iter(self._rights.values()))[0] >= _RIGHTS_FOR:
             self._rights.popitem(last=False)
         return allowed
-
-    async def live(self, namespace: str, refs: Sequence[Ref], *, pods: bool) -> Live:
-        """Objects in a target namespace, read as its deployer. Raises PortError."""
-        return await self._live.read(namespace, refs, pods=pods)
-
-    async def warnings(self, namespace: str) -> Sequence[Mapping[str, Any]]:
-        """The warning events in a target namespace, and all events of claims. Raises PortError."""
-        return await self._live.warnings(namespace)
-
-    async def container_log(self, namespace: str, pod: str, container: str, *, previous: bool) -> str:
-        """The end of a container's log, read as the deployer. Raises PortError."""
-        return await self._logs.tail(namespace, pod, container, previous=previous)
-
-    async def reapplied(self, namespace: str, obj: Mapping[str, Any]) -> Mapping[str, Any]:
-        """The result of applying ``obj`` again with Helm: a dry run as its deployer. Raises PortError."""
-        return await self._live.reapplied(namespace, obj)
-
-    async def refused_update(self, namespace: str, obj: Mapping[str, Any]) -> RefusedUpdate | None:
-        """Whether ``obj`` changes immutable fields, by dry runs as its deployer. Raises PortError."""
-        return await self._replacements.refused_update(namespace, obj)
-
-    async def delete_object(self, namespace: str, live: Mapping[str, Any], *, orphan: bool) -> bool:
-        """Delete an object as its deployer. Returns whether it is gone. Raises PortError."""
-        return await self._replacements.delete(namespace, live, orphan=orphan)
-
-    async def apply_object(self, namespace: str, obj: Mapping[str, Any]) -> None:
-        """Apply an object as its deployer, with Helm's field manager. Raises PortError."""
-        await self._replacements.apply(namespace, obj)
-
-    async def own_fields(
-        self, namespace: str, obj: Mapping[str, Any], managed_fields: Sequence[Mapping[str, Any]]
-    ) -> None:
-        """Replace managedFields of the object that was read, as its deployer. Raises PortError."""
-        await self._live.own_fields(namespace, obj, managed_fields)
-
-    async def metadata(self, namespace: str, refs: Sequence[Ref], /) -> Mapping[Ref, Mapping[str, Any]]:
-        """The metadata of objects in a target namespace, read as its deployer. Raises PortError."""
-        return await self._live.metadata(namespace, refs)
-
-    async def claims(self, namespace: str) -> Sequence[Mapping[str, Any]]:
-        """The metadata of all claims in a target namespace, read as its deployer. Raises PortError."""
-        return await self._live.claims(namespace)
 
     async def listable_kinds(self, namespace: str) -> Sequence[tuple[str, str]]:
         """API version and kind of all that the deployer's Role lets it list, except events. Raises PortError."""
@@ -255,18 +221,6 @@ class KubeCluster:
                     plurals[group].update(rule.get("resources") or ())
         kinds = [kind for group, names in plurals.items() for kind in await self._live.kinds(group, names)]
         return [(api_version, kind) for api_version, kind in kinds if kind != "Event"]
-
-    async def all_metadata(self, namespace: str, api_version: str, kind: str) -> Sequence[Mapping[str, Any]]:
-        """The metadata of all objects of a kind in a target namespace, read as its deployer. Raises PortError."""
-        return await self._live.all_metadata(namespace, api_version, kind)
-
-    async def merge_metadata(self, namespace: str, obj: Mapping[str, Any], metadata: Mapping[str, Any]) -> None:
-        """Patch the metadata of the object that was read, as its deployer. Raises PortError."""
-        await self._live.merge_metadata(namespace, obj, metadata)
-
-    async def patch_object(self, namespace: str, ref: Ref, patch: Mapping[str, Any], subresource: str = "") -> None:
-        """Merge-patch an object as its deployer. Raises PortError."""
-        await self._live.patch(namespace, ref, patch, subresource)
 
     async def apply_role_binding(self, binding: Mapping[str, Any]) -> None:
         """Create or update a RoleBinding. Raises PortError."""
@@ -334,14 +288,6 @@ class KubeCluster:
             msg = f"{kind} {namespace}/{name} key {key} is not base64"
             raise UnreachableError(msg) from error
 
-    async def run_job(self, namespace: str, name: str, template: Mapping[str, Any], timeout: timedelta) -> None:
-        """Create a Job as the deployer unless one with this name exists. The API server also enforces ``timeout``."""
-        await self._jobs.run(namespace, name, template, timeout)
-
-    async def job_result(self, namespace: str, name: str, timeout: timedelta) -> JobResult:
-        """Wait until the Job has finished or ``timeout`` has passed. A Job that disappears has failed."""
-        return await self._jobs.result(namespace, name, timeout)
-
 
 def _bindings(namespace: str) -> str:
     return path_of("apis", "rbac.authorization.k8s.io", "v1", "namespaces", namespace, "rolebindings")
@@ -353,7 +299,7 @@ def _object_path(kind: str, namespace: str | None, *name: str) -> str:
 
 def _parsed(kind: str, obj: Mapping[str, Any]) -> AnyObject:
     # Items in a list have neither kind nor apiVersion.
-    return BY_NAME[kind].model.model_validate({"apiVersion": f"{GROUP}/{VERSION}", "kind": kind, **obj})
+    return BY_NAME[kind].model.model_validate({"apiVersion": API_VERSION, "kind": kind, **obj})
 
 
 # Listing all objects of a kind
@@ -461,10 +407,9 @@ class KubeAdmission:
 
     async def static_policies(self, namespace: str) -> StaticPolicies:
         """Create a Lease as a dry run. Only a policy from a file refuses its name."""
-        path = path_of("apis", "coordination.k8s.io", "v1", "namespaces", namespace, "leases")
         lease = {"apiVersion": "coordination.k8s.io/v1", "kind": "Lease", "metadata": {"name": STATIC_POLICY}}
         try:
-            await self._client.write("POST", path, lease, query=_DRY_RUN)
+            await self._client.write("POST", lease_path(namespace), lease, query=_DRY_RUN)
         except RefusedError as refusal:
             match = _STATIC.match(str(refusal))
             if match is None:
@@ -511,6 +456,5 @@ class KubeAdmission:
 
 def _forgery_path(forgery: Forgery, *name: str) -> str:
     if forgery.kind in BY_NAME:
-        root = ("apis", GROUP, VERSION)
-        return path_of(*root, "namespaces", forgery.namespace, BY_NAME[forgery.kind].plural, *name)
+        return _object_path(forgery.kind, forgery.namespace, *name)
     return path_of("api", "v1", "namespaces", forgery.namespace, "configmaps", *name)

@@ -6,17 +6,18 @@ the Lease is still guaranteed to be valid.
 
 import asyncio
 import threading
-from collections.abc import Awaitable, Callable
+from collections.abc import Awaitable, Callable, Coroutine
 from contextlib import suppress
 from dataclasses import dataclass
 from datetime import UTC, datetime, timedelta
+from functools import partial
 from typing import Any, Protocol
 
 import structlog
 
-from lockflight.adapters.api_client import AlreadyExistsError, KubeClient, path_of
+from lockflight.adapters.api_client import AlreadyExistsError, KubeClient, lease_path
 from lockflight.ports.errors import ConflictError, GoneError, NotLeaderError, PortError
-from lockflight.ports.operator import CATCHING_UP, Outage
+from lockflight.ports.operator import CATCHING_UP, Clock, Outage
 
 # Leader election
 #
@@ -39,19 +40,11 @@ _WRITES = 3
 _log = structlog.get_logger(__name__)
 
 
-class ElectionClock(Protocol):
+class ElectionClock(Clock, Protocol):
     """The clock of the election. Only ``monotonic`` matters; ``now`` is written to the Lease for people to read."""
-
-    def now(self) -> datetime:
-        """The current instant in UTC."""
-        ...
 
     def monotonic(self) -> float:
         """Seconds on a clock that is never adjusted."""
-        ...
-
-    async def sleep(self, duration: timedelta) -> None:
-        """Return when ``duration`` has elapsed."""
         ...
 
 
@@ -74,8 +67,7 @@ class Election:
         """``identity`` is unique per process. ``duration`` is how long the Lease is valid without a renewal."""
         self._client = client
         self._clock = clock
-        self._collection = path_of("apis", "coordination.k8s.io", "v1", "namespaces", namespace, "leases")
-        self._path = f"{self._collection}/{name}"
+        self._path = lease_path(namespace, name)
         self._name = name
         self._namespace = namespace
         self._identity = identity
@@ -95,9 +87,7 @@ class Election:
         For callers that do this regularly, instead of ``win`` and ``keep``.
         """
         if self.term is not None and self._clock.monotonic() < self.term.ends:
-            for _ in range(_WRITES):
-                if self.term is None or await self._renewed(self.term):
-                    break
+            await self._renew_term()
         else:
             self.term = None
             await self._take()
@@ -183,7 +173,7 @@ class Election:
         }
         started_at = self._clock.monotonic()
         try:
-            self._lease = await self._client.write("POST", self._collection, body)
+            self._lease = await self._client.write("POST", lease_path(self._namespace), body)
         except AlreadyExistsError:
             return False
         self._won(number, started_at)
@@ -212,13 +202,16 @@ class Election:
     async def _renew(self) -> None:
         try:
             async with self._renewal_is_in_time():
-                for _ in range(_WRITES):
-                    if self.term is None or await self._renewed(self.term):
-                        return
+                await self._renew_term()
         except (PortError, TimeoutError) as error:
             _log.warning("cannot renew the leader Lease; trying again", problem=str(error) or "no answer")
         finally:
             self._under_way -= 1
+
+    async def _renew_term(self) -> None:
+        for _ in range(_WRITES):
+            if self.term is None or await self._renewed(self.term):
+                return
 
     def _renewal_is_in_time(self) -> asyncio.Timeout:
         return asyncio.timeout(self._duration.total_seconds() / 2)
@@ -298,11 +291,9 @@ class LeaseLeader:
         """
         self._client = client
         self._clock = clock
-        self._path = path_of("apis", "coordination.k8s.io", "v1", "namespaces", namespace, "leases", name)
-        self._namespace = namespace
-        self._name = name
+        self._path = lease_path(namespace, name)
+        self._new_election = partial(Election, namespace=namespace, name=name, identity=identity, duration=duration)
         self._identity = identity
-        self._duration = duration
         self._on_lost = on_lost
         self._connect = connect
         self._election: Election | None = None
@@ -387,14 +378,7 @@ class LeaseLeader:
         """Runs in the thread, from the first attempt until the Lease is lost or released."""
         client = await self._connect()
         try:
-            election = self._election = Election(
-                client,
-                self._clock,
-                namespace=self._namespace,
-                name=self._name,
-                identity=self._identity,
-                duration=self._duration,
-            )
+            election = self._election = self._new_election(client, self._clock)
             stopped = asyncio.create_task(stop.wait())
             leading = asyncio.create_task(_lead(election, on_won))
             await asyncio.wait({stopped, leading}, return_when=asyncio.FIRST_COMPLETED)
@@ -419,7 +403,9 @@ class _LeaseThread:
     """A thread with its own event loop, and the communication between both loops."""
 
     def __init__(
-        self, action: Callable[[asyncio.Event, Callable[[], None]], Awaitable[None]], on_won: Callable[[], None]
+        self,
+        action: Callable[[asyncio.Event, Callable[[], None]], Coroutine[Any, Any, None]],
+        on_won: Callable[[], None],
     ) -> None:
         """``on_won`` is called in the event loop of the caller."""
         self._work = action
@@ -440,14 +426,11 @@ class _LeaseThread:
     def _run(self) -> None:
         try:
             with asyncio.Runner(loop_factory=lambda: self._inner) as runner:
-                runner.run(self._main())
+                runner.run(self._work(self._stop, lambda: self._call_in_caller_loop(self._won)))
         except Exception:  # noqa: BLE001 - whatever the cause, the operator has to learn that it is no longer the leader
             _log.exception("renewal of the leader Lease failed")
         finally:
             self._call_in_caller_loop(self.ended.set)
-
-    async def _main(self) -> None:
-        await self._work(self._stop, lambda: self._call_in_caller_loop(self._won))
 
     def _call_in_caller_loop(self, callback: Callable[[], None]) -> None:
         with suppress(RuntimeError):  # The loop is closed because the process is ending.

@@ -5,7 +5,7 @@ from contextlib import suppress
 from typing import Any
 
 from lockflight.adapters.api_client import MERGE_PATCH, AlreadyExistsError, KubeClient, object_path, path_of
-from lockflight.api.common import API_VERSION, GROUP, VERSION, Manifest
+from lockflight.api.common import API_VERSION, Manifest
 from lockflight.api.kinds import BY_NAME
 from lockflight.policy.audit.backup.serialized import Serialized
 from lockflight.ports.errors import GoneError
@@ -20,7 +20,7 @@ class KubeManifests:
     async def list(self, kind: str) -> Sequence[Manifest]:
         """All objects of a kind, read in pages."""
         manifests = Serialized()
-        async for item in self._client.all_items(path_of("apis", GROUP, VERSION, BY_NAME[kind].plural)):
+        async for item in self._client.all_items(object_path(BY_NAME[kind], None)):
             manifests.append({"apiVersion": API_VERSION, "kind": kind, **item})
         return manifests
 

@@ -11,7 +11,7 @@ from collections.abc import Mapping
 from dataclasses import dataclass
 from pathlib import Path
 
-from lockflight.adapters.api_client import MERGE_PATCH, KubeClient, path_of
+from lockflight.adapters.api_client import MERGE_PATCH, KubeClient, lease_path
 from lockflight.policy.audit.limits.report import ANNOTATION, LEASE, Limit
 from lockflight.ports.errors import GoneError
 
@@ -45,7 +45,7 @@ class PodMeter:
     async def load(self) -> str:
         """What was last saved; empty if nothing was. Raises PortError."""
         try:
-            lease = await self.client.get(self._path(LEASE))
+            lease = await self.client.get(lease_path(self.namespace, LEASE))
         except GoneError:
             return ""
         return str((lease["metadata"].get("annotations") or {}).get(ANNOTATION, ""))
@@ -54,10 +54,9 @@ class PodMeter:
         """Write the measurements to the Lease. Raises PortError."""
         metadata = {"name": LEASE, "annotations": {ANNOTATION: text}}
         try:
-            await self.client.write("PATCH", self._path(LEASE), {"metadata": metadata}, content_type=MERGE_PATCH)
+            await self.client.write(
+                "PATCH", lease_path(self.namespace, LEASE), {"metadata": metadata}, content_type=MERGE_PATCH
+            )
         except GoneError:
             lease = {"apiVersion": "coordination.k8s.io/v1", "kind": "Lease", "metadata": metadata}
-            await self.client.write("POST", self._path(), lease)
-
-    def _path(self, *name: str) -> str:
-        return path_of("apis", "coordination.k8s.io", "v1", "namespaces", self.namespace, "leases", *name)
+            await self.client.write("POST", lease_path(self.namespace), lease)

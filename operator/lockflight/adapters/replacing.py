@@ -4,10 +4,11 @@ import re
 from collections.abc import Awaitable, Callable, Mapping
 from typing import Any, Final
 
-from lockflight.adapters.api_client import AlreadyExistsError, InvalidError, KubeClient
+from lockflight.adapters.api_client import APPLY_PATCH, AlreadyExistsError, InvalidError, KubeClient
 from lockflight.adapters.api_resources import ApiResource, ApiResources
-from lockflight.adapters.target import HELM, LiveObjects
+from lockflight.adapters.target import LiveObjects
 from lockflight.policy.plans.model import deployer_user
+from lockflight.policy.targets.drift.field_managers import HELM
 from lockflight.ports.errors import ConflictError, GoneError, RefusedError
 from lockflight.ports.kubernetes import RefusedUpdate
 
@@ -57,10 +58,8 @@ class Replacements:
             answer = await self._request(
                 live, lambda r: self._client.write("DELETE", _path(r, namespace, live), options, impersonate=user)
             )
-        except GoneError:
-            return True
-        except ConflictError:
-            # Another object has the name by now.
+        except GoneError, ConflictError:
+            # With a conflict, another object has the name by now.
             return True
         return answer.get("kind") == "Status"
 
@@ -73,7 +72,7 @@ class Replacements:
                 _path(resource, namespace, obj),
                 {**obj, "apiVersion": resource.api_version},
                 query={"fieldManager": HELM, "force": "true"},
-                content_type="application/apply-patch+yaml",
+                content_type=APPLY_PATCH,
                 impersonate=deployer_user(namespace),
             ),
         )

@@ -12,6 +12,7 @@ from functools import partial
 from typing import Any, Final
 
 from lockflight.adapters.api_client import (
+    APPLY_PATCH,
     MERGE_PATCH,
     AlreadyExistsError,
     KubeClient,
@@ -23,13 +24,12 @@ from lockflight.adapters.api_resources import ApiResource, ApiResources
 from lockflight.api.common import GROUP, format_duration, grouped
 from lockflight.api.schema import METADATA, METADATA_LIST
 from lockflight.policy.plans.model import Ref, deployer_user
+from lockflight.policy.targets.drift.field_managers import HELM
 from lockflight.ports.errors import GoneError, PortError
 from lockflight.ports.kubernetes import JobResult, Live
 from lockflight.ports.operator import Clock
 
 _FEW = 2
-HELM = "helm"
-"""The field manager under which Helm applies."""
 _WHOLE = "application/json"
 _EVENT_SELECTORS: Final = ("type=Warning", "type=Normal,involvedObject.kind=PersistentVolumeClaim")
 """That no volume fits a claim is a normal event."""
@@ -43,14 +43,10 @@ class LiveObjects:
         self._client = client
         self._resources = ApiResources(client)
 
-    async def read(self, namespace: str, refs_to_read: Sequence[Ref], *, pods: bool) -> Live:
+    async def read(self, namespace: str, refs: Sequence[Ref], *, pods: bool) -> Live:
         """Read objects and, with ``pods``, all pods. Raises PortError; RefusedError if permissions are missing."""
-        kinds = _by_kind(refs_to_read)
-        by_kind, running = await asyncio.gather(
-            asyncio.gather(*(self._read_kind(namespace, refs) for refs in kinds)),
-            self._pods(namespace) if pods else _none(),
-        )
-        return Live({ref: obj for objects in by_kind for ref, obj in objects.items()}, tuple(running))
+        objects, running = await asyncio.gather(self._read(namespace, refs), self._pods(namespace) if pods else _none())
+        return Live(objects, tuple(running))
 
     async def warnings(self, namespace: str) -> Sequence[Mapping[str, Any]]:
         """The warning events, and all events of claims. Raises PortError."""
@@ -77,7 +73,7 @@ class LiveObjects:
             query = {"dryRun": "All", "fieldManager": HELM}
             try:
                 # JSON is YAML.
-                return await patch(query={**query, "force": "true"}, content_type="application/apply-patch+yaml")
+                return await patch(query={**query, "force": "true"}, content_type=APPLY_PATCH)
             except SchemaMismatchError:
                 # Such as a variable that is listed twice. The Helm engine applies these objects as a patch, too.
                 return await patch(query={**query, "fieldValidation": "Ignore"}, content_type=MERGE_PATCH)
@@ -122,11 +118,9 @@ class LiveObjects:
             ),
         )
 
-    async def metadata(self, namespace: str, refs_to_read: Sequence[Ref]) -> Mapping[Ref, Mapping[str, Any]]:
+    async def metadata(self, namespace: str, refs: Sequence[Ref]) -> Mapping[Ref, Mapping[str, Any]]:
         """Only the metadata of objects, so that no Secret values are transferred. Raises PortError."""
-        kinds = _by_kind(refs_to_read)
-        by_kind = await asyncio.gather(*(self._read_kind(namespace, refs, only_metadata=True) for refs in kinds))
-        return {ref: obj for objects in by_kind for ref, obj in objects.items()}
+        return await self._read(namespace, refs, only_metadata=True)
 
     async def claims(self, namespace: str) -> Sequence[Mapping[str, Any]]:
         """Only the metadata of all PersistentVolumeClaims. Raises PortError."""
@@ -152,6 +146,14 @@ class LiveObjects:
             return await self._resources.request(api_version, kind, send)
         except GoneError:
             return ()
+
+    async def _read(
+        self, namespace: str, refs: Sequence[Ref], *, only_metadata: bool = False
+    ) -> Mapping[Ref, Mapping[str, Any]]:
+        """Read the objects in groups that one request can list."""
+        kinds = grouped(refs, lambda each: (each.api_version, each.kind, each.namespace)).values()
+        found = await asyncio.gather(*(self._read_kind(namespace, each, only_metadata=only_metadata) for each in kinds))
+        return {ref: obj for objects in found for ref, obj in objects.items()}
 
     async def _read_kind(
         self, namespace: str, refs: Sequence[Ref], *, only_metadata: bool = False
@@ -182,12 +184,6 @@ class LiveObjects:
     async def _pods(self, namespace: str) -> Sequence[Mapping[str, Any]]:
         path = path_of("api", "v1", "namespaces", namespace, "pods")
         return items_of(await self._client.get(path, impersonate=deployer_user(namespace)))
-
-
-def _by_kind(refs: Sequence[Ref]) -> Sequence[Sequence[Ref]]:
-    """The objects in groups that one request can list."""
-    groups = grouped(refs, lambda each: (each.api_version, each.kind, each.namespace))
-    return list(groups.values())
 
 
 async def _none() -> Sequence[Mapping[str, Any]]:
@@ -324,10 +320,8 @@ class Jobs:
             "spec": spec,
         }
         path = path_of("apis", "batch", "v1", "namespaces", namespace, "jobs")
-        try:
+        with suppress(AlreadyExistsError):
             await self._client.write("POST", path, job, impersonate=deployer_user(namespace))
-        except AlreadyExistsError:
-            return
 
     async def result(self, namespace: str, name: str, timeout: timedelta) -> JobResult:
         """Wait for the result. A Job that disappears or cannot start has failed. Raises PortError."""

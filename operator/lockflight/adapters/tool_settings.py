@@ -5,10 +5,9 @@ from dataclasses import dataclass
 from datetime import datetime, timedelta
 from typing import Final
 
-from lockflight.adapters.api_client import KubeClient, NotServedError, items_of, path_of
+from lockflight.adapters.api_client import KubeClient, NotServedError, is_allowed, items_of
 from lockflight.adapters.clusters import Connections
 from lockflight.api.common import Manifest
-from lockflight.api.schema import at
 from lockflight.policy.targets.deployers.objects import Site
 from lockflight.policy.targets.deployers.settings import installation
 from lockflight.policy.targets.deployers.settings.installation import (
@@ -22,7 +21,6 @@ from lockflight.ports.errors import GoneError, RefusedError
 from lockflight.ports.operator import Clock
 
 _KNOWN_FOR: Final = timedelta(seconds=10)
-_REVIEWS: Final = path_of("apis", "authorization.k8s.io", "v1", "subjectaccessreviews")
 
 
 @dataclass(frozen=True, slots=True)
@@ -39,7 +37,7 @@ class _Shared:
 class KubeToolSettings:
     """Reads in Argo CD's cluster, as the virtual user that tells Argo CD what to deploy."""
 
-    def __init__(self, hub: KubeClient, connections: Connections | None, clock: Clock) -> None:
+    def __init__(self, hub: KubeClient, connections: Connections, clock: Clock) -> None:
         self._hub = hub
         self._others = connections
         self._clock = clock
@@ -59,7 +57,7 @@ class KubeToolSettings:
 
     def _client(self, site: Site) -> KubeClient:
         cluster = site.tool_cluster
-        return self._others.reachable(cluster).helm.client if cluster and self._others is not None else self._hub
+        return self._others.reachable(cluster).client if cluster else self._hub
 
     async def _read_shared(self, client: KubeClient, site: Site) -> _Shared:
         now = self._clock.now()
@@ -87,9 +85,7 @@ async def _schemas(client: KubeClient) -> Manifest:
 
 async def _impersonating(client: KubeClient, site: Site, shared: _Shared) -> str:
     for account in shared.server_accounts:
-        head = {"apiVersion": "authorization.k8s.io/v1", "kind": "SubjectAccessReview"}
-        reviews = ({**head, "spec": spec} for spec in installation.impersonation_reviews(site, account))
-        answers = await asyncio.gather(*(client.write("POST", _REVIEWS, review) for review in reviews))
-        if any(at(answer, "status", "allowed") for answer in answers):
+        reviews = installation.impersonation_reviews(site, account)
+        if any(await asyncio.gather(*(is_allowed(client, spec) for spec in reviews))):
             return account
     return ""

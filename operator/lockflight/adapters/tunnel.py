@@ -23,7 +23,7 @@ from typing import Any, Final
 import structlog
 from aiohttp import WSMsgType, web
 
-from lockflight.adapters.api_client import KubeClient, path_of
+from lockflight.adapters.api_client import KubeClient, is_allowed, path_of
 from lockflight.adapters.pki import Authority
 from lockflight.api.cluster import agent_account
 from lockflight.api.common import GROUP
@@ -109,7 +109,7 @@ async def may_connect(client: KubeClient, root: str, token: str, cluster: str) -
 
     The permission alone is not enough, because cluster administrators have it for all clusters. Raises PortError.
     """
-    review: dict[str, Any] = {"apiVersion": "authentication.k8s.io/v1", "kind": "TokenReview", "spec": {"token": token}}
+    review = {"apiVersion": "authentication.k8s.io/v1", "kind": "TokenReview", "spec": {"token": token}}
     path = path_of("apis", "authentication.k8s.io", "v1", "tokenreviews")
     status = (await client.write("POST", path, review)).get("status") or {}
     user = status.get("user") or {}
@@ -118,13 +118,8 @@ async def may_connect(client: KubeClient, root: str, token: str, cluster: str) -
     if user.get("username") != f"system:serviceaccount:{root}:{agent_account(cluster)}":
         return False
     attributes = {"group": GROUP, "resource": "clusters", "verb": "connect", "namespace": root, "name": cluster}
-    review = {
-        "apiVersion": "authorization.k8s.io/v1",
-        "kind": "SubjectAccessReview",
-        "spec": {"user": user["username"], "groups": user.get("groups") or [], "resourceAttributes": attributes},
-    }
-    path = path_of("apis", "authorization.k8s.io", "v1", "subjectaccessreviews")
-    return ((await client.write("POST", path, review)).get("status") or {}).get("allowed") is True
+    spec = {"user": user["username"], "groups": user.get("groups") or [], "resourceAttributes": attributes}
+    return await is_allowed(client, spec)
 
 
 class Tunnels:

@@ -21,14 +21,13 @@ from pydantic import Field
 from pydantic_settings import BaseSettings, SettingsConfigDict
 
 from lockflight.adapters import feed
-from lockflight.adapters.api_client import KubeClient, path_of
+from lockflight.adapters.api_client import KubeClient, object_path, path_of
 from lockflight.adapters.clock import SystemClock
 from lockflight.adapters.git_servers import deployment_log, open_server
 from lockflight.adapters.kube import KubeCluster
 from lockflight.adapters.lease import LeaseLeader
 from lockflight.adapters.tickets import open_system
 from lockflight.api.changerequest import Approval, ChangeRequest
-from lockflight.api.common import GROUP, VERSION
 from lockflight.api.git_servers import GitServerEntry
 from lockflight.api.kinds import BY_NAME, Kind
 from lockflight.api.models import AnyObject
@@ -79,7 +78,7 @@ class KubeConnectorHub(KubeCluster):
     async def append_approval(self, change: ChangeRequest, approval: Approval) -> AnyObject:
         """A JSON patch, which leaves the other entries exactly as they are."""
         meta = change.metadata
-        path = path_of("apis", GROUP, VERSION, "namespaces", meta.namespace, "changerequests", meta.name, "status")
+        path = object_path(BY_NAME["ChangeRequest"], meta.namespace, meta.name, "status")
         entry = {name: value for name, value in approval.dump().items() if name != "groups"}
         patch = [
             {"op": "replace", "path": "/metadata/resourceVersion", "value": meta.resource_version},
